@@ -77,7 +77,7 @@ impl Engine {
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
         connection.phase = Phase::Ended;
         let by = connection.open_by.take().unwrap_or(now);
-        connection.close(now, CloseCode::DuplicateConnection, "another link stays");
+        connection.close(now, CloseCode::DuplicateConnection, "another connection stays");
         // The peer may have dropped the dial before it introduced itself. Then its certificate tells its name.
         let proven = || self.credentials.peer(connection.quic.crypto_session().peer_identity()).ok()?.name();
         let peer = connection.peer.as_ref().map(|verified| verified.id.name.clone()).or_else(proven);
@@ -139,7 +139,7 @@ impl Engine {
 
     /// The opening exceeded its deadline.
     pub(super) fn opening_timed_out(&mut self, now: Instant, index: ConnectionIndex, host: &mut impl Host) {
-        let refusal = CloseReason::new(CloseCode::HandshakeTimeout, "the link did not open in time");
+        let refusal = CloseReason::new(CloseCode::HandshakeTimeout, "the connection did not open in time");
         self.end(now, index, DisconnectReason::Silence, Some(&refusal), host);
     }
 }

@@ -281,7 +281,7 @@ impl Engine {
         replaced: Vec<ConnectionIndex>,
         host: &mut impl Host,
     ) {
-        let refusal = CloseReason::new(CloseCode::DuplicateConnection, "another link took its place");
+        let refusal = CloseReason::new(CloseCode::DuplicateConnection, "another connection took its place");
         for index in replaced {
             let peer =
                 self.connections[index as usize].as_ref().and_then(|connection| connection.peer.as_ref());

@@ -79,12 +79,13 @@ impl Spin {
             self.looked = None;
             return false;
         }
-        let late = self.looked.is_some_and(|looked| now.saturating_duration_since(looked) > CROWDED);
-        self.looked = Some(now);
-        if late {
+        let passed = self.looked.replace(now).map(|looked| now.saturating_duration_since(looked));
+        // A clock that a test controls stands still until the loop sleeps, and would never reach the bound.
+        let stops = passed.is_some_and(|passed| passed.is_zero() || passed > CROWDED);
+        if stops {
             self.score = 0;
         }
-        !late
+        !stops
     }
 }
 
@@ -169,6 +170,14 @@ mod tests {
         assert!(!spin.goes_on(now + 2 * CROWDED, None), "another thread ran in between");
         spin.worked(now + 3 * CROWDED);
         assert!(!spin.goes_on(now + 4 * CROWDED, None), "it learns anew");
+    }
+
+    #[test]
+    fn a_loop_whose_clock_stands_still_stops_spinning() {
+        let (mut spin, mut now) = (Spin::new(MAX), Instant::now());
+        spun(&mut spin, &mut now, 1_000, Duration::from_micros(10));
+        assert!(spin.goes_on(now, None));
+        assert!(!spin.goes_on(now, None));
     }
 
     #[test]

@@ -289,3 +289,17 @@ fn a_spinning_node_says_goodbye_when_its_tokio_runtime_ends() {
         }
     });
 }
+
+/// A paused clock moves only when the runtime is idle, which it never is while a loop spins.
+#[tokio::test(start_paused = true)]
+async fn nodes_do_not_keep_a_paused_clock_from_moving() {
+    let identity = shared();
+    let (a, b) = (bind("a", &identity), bind("b", &identity));
+    connect(&a, &b).await;
+    let doubler = b.runtime().start::<Doubler>(()).await.expect("it starts");
+    for number in 0..60 {
+        assert_eq!(a.runtime().call(&doubler, number).await, Ok(2 * number));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(a.stats().connections_down, 0);
+}

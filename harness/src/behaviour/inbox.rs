@@ -27,6 +27,8 @@ pub struct Inbox {
     pub(super) shared: Arc<SharedState>,
     /// The counters of the process.
     pub(super) tally: Arc<Tally>,
+    /// The entries that it has handled.
+    entries: u64,
     /// What arrived from each sender.
     senders: HashMap<Pid, Sequence>,
     /// The next sequence number for each receiver.
@@ -59,6 +61,7 @@ impl Inbox {
             tally: setup.shared.enter(&setup.label, context.pid()),
             context,
             shared: setup.shared.clone(),
+            entries: 0,
             senders: HashMap::new(),
             next_numbers: HashMap::new(),
             unlinked: BTreeSet::new(),
@@ -161,7 +164,8 @@ impl Inbox {
     /// Sends a message and records it. Returns whether it was accepted.
     pub async fn send(&self, to: Pid, bytes: Vec<u8>) -> bool {
         let copy = self.shared.recorder.messages.then(|| bytes.clone());
-        let accepted = self.context.send(to, bytes).await.is_ok();
+        let accepted =
+            self.shared.sends.track(self.context.pid(), to, self.context.send(to, bytes)).await.is_ok();
         if accepted && let Some(bytes) = copy {
             self.shared.record_sent(&bytes, to);
         }
@@ -172,11 +176,18 @@ impl Inbox {
     pub(super) async fn send_data(&mut self, to: Pid, body: &[u8]) -> bool {
         let number = self.next_numbers.get(&to).copied().unwrap_or_default();
         // A message that is not accepted does not use up its number.
-        let accepted = self.send(to, message::write(Kind::Data, self.context.pid(), number, body)).await;
+        let accepted = self.send(to, self.stamped(Kind::Data, number, body)).await;
         if accepted {
             self.next_numbers.insert(to, number + 1);
         }
         accepted
+    }
+
+    /// A message of this process that must arrive after all its earlier ones to the same node.
+    pub(super) fn stamped(&self, kind: Kind, number: u64, body: &[u8]) -> Vec<u8> {
+        let mut bytes = message::write(kind, self.context.pid(), number, body);
+        self.shared.order.stamp(&mut bytes);
+        bytes
     }
 
     /// Links the process to another.
@@ -198,6 +209,7 @@ impl Inbox {
     /// Handles a mailbox entry. Breaks with a message for the behaviour, or with `None` if the process should end.
     async fn handle(&mut self, received: Received) -> ControlFlow<Option<Message>> {
         let me = self.context.pid();
+        self.entries += 1;
         match received {
             Received::Message(bytes) => {
                 if let Some(message) = self.verify(bytes).await {
@@ -249,11 +261,22 @@ impl Inbox {
             Kind::Data => self.check_number(&message),
             Kind::Request | Kind::Reply => {}
         }
+        if let Some(stamp) = message.stamp() {
+            self.check_stamp(message.from, stamp);
+        }
         self.shared.record_received(&message, self.context.pid());
         let mut counts = self.tally.lock();
         counts.messages += 1;
         counts.bytes += message.size() as u64;
         Some(message)
+    }
+
+    fn check_stamp(&self, from: Pid, stamp: u64) {
+        let runtime = self.context.runtime();
+        let entries = |pid| runtime.process_info(pid).map(|info| info.messages_handled + info.mailbox_depth);
+        if self.shared.order.is_overtaken((from, self.context.pid()), stamp, self.entries, entries) {
+            self.tally.lock().out_of_order += 1;
+        }
     }
 
     fn check_number(&mut self, message: &Message) {

@@ -3,7 +3,8 @@
 //! | Bytes | Content |
 //! |---|---|
 //! | 0 | [kind](Kind) |
-//! | 4..8 | CRC-32 of all other bytes, little endian |
+//! | 1..4 | stamp, which grows with each message of the sender to any receiver; 0 if there is none |
+//! | 4..8 | CRC-32 of all other bytes but the stamp, little endian |
 //! | 8..24 | pid of the sender: incarnation, serial |
 //! | 24..32 | sequence number of data; number of a request and its reply |
 //! | 32.. | body |
@@ -77,10 +78,17 @@ impl Message {
         &self.bytes[HEADER_BYTES..]
     }
 
-    /// Header and body, unchanged.
+    /// Header and body, to pass the message on. The stamp is removed: order holds only on the direct way.
     #[must_use]
     pub fn to_vec(&self) -> Vec<u8> {
-        self.bytes.to_vec()
+        let mut bytes = self.bytes.to_vec();
+        set_stamp(&mut bytes, 0);
+        bytes
+    }
+
+    /// Its place among the messages of its sender to all receivers.
+    pub(super) fn stamp(&self) -> Option<u64> {
+        Some(number_at(&self.bytes, 1, 3)).filter(|stamp| *stamp != 0)
     }
 
     /// The size of header and body.
@@ -115,9 +123,15 @@ pub fn seal(bytes: &mut [u8], kind: Kind, from: Pid, number: u64) {
     bytes[4..8].copy_from_slice(&sum.to_le_bytes());
 }
 
+/// Sets the stamp of a message. It gets none if the number does not fit into three bytes.
+pub(super) fn set_stamp(bytes: &mut [u8], stamp: u64) {
+    let stamp = if stamp < 1 << 24 { stamp } else { 0 };
+    bytes[1..4].copy_from_slice(&stamp.to_le_bytes()[..3]);
+}
+
 fn checksum(bytes: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&bytes[..4]);
+    hasher.update(&bytes[..1]);
     hasher.update(&bytes[8..]);
     hasher.finalize()
 }

@@ -1,49 +1,50 @@
-//! A sender that mixes sizes and receivers.
+//! A sender that mixes sizes, receivers and ways to send.
 
-use std::time::Duration;
-
+use regatta_scenario::random::Random;
 use tokio::time::Instant;
 
-use super::inbox::{Inbox, ReceiveTimeout};
+use super::inbox::Inbox;
 use super::message::{self, Kind};
 use super::setup::Setup;
 
-/// The bodies of a round, in bytes: within a datagram, of several datagrams, and large enough for a stream of
-/// their own.
-const BODIES: [usize; 7] = [0, 150_000, 64, 20_000, 400, 70_000, 8];
-/// How long it waits for a reply.
-const REPLY_WITHIN: Duration = Duration::from_secs(10);
+/// Sizes of bodies: within a datagram, of several datagrams, and large enough for a separate stream.
+const BODY_BYTES: [usize; 7] = [0, 8, 64, 400, 20_000, 70_000, 150_000];
+/// The body of a message that is sent as a datagram.
+const DATAGRAM_BODY_BYTES: usize = 1_000;
 
-/// Sends messages of different sizes to `args.to`, a `counter`, every `args.every_ms` (100). Then it asks it
-/// for its count through `args.via`, a `relay` on the same node: all messages must have arrived before.
+/// Sends `args.count` (10) messages of random sizes to random members of the group `args.to`, every
+/// `args.every_ms` (100). Most go to one member in order; some go to the whole group, or without order. Then it
+/// sends `args.datagrams` (0) datagrams.
 pub(super) async fn mixer(mut inbox: Inbox, setup: Setup) {
-    let (to, via, every) = (setup.to(), setup.text("via").unwrap_or_default(), setup.every(100));
-    let (body, me) = (vec![b'x'; 150_000], inbox.context.pid());
-    let (mut next, mut sent) = (Instant::now() + every, 0);
-    for number in 0.. {
-        if !inbox.ignore_until(next).await {
-            return;
-        }
-        next += every;
-        let (Some(counter), Some(relay)) = (setup.resolve(to), setup.resolve(via)) else { continue };
-        for bytes in BODIES {
-            sent += u64::from(inbox.send_data(counter, &body[..bytes]).await);
-        }
-        // The counter counts the request too.
-        sent += u64::from(inbox.send(relay, message::write(Kind::Request, me, number, &[])).await);
-        let counted = loop {
-            match inbox.next_until(Instant::now() + REPLY_WITHIN).await {
-                Ok(Some(reply)) if reply.kind == Kind::Reply && reply.number == number => {
-                    break std::str::from_utf8(reply.body()).ok().and_then(|count| count.parse::<u64>().ok());
+    let (group, every, me) = (setup.to(), setup.every(100), inbox.context.pid());
+    let mut random = Random::apart(setup.seed, &format!("mixer {}", setup.label));
+    let filler = vec![b'x'; BODY_BYTES[BODY_BYTES.len() - 1]];
+    while inbox.ignore_until(Instant::now() + every).await {
+        let members = inbox.context.runtime().group_members(group);
+        let Some(first) = members.first().copied() else { continue };
+        // Messages outside the sequence of one receiver are requests, whose numbers are not checked.
+        for _ in 0..setup.number("count", 10) {
+            let member = members[random.below(members.len() as u64) as usize];
+            let body = &filler[..BODY_BYTES[random.below(BODY_BYTES.len() as u64) as usize]];
+            match random.below(8) {
+                0 => {
+                    let bytes = inbox.stamped(Kind::Request, inbox.shared.next_number(), body);
+                    inbox.shared.record_sent(&bytes, member);
+                    let _lost = inbox.context.send_group(group, bytes).await;
                 }
-                Ok(Some(_)) => {}
-                Ok(None) => return,
-                Err(ReceiveTimeout) => break None,
+                1 => {
+                    let bytes = message::write(Kind::Request, me, inbox.shared.next_number(), body);
+                    inbox.shared.record_sent(&bytes, member);
+                    let _lost = inbox.context.send_unordered(member, bytes).await;
+                }
+                _ => drop(inbox.send_data(member, body).await),
             }
-        };
-        let mut counts = inbox.tally.lock();
-        counts.calls += 1;
-        counts.calls_failed += u64::from(counted.is_none());
-        counts.out_of_order += counted.map_or(0, |counted| sent.abs_diff(counted));
+        }
+        for _ in 0..setup.number("datagrams", 0) {
+            let body = &filler[..DATAGRAM_BODY_BYTES];
+            let bytes = message::write(Kind::Request, me, inbox.shared.next_number(), body);
+            inbox.shared.record_sent(&bytes, first);
+            let _lost = inbox.context.send_datagram(first, bytes);
+        }
     }
 }

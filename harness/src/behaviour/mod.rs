@@ -17,11 +17,13 @@ mod names;
 mod notices;
 mod register;
 mod registry;
+mod sender_order;
 mod server;
 mod setup;
 mod shared;
 mod supervisor;
 mod tally;
+mod waiting_sends;
 mod watcher;
 pub mod work;
 

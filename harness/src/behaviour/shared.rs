@@ -16,7 +16,9 @@ use super::exits::Exits;
 use super::message::{self, Kind, Message};
 use super::notices::{Notice, Notices};
 use super::registry::{Registry, RegistryEntries};
+use super::sender_order::SenderOrder;
 use super::tally::{Tallies, Tally, TallyCounts};
+use super::waiting_sends::WaitingSends;
 use crate::history::{Event, EventKind, MessageEvent, Recorder};
 
 /// The shared state of one run: which process is which, what they received, and the events of the run.
@@ -29,6 +31,8 @@ pub(crate) struct SharedState {
     pub(crate) registry: Registry,
     pub(crate) tallies: Tallies,
     pub(crate) recorder: Arc<Recorder>,
+    pub(crate) order: SenderOrder,
+    pub(crate) sends: WaitingSends,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub(crate) exits: Mutex<Exits>,

@@ -15,7 +15,7 @@ pub(crate) struct TallyCounts {
     pub(crate) bytes: u64,
     /// Processes that sent numbered messages.
     pub(crate) senders: u64,
-    /// Numbered messages that arrived after a later one.
+    /// Messages that arrived after a later one of their sender, to this process or another on its node.
     pub(crate) out_of_order: u64,
     /// Messages with a wrong length or checksum.
     pub(crate) corrupt: u64,
@@ -23,7 +23,7 @@ pub(crate) struct TallyCounts {
     pub(crate) duplicates: u64,
     /// Numbers that were skipped and have not arrived since.
     pub(crate) gaps: u64,
-    /// Exits of processes from which it had unlinked itself.
+    /// Exits over links that it had removed, and `Down`s of monitors that had ended.
     pub(crate) uninvited: u64,
     /// Calls that it made and that have ended.
     pub(crate) calls: u64,

@@ -36,9 +36,8 @@ pub(super) async fn watcher(mut inbox: Inbox, setup: Setup) {
             counts.calls_failed += u64::from(!fired);
             continue;
         }
-        if !inbox.ignore_until(Instant::now() + every.mul_f64(random.share())).await {
-            return;
-        }
+        // It does not receive, so that the `Down` may be in its mailbox by then.
+        tokio::time::sleep(every.mul_f64(random.share())).await;
         inbox.demonitor(monitor);
     }
 }

@@ -22,7 +22,7 @@ use super::report::{FAILED, RunReport};
 use super::session::{Session, finding};
 use super::timeline::timeline;
 use crate::history::EventKind;
-use crate::world::{NodeCommand, Task};
+use crate::world::{NodeCommand, NodeHandle, Task};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
@@ -92,6 +92,9 @@ impl ScenarioRunner {
         self.collect_reports().await;
         judge_expectations(&self.session, &self.monitor, until);
         judge_always(&self.session);
+        if !self.session.has_findings() {
+            self.check_nodes().await;
+        }
         // After a failure anything may be left. That failure is the finding to read.
         let passed = !self.session.has_findings();
         if !passed || options.explain {
@@ -122,11 +125,29 @@ impl ScenarioRunner {
     /// Waits until the nodes have reported everything that has happened on them, which those in other OS
     /// processes do with a delay.
     async fn collect_reports(&self) {
-        let paused = self.session.cluster.paused();
-        let nodes = self.session.cluster.nodes().into_iter().filter(|node| !paused.contains(&node.name));
         // A node reports before it replies.
-        let replies = join_all(nodes.map(|node| node.ask::<bool>(NodeCommand::IsIdle)));
+        let replies = join_all(self.unpaused_nodes().map(|node| node.ask::<bool>(NodeCommand::IsIdle)));
         let _late = timeout(REPORT_WITHIN, replies).await;
+    }
+
+    /// Lets each node check its waits, dials and memory.
+    async fn check_nodes(&self) {
+        let replies = self.unpaused_nodes().map(async |node| {
+            let problems = timeout(STOP_WITHIN, node.ask::<Vec<(String, String)>>(NodeCommand::Check)).await;
+            // If the node has ended or does not reply, stopping it reports that.
+            (node.name, problems.ok().and_then(Result::ok).unwrap_or_default())
+        });
+        for (node, problems) in join_all(replies).await {
+            for (check, message) in problems {
+                let message = format!("on `{node}`, {message}");
+                self.session.find(finding(Outcome::Fail, format!("always on: {check}"), message));
+            }
+        }
+    }
+
+    fn unpaused_nodes(&self) -> impl Iterator<Item = NodeHandle> {
+        let paused = self.session.cluster.paused();
+        self.session.cluster.nodes().into_iter().filter(move |node| !paused.contains(&node.name))
     }
 
     /// Stops all nodes. Returns what they left.

@@ -55,6 +55,7 @@ impl ScenarioRunner {
     pub(super) async fn spawn_process(&self, spawn: &Spawn, within: Duration) -> Result<Done, StepError> {
         let (node, caller) = self.actor(&spawn.from)?;
         let there = self.session.cluster.node(&spawn.on)?;
+        let within = if spawn.expect == SpawnResult::Timeout { within / 2 } else { within };
         let command = NodeCommand::Spawn { caller, spawn: spawn.clone(), within };
         let spawned = node.ask::<Pid>(command).await;
         if let Ok(pid) = spawned

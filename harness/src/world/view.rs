@@ -151,6 +151,7 @@ impl Counted {
             connections_down: stats.connections_down,
             handshakes_refused: stats.handshakes_refused,
             messages_dropped: stats.signals_dropped
+                + stats.datagrams_dropped
                 + runtime.refused_full
                 + runtime.refused_no_proc
                 + runtime.dropped_overflow,

@@ -266,15 +266,11 @@ impl Mesh {
         let Node { engine, host, .. } = &mut self.nodes[from];
         // As in a node, the sender counts the bytes that it queues, and the engine subtracts them when they
         // are written.
-        let lanes: usize = outgoing.lanes.iter().map(BytesMut::len).sum();
-        let bulk: usize = outgoing.bulk.iter().map(|bulk| bulk.body.len()).sum();
         let budget = host.events.iter().find_map(|event| match event {
             Event::Connected { connection: of, budget, .. } if *of == connection => Some(budget),
             _ => None,
         });
-        let datagrams: usize = outgoing.datagrams.iter().map(Bytes::len).sum();
-        let queued = lanes + bulk + outgoing.unordered.bytes() + datagrams;
-        budget.expect("a live connection was reported").add(queued);
+        budget.expect("a live connection was reported").add(outgoing.held_bytes());
         engine.flush(self.now, connection, outgoing, host);
         self.drive(from);
     }

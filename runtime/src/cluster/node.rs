@@ -161,6 +161,15 @@ impl ClusterNode {
         self.core().read_engine(|engine| engine.connections().collect())
     }
 
+    /// The bytes that count as queued for a connected node, and those that the buffers hold. The harness checks
+    /// that they are equal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn queued_and_held_bytes(&self, node: &str) -> Option<(usize, usize)> {
+        let outbox = self.core().peers.by_name(node)?;
+        self.core().read_engine(|engine| outbox.accounted_and_held(engine))
+    }
+
     /// The other nodes of the cluster that this one knows, connected or not, sorted by name.
     #[must_use]
     pub fn members(&self) -> Vec<MemberInfo> {

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use regatta_proto::connection::budget::SendBudget;
 use regatta_proto::connection::outgoing::Outgoing;
+use regatta_proto::engine::Engine;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::id::NodeId;
 use regatta_proto::limits::TooLarge;
@@ -68,6 +69,12 @@ impl Outbox {
         if let Some(queue) = self.outgoing.lock().as_mut() {
             take(queue);
         }
+    }
+
+    /// The bytes that count as queued, and those that the buffers hold. `None` once the connection has ended.
+    pub(crate) fn accounted_and_held(&self, engine: &Engine) -> Option<(usize, usize)> {
+        let outgoing = self.outgoing.lock();
+        Some((self.budget.queued_bytes(), engine.held_bytes(self.connection, outgoing.as_ref()?)?))
     }
 
     /// Closes the queue. Returns the frames that are left.

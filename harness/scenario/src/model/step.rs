@@ -302,6 +302,8 @@ words! {
         Refused = "refused",
         /// There was no connection, or it was lost first; a timeout does not count.
         NoConnection = "no-connection",
+        /// The node did not reply in time.
+        Timeout = "timeout",
     }
 }
 

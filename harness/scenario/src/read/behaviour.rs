@@ -16,10 +16,7 @@ const BEHAVIOURS: &[(&str, ReadArguments)] = &[
     ("ticker", |f| to(f, &["every_ms", "count", "body_bytes"])),
     ("linker", |f| to(f, &["every_ms"])),
     ("watcher", |f| to(f, &["every_ms", "count"])),
-    ("mixer", |f| {
-        f.text("via", "relay").required();
-        to(f, &["every_ms"]);
-    }),
+    ("mixer", |f| to(f, &["every_ms", "count", "datagrams"])),
     ("server", |_| {}),
     ("asker", |f| to(f, &["every_ms", "deadline_ms"])),
     ("register", |f| {

@@ -14,6 +14,7 @@ use regatta_scenario::model::AttachList;
 use serde_json::Value;
 
 use super::calls::Calls;
+use super::checks::Checks;
 use crate::behaviour::{Setup, start_control};
 use crate::fault::network::{Network, NodeIndex};
 use crate::load::{self, Slices, SocketCounts, Source};
@@ -62,6 +63,7 @@ pub(crate) struct Agent {
     /// Whether the fault `cpu-hog` is active.
     hog: Arc<AtomicBool>,
     pub(super) calls: Calls,
+    checks: Arc<Checks>,
     /// The last view, and the node's count of changes when it was taken.
     last: Mutex<Option<(u64, Arc<NodeView>)>>,
 }
@@ -94,6 +96,8 @@ impl Agent {
                 shared.touch();
             }
         }));
+        let checks = Arc::new(Checks::default());
+        platform.spawn(Box::pin(checks.clone().watch(node.node_events(), setup.clone())));
         Arc::new(Self {
             node,
             control_pid,
@@ -104,6 +108,7 @@ impl Agent {
             slices: Slices::default(),
             hog: Arc::default(),
             calls: Calls::default(),
+            checks,
             last: Mutex::default(),
         })
     }
@@ -159,6 +164,7 @@ impl Agent {
             NodeCommand::List { node, list } => reply(self.list(&node, list).await?),
             NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
+            NodeCommand::Check => reply(self.checks.run(&self.node, &self.context.shared).await),
             NodeCommand::Network(network) => {
                 self.platform.set_network(network);
                 reply(())

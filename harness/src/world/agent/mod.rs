@@ -3,6 +3,7 @@
 //! It is the same in every backend. What only the backend can do is behind the trait [`NodePlatform`].
 
 mod calls;
+mod checks;
 mod dispatch;
 mod names;
 mod processes;

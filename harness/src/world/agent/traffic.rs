@@ -114,6 +114,7 @@ async fn send_all(
     let (mut buffer, target) = (vec![0; size], command.target);
     for number in command.first..command.first + command.count {
         message::seal(&mut buffer, Kind::Data, me, number);
+        shared.order.stamp(&mut buffer);
         shared.record_sent(&buffer, target);
         send_by(&node, &command.route, target, &buffer).await.map_err(NodeError::new)?;
     }

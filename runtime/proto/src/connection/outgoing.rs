@@ -141,6 +141,12 @@ impl Outgoing {
         self.occupied == 0 && self.tracks.is_empty() && self.unordered.is_empty() && self.datagrams.is_empty()
     }
 
+    /// Bytes in the queue, summed over its buffers.
+    pub(crate) fn held_bytes(&self) -> usize {
+        let bodies = self.bulk.iter().map(|bulk| &bulk.body).chain(&self.datagrams).map(Bytes::len);
+        self.lanes.iter().map(BytesMut::len).chain(bodies).sum::<usize>() + self.unordered.bytes()
+    }
+
     /// Queues a message with a borrowed body. Returns the number of queued bytes.
     ///
     /// # Errors

@@ -99,6 +99,16 @@ impl Sender {
         lanes && self.waiting.is_empty() && self.streams.is_empty()
     }
 
+    /// Bytes of the budget that are here, summed over the buffers.
+    pub(crate) fn held_bytes(&self) -> usize {
+        let lanes = self.lanes.iter().map(|lane| &lane.writer);
+        let writers = lanes.chain(self.streams.values().map(|bulk| &bulk.writer));
+        let frames = self.behind_fences.iter().map(|(_, frames)| frames);
+        let buffers = frames.chain(self.waiting.iter().map(|bulk| &bulk.body)).chain(&self.datagrams);
+        writers.map(Writer::held_bytes).chain(buffers.map(Bytes::len)).sum::<usize>()
+            + self.unordered.held_bytes()
+    }
+
     /// Queues a control message.
     pub(crate) fn control(&mut self, message: Bytes) {
         self.control.push(message);

@@ -44,7 +44,6 @@ impl Batches {
     }
 
     /// Queued bytes.
-    #[cfg(feature = "testing")]
     pub(crate) fn bytes(&self) -> usize {
         self.open.len() + self.whole.iter().map(Bytes::len).sum::<usize>()
     }
@@ -72,6 +71,11 @@ pub(crate) struct Unordered {
 impl Unordered {
     pub(crate) fn take(&mut self, batches: &mut Batches) {
         self.waiting.extend(batches.take());
+    }
+
+    /// Bytes that are not written yet.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.waiting.iter().map(Bytes::len).chain(self.unfinished.iter().map(Writer::held_bytes)).sum()
     }
 
     /// Whether everything was written.

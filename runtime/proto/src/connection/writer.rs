@@ -52,6 +52,11 @@ impl Writer {
         self.waiting_bytes
     }
 
+    /// What [`waiting_bytes`](Self::waiting_bytes) should be, summed over the chunks.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.chunks.iter().map(Bytes::len).sum::<usize>() - self.preface_bytes
+    }
+
     /// Notes that the stream accepts data again.
     pub(crate) fn unblocked(&mut self) {
         self.blocked = false;

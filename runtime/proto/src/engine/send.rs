@@ -61,6 +61,14 @@ impl Engine {
         self.check_watch_limit(now, connection.index, host);
     }
 
+    /// The bytes that wait to be sent on a connection, here and in its `outgoing`, summed over the buffers that
+    /// hold them. The connection's budget must count as many. `None` if the connection is gone.
+    #[must_use]
+    pub fn held_bytes(&self, connection: PeerConnectionId, outgoing: &Outgoing) -> Option<usize> {
+        let entry = self.connections.get(connection.index as usize)?.as_ref()?;
+        (entry.id == connection).then(|| entry.sender.held_bytes() + outgoing.held_bytes())
+    }
+
     /// Fails the frames that were queued for a lost connection.
     pub(super) fn abandon(&mut self, outgoing: &mut Outgoing, host: &mut impl Host) {
         self.stats.signals_dropped += std::mem::take(&mut outgoing.frames);

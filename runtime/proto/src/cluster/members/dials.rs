@@ -41,6 +41,7 @@ impl Members {
             }
             let addr = candidates[entry.backoff.attempts() as usize % candidates.len()];
             entry.backoff.dialed();
+            entry.dials += 1;
             self.dialing.insert(name.clone());
             return Some((name, addr));
         }

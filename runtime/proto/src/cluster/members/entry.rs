@@ -37,6 +37,8 @@ pub(super) struct Entry {
     /// A later incarnation that others report while this one is connected, and its addresses.
     pub(super) newer_start: Option<(Incarnation, Vec<SocketAddr>)>,
     pub(super) backoff: Backoff,
+    /// Dials to it so far.
+    pub(super) dials: u64,
     /// Connections in a row that ended on a path with at least a third of its packets lost.
     pub(super) lossy_disconnects: usize,
     /// Earliest next dial after such a connection.
@@ -67,6 +69,7 @@ impl Entry {
             evidence: None,
             newer_start: None,
             backoff: Backoff::new(now),
+            dials: 0,
             lossy_disconnects: 0,
             dial_not_before: None,
             wanted: None,

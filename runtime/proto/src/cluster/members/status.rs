@@ -45,4 +45,6 @@ pub struct MemberInfo {
     pub addrs: Vec<SocketAddr>,
     /// Whether it is kept out of gossip.
     pub hidden: bool,
+    /// How often this node has dialled it by itself, without a `connect`.
+    pub dials: u64,
 }

@@ -81,6 +81,7 @@ impl Members {
             status: entry.status,
             addrs: entry.addrs.clone(),
             hidden: entry.hidden,
+            dials: entry.dials,
         })
     }
 

@@ -1,0 +1,125 @@
+//! What must hold on every node at the end of every run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta::cluster::{EventsError, NodeChange, NodeEvents};
+use regatta::{ClusterNode, Incarnation};
+use tokio::time::sleep;
+
+use crate::behaviour::{Setup, SharedState};
+
+/// How long a node has to correct what seems wrong. A dial on demand ends within 3 s.
+const GRACE: Duration = Duration::from_secs(10);
+/// How often it is looked at in that time.
+const LOOKS: u32 = 200;
+
+const WAITS: &str = "every wait ends";
+const DIALS: &str = "no dial to a node that has left";
+const MEMORY: &str = "memory accounted is memory held";
+
+/// What seems wrong at one moment, by the check and what identifies the subject at a later moment.
+type Problems = BTreeMap<(&'static str, String), String>;
+
+/// The checks of one node.
+#[derive(Debug, Default)]
+pub(super) struct Checks {
+    /// The nodes that have left, and how often this node had dialled each by then.
+    departed: Mutex<BTreeMap<Incarnation, u64>>,
+}
+
+impl Checks {
+    /// Notes which nodes leave, until this node ends.
+    pub(super) async fn watch(self: Arc<Self>, mut events: NodeEvents, setup: Setup) {
+        loop {
+            match events.next().await {
+                Ok(event) if event.change == NodeChange::Left => {
+                    let members = setup.cluster_node().map(|node| node.members()).unwrap_or_default();
+                    let member = members.iter().find(|member| member.id == event.node);
+                    self.departed.lock().extend(member.map(|member| (member.id.incarnation, member.dials)));
+                }
+                // A node that was forgotten on request may return.
+                Ok(event) if event.change == NodeChange::Up => {
+                    self.departed.lock().remove(&event.node.incarnation);
+                }
+                Ok(_) | Err(EventsError::Missed(_)) => {}
+                Err(EventsError::Ended) => return,
+            }
+        }
+    }
+
+    /// The name of the check and a message for each problem that lasts for [`GRACE`].
+    pub(super) async fn run(&self, node: &ClusterNode, shared: &SharedState) -> Vec<(&'static str, String)> {
+        let look = || -> Problems {
+            [waits(node, shared), self.dials(node), memory(node, shared)].into_iter().flatten().collect()
+        };
+        let mut lasting = look();
+        for _ in 0..LOOKS {
+            if lasting.is_empty() {
+                break;
+            }
+            sleep(GRACE / LOOKS).await;
+            let now = look();
+            lasting.retain(|key, _| now.contains_key(key));
+        }
+        lasting.into_iter().map(|((check, _), message)| (check, message)).collect()
+    }
+
+    fn dials(&self, node: &ClusterNode) -> Problems {
+        let departed = self.departed.lock();
+        let dialled = node.members().into_iter().filter_map(|member| {
+            let dials = member.dials.saturating_sub(*departed.get(&member.id.incarnation)?);
+            let message = format!("dials to `{}` since it has left: {dials}", member.id.name);
+            (dials > 0).then(|| ((DIALS, member.id.to_string()), message))
+        });
+        dialled.collect()
+    }
+}
+
+/// Calls beyond their deadline, and sends that wait although nothing is queued before them.
+fn waits(node: &ClusterNode, shared: &SharedState) -> Problems {
+    let label = |pid| shared.registry.label(pid);
+    let mut problems = Problems::new();
+    for caller in node.runtime().callers(Duration::ZERO) {
+        if let Some(call) = caller.waits_for.filter(|call| call.waited > call.timeout) {
+            let (from, to, timeout) = (label(caller.pid), label(call.to), call.timeout);
+            let message =
+                format!("`{from}` still waits for a reply of `{to}` after its timeout of {timeout:?}");
+            problems.insert((WAITS, caller.pid.to_string()), message);
+        }
+    }
+    let connections = node.connections();
+    for (number, (from, to)) in shared.sends.all() {
+        let connection =
+            connections.iter().find(|connection| connection.peer.incarnation == to.incarnation());
+        let although = match connection {
+            _ if from.incarnation() != node.id().incarnation => continue,
+            None => "there is no connection",
+            Some(connection) if connection.queued_bytes == 0 => "the queue is empty",
+            Some(_) => continue,
+        };
+        let message =
+            format!("`{}` still waits to send to `{}`, although {although}", label(from), label(to));
+        problems.insert((WAITS, number.to_string()), message);
+    }
+    problems
+}
+
+/// Send queues and mailboxes that count other bytes against their limits than they hold.
+fn memory(node: &ClusterNode, shared: &SharedState) -> Problems {
+    let queues = node.peers().into_iter().filter_map(|peer| {
+        let (counted, held) = node.queued_and_held_bytes(&peer)?;
+        (counted != held).then(|| (format!("the queue to `{peer}`"), counted as u64, held))
+    });
+    let processes = node.runtime().process_infos(0, usize::MAX).into_iter();
+    let mailboxes = processes.filter(|info| info.mailbox_depth == 0 && info.mailbox_bytes > 0);
+    let mailboxes = mailboxes
+        .map(|info| (format!("the mailbox of `{}`", shared.registry.label(info.pid)), info.mailbox_bytes, 0));
+    let problems = queues.chain(mailboxes).map(|(what, counted, held)| {
+        let message = format!("{what} counts {counted} bytes and holds {held}");
+        ((MEMORY, what), message)
+    });
+    problems.collect()
+}

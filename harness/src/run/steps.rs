@@ -64,11 +64,7 @@ impl ScenarioRunner {
     async fn act(&self, index: usize, action: &Action, within: Duration) -> Result<Done, StepError> {
         let (session, cluster) = (&self.session, &self.session.cluster);
         match action {
-            Action::Start(nodes) => {
-                for node in nodes {
-                    cluster.start(node).await?;
-                }
-            }
+            Action::Start(nodes) => cluster.start_all(nodes.iter().map(String::as_str)).await?,
             Action::Stop(nodes) => {
                 for node in session.targets(nodes)? {
                     cluster.stop(&node).await?;

@@ -603,7 +603,8 @@ fn a_run_that_passes_reports_abnormal_exits_and_keeps_the_log() {
     assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
     let [exit] = &report.exits[..] else { panic!("{:#?}", report.exits) };
     assert_eq!((exit.process.as_str(), exit.node.as_str()), ("printer", "n2"));
-    assert!(exit.reason.contains("no paper on n2") && exit.step == Some(2), "{exit:?}");
+    // The step `send` is done before the message arrives.
+    assert!(exit.reason.contains("no paper on n2") && exit.step == Some(3), "{exit:?}");
     let artifacts = report.artifacts.expect("it is explained");
     assert!(artifacts.logs["n2"].contains("no paper on n2"), "{}", artifacts.logs["n2"]);
 }

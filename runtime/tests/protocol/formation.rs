@@ -185,7 +185,7 @@ fn members_are_dialled_at_the_address_that_they_advertise() {
 }
 
 #[test]
-fn a_dial_does_not_connect_to_another_node_at_the_same_address() {
+fn another_node_at_the_address_of_a_member_is_not_taken_for_that_member() {
     let (ca, mut mesh) = (ca(), mesh(1));
     for (index, name) in ["a", "b"].into_iter().enumerate() {
         mesh.add(with(&ca, name, index as u64 + 1, MembershipConfig::default()));
@@ -194,7 +194,7 @@ fn a_dial_does_not_connect_to_another_node_at_the_same_address() {
     mesh.restart(1, with(&ca, "x", 9, MembershipConfig::default()));
     assert!(mesh.run_until(world::EVENTUALLY, |mesh| mesh.nodes[0].downs() == 1));
     mesh.run_for(4 * SOON);
-    assert_eq!(mesh.nodes[0].connections(), [], "x is dialled for b, and is not b");
-    let refused = mesh.nodes[1].engine.stats().handshakes_refused;
-    assert!((1..=3).contains(&refused), "and a no is not asked for again at once: {refused}");
+    assert_eq!(statuses(&mesh, 0), [("b".to_owned(), MemberStatus::Down), ("x".to_owned(), MemberStatus::Up)]);
+    let dials = mesh.nodes[0].engine.members().next().expect("b is known").dials;
+    assert!((1..=3).contains(&dials), "b is not looked for there again at once: {dials}");
 }

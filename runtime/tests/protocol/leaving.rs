@@ -81,7 +81,10 @@ fn a_node_leaves_others_whatever_time_has_no_end() {
         mesh.run_for(SOON);
         mesh.act(2, |now, engine, host| engine.shutdown(now, host));
         mesh.run_for(SOON);
-        assert_eq!(story(&mesh.nodes[0], "c"), ["left"], "limit {number}");
+        // Without heartbeats, an idle peer is suspected.
+        let mut changes = story(&mesh.nodes[0], "c");
+        changes.retain(|change| limits.heartbeat_interval != Duration::MAX || *change != "suspect");
+        assert_eq!(changes, ["left"], "limit {number}");
         assert_eq!(mesh.nodes[0].connections().len(), 1, "limit {number}");
         // It is lost without a close frame, and dialled again.
         mesh.crash(1);

@@ -29,8 +29,9 @@ impl Engine {
     #[must_use]
     pub fn awaited(&self) -> BTreeSet<Incarnation> {
         let opening = self.connections.iter().flatten().filter(|connection| match connection.phase {
-            // The peer has dialled this node, and this node may have dropped its own dial for it.
-            Phase::Confirming => true,
+            // The peer has dialled this node, and this node may have dropped its own dial for it. Beside a live
+            // connection this one is a duplicate, whose close frame may have been lost.
+            Phase::Confirming => self.peers.live(connection.peer_id().name.as_str()).is_none(),
             Phase::Live => !connection.is_introduced,
             _ => false,
         });

@@ -21,12 +21,12 @@ pub(crate) struct SenderOrder {
     receivers: Mutex<BTreeMap<(Pid, Incarnation), Receivers>>,
 }
 
-/// The processes of one node that have received from one sender. Each has the marks from its last message on.
-type Receivers = BTreeMap<Pid, VecDeque<Mark>>;
+/// The processes of one node that have received from one sender. Each has the checkpoints from its last message on.
+type Receivers = BTreeMap<Pid, VecDeque<Checkpoint>>;
 
 /// Behind its first `entries`, a mailbox has no message with a stamp below `stamp`.
 #[derive(Debug)]
-struct Mark {
+struct Checkpoint {
     entries: u64,
     stamp: u64,
 }
@@ -48,21 +48,21 @@ impl SenderOrder {
     ) -> bool {
         let mut all = self.receivers.lock();
         let receivers = all.entry((from, to.incarnation())).or_default();
-        receivers.retain(|other, marks| {
+        receivers.retain(|other, checkpoints| {
             if *other == to {
                 return true;
             }
             let Some(entries) = entries(*other) else { return false };
-            let stamp = marks.back().map_or(stamp, |last| last.stamp.max(stamp));
-            marks.pop_back_if(|last| last.entries == entries);
-            marks.push_back(Mark { entries, stamp });
+            let stamp = checkpoints.back().map_or(stamp, |last| last.stamp.max(stamp));
+            checkpoints.pop_back_if(|last| last.entries == entries);
+            checkpoints.push_back(Checkpoint { entries, stamp });
             true
         });
-        let marks = receivers.entry(to).or_default();
-        while marks.get(1).is_some_and(|next| next.entries < entry) {
-            marks.pop_front();
+        let checkpoints = receivers.entry(to).or_default();
+        while checkpoints.get(1).is_some_and(|next| next.entries < entry) {
+            checkpoints.pop_front();
         }
-        marks.front().is_some_and(|mark| mark.entries < entry && stamp < mark.stamp)
+        checkpoints.front().is_some_and(|checkpoint| checkpoint.entries < entry && stamp < checkpoint.stamp)
     }
 }
 

@@ -83,12 +83,12 @@ pub fn main<C: Parser>(
     let cli = match C::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {
-            // Help and version are such errors too. If they cannot be written, the exit code remains.
+            // clap also returns `--help` and `--version` as errors. A failure to print keeps the exit code.
             let _ = error.print();
             return if error.use_stderr() { exit::USAGE } else { exit::PASS };
         }
     };
-    // Not locked: what a scenario's own processes print must not wait for the end of the run.
+    // Locking stdout or stderr would block a process of the scenario that prints, until the run ends.
     let (out, err) = (Output::standard(io::stdout()), Output::standard(io::stderr()));
     let mut terminal = Terminal { out, err, behaviours, command: command.into() };
     let code = act(&cli, &mut terminal);

@@ -53,7 +53,8 @@ impl Operator {
         measurement.end(failed)
     }
 
-    /// Performs the operation. Returns whether it succeeded.
+    /// Spawns and kills a process, or registers a global name and waits until the target node sees it.
+    /// Returns whether it succeeded.
     async fn operate(&mut self, number: u64) -> bool {
         match self.load.round.clone() {
             Round::Spawn { on, factory } => {

@@ -51,8 +51,8 @@ fn failed(expectation: &Expectation, verdict: &Verdict) -> Option<Finding> {
     Some(Finding { values: verdict.values(expectation), ..finding(Outcome::Fail, "", message) })
 }
 
-/// The events up to `until`; `None` if there were too many to keep. Some nodes may have reported later ones,
-/// and others not.
+/// The events up to `until`; `None` if there were too many to keep. Later events are left out,
+/// because some nodes may not have reported theirs yet.
 fn collect_history(session: &Session, until: Duration) -> Option<History> {
     let (mut events, dropped) = session.shared.recorder.events();
     events.retain(|event| u128::from(event.at_ns) <= until.as_nanos());

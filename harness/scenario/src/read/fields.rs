@@ -43,7 +43,7 @@ pub(super) struct Fields<'a> {
     describing: bool,
     pub(super) description: RefCell<Description>,
     /// Choices of which the table has none.
-    pub(super) not_chosen: RefCell<Vec<Problem>>,
+    pub(super) missing_choices: RefCell<Vec<Problem>>,
     /// For keys that belong to an alternative that was not chosen.
     pub(super) misplaced: RefCell<Vec<Misplaced>>,
 }
@@ -161,7 +161,7 @@ impl<'a> Fields<'a> {
             mistakes_before: context.problems.count(),
             describing: false,
             description: RefCell::default(),
-            not_chosen: RefCell::default(),
+            missing_choices: RefCell::default(),
             misplaced: RefCell::default(),
         }
     }
@@ -178,7 +178,7 @@ impl<'a> Fields<'a> {
     /// Whether no mistake was found in this table so far: values can be compared with each other then.
     pub(super) fn is_right(&self) -> bool {
         self.missing().is_empty()
-            && self.not_chosen.borrow().is_empty()
+            && self.missing_choices.borrow().is_empty()
             && self.context.problems.count() == self.mistakes_before
     }
 
@@ -314,7 +314,7 @@ impl<'a> Fields<'a> {
 
     /// Reports the keys that no reader asked for, and those that are missing.
     pub(super) fn finish(&self) {
-        let (mut missing, mut not_chosen) = (self.missing(), self.not_chosen.take());
+        let (mut missing, mut missing_choices) = (self.missing(), self.missing_choices.take());
         let description = self.description.borrow();
         let known = || description.keys.iter().map(|key| key.name);
         for Entry { key, key_span, .. } in &self.table.entries {
@@ -325,23 +325,23 @@ impl<'a> Fields<'a> {
                 self.context.report(key_span, message, None);
                 continue;
             }
-            // What is missing may be there with a mistake in its name.
+            // An unknown key may be a misspelling of a missing one. Then only the unknown key is reported.
             let meant = nearest(key, known());
             missing.retain(|(name, _)| Some(*name) != meant);
-            not_chosen.clear();
+            missing_choices.clear();
             let message = format!("unknown key `{key}` in {}", self.what);
             self.context.report(key_span, message, &*suggestion(key, known(), "keys"));
         }
         for (name, example) in missing {
             self.report("", format!("{} needs `{name}`", self.what), &*for_example(name, example));
         }
-        not_chosen.into_iter().for_each(|problem| self.context.problems.report(problem));
+        missing_choices.into_iter().for_each(|problem| self.context.problems.report(problem));
     }
 
     /// Notes that the table has none of the keys `names`, of which it needs one; `noun` is what they are called.
     pub(super) fn miss(&self, noun: &str, names: &[&str]) {
         let problem = Problem::new(self.span.clone(), format!("{} has no {noun}", self.what));
-        self.not_chosen.borrow_mut().push(problem.help(format!("give it one of: {}", names.join(", "))));
+        self.missing_choices.borrow_mut().push(problem.help(format!("give it one of: {}", names.join(", "))));
     }
 }
 

@@ -82,7 +82,8 @@ impl Engine {
         }
     }
 
-    /// Sets how often a local process is a member of a group. Peers learn of it as of a name.
+    /// Sets a local process's join count for a group, and announces it to peers like a global name. Above
+    /// `names_per_peer_max`, a new membership is not announced, and counted in `memberships_unannounced`.
     pub fn set_membership(&mut self, now: Instant, group: Name, serial: u64, count: u32) {
         if !self.names.has_membership(&group, serial) && count > 0 && self.may_claim().is_err() {
             self.stats.memberships_unannounced += 1;

@@ -116,18 +116,14 @@ impl Server for Supervisor {
     }
 
     async fn cast(&mut self, RetryStart(key): RetryStart, ctx: &mut Context) -> Next {
-        let Some(child) = self.children.find_mut(key) else { return Next::Continue };
-        match (child.retry.take(), child.state) {
-            (Some(timer), _) => {
-                // There may be another one since this was sent.
-                ctx.runtime().cancel_timer(timer);
-                let waiting = self.waiting(key);
-                self.start_or_retry(waiting, ctx).await
-            }
-            (None, ChildState::Restarting) => self.ended(key, &FAILED, ctx).await,
-            // It was stopped or started in the meantime.
-            _ => Next::Continue,
+        match self.children.find_mut(key).map(|child| (child.retry.take(), child.state)) {
+            // There may be another one since this was sent.
+            Some((Some(timer), _)) => drop(ctx.runtime().cancel_timer(timer)),
+            Some((None, ChildState::Restarting)) => return self.ended(key, &FAILED, ctx).await,
+            // It was stopped, started or deleted in the meantime. Others may still wait behind it.
+            _ => {}
         }
+        self.start_or_retry(self.waiting(key), ctx).await
     }
 
     async fn info(&mut self, received: Received, ctx: &mut Context) -> Next {
@@ -189,13 +185,14 @@ impl Supervisor {
     /// # Errors
     /// The first other failure, with its child.
     async fn start_in_order(&mut self, keys: Vec<Key>, ctx: &Context) -> Result<(), (Key, StartError)> {
-        for key in keys {
+        let mut keys = keys.into_iter();
+        while let Some(key) = keys.next() {
             match self.start(key, ctx).await {
                 Ok(_) => {}
                 Err(StartError::Unreachable(nodes)) => {
                     self.start_later(key, &nodes, ctx);
                     if self.has_order() {
-                        break;
+                        keys.by_ref().for_each(|behind| self.children.set(behind, ChildState::Restarting));
                     }
                 }
                 Err(error) => return Err((key, error)),
@@ -220,12 +217,8 @@ impl Supervisor {
     /// The children to start after a wait for the node of `key`: this one, unless it was stopped in the meantime, and
     /// those that wait behind it.
     fn waiting(&self, key: Key) -> Vec<Key> {
-        let behind = self.children.iter().filter(|(other, child)| match child.state {
-            ChildState::Running(_) => false,
-            state if *other == key => state == ChildState::Restarting,
-            _ => self.has_order() && *other > key && child.spec.restart != Restart::Temporary,
-        });
-        behind.map(|(key, _)| key).collect()
+        let waiting = self.children.iter().filter(|(_, child)| child.state == ChildState::Restarting);
+        waiting.map(|(other, _)| other).filter(|other| *other == key || self.has_order()).collect()
     }
 
     /// Whether children depend on those that were started before them.

@@ -194,7 +194,10 @@ fn another_node_at_the_address_of_a_member_is_not_taken_for_that_member() {
     mesh.restart(1, with(&ca, "x", 9, MembershipConfig::default()));
     assert!(mesh.run_until(world::EVENTUALLY, |mesh| mesh.nodes[0].downs() == 1));
     mesh.run_for(4 * SOON);
-    assert_eq!(statuses(&mesh, 0), [("b".to_owned(), MemberStatus::Down), ("x".to_owned(), MemberStatus::Up)]);
+    assert_eq!(
+        statuses(&mesh, 0),
+        [("b".to_owned(), MemberStatus::Down), ("x".to_owned(), MemberStatus::Up)]
+    );
     let dials = mesh.nodes[0].engine.members().next().expect("b is known").dials;
     assert!((1..=3).contains(&dials), "b is not looked for there again at once: {dials}");
 }

@@ -229,6 +229,19 @@ async fn a_child_that_is_stopped_while_its_node_is_away_holds_up_no_others() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_temporary_child_starts_behind_one_that_was_away_and_a_stopped_one_does_not() {
+    let (rt, diary) = (Runtime::new(), Diary::default());
+    let spec = SupervisorSpec::new(Strategy::RestForOne)
+        .child(away(&diary, Instant::now() + 1_000 * MS))
+        .child(child(&diary, "stopped"))
+        .child(child(&diary, "temporary").restart(Restart::Temporary));
+    let supervisor = family(&rt, &diary, spec).await;
+    supervisor.terminate_child(&rt, "stopped").await.expect("it lives");
+    tokio::time::sleep(2_000 * MS).await;
+    assert_eq!(diary.read(), ["away starts", "temporary starts"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_panic_in_the_start_of_a_child_does_not_end_the_others() {
     let (rt, diary) = (Runtime::new(), Diary::default());
     let starts = AtomicU32::new(0);

@@ -175,11 +175,11 @@ impl Search {
             let found = found.unwrap_or_else(|panic| Err(io::Error::other(format!("it panicked: {panic}"))));
             let Some(core) = self.core.upgrade() else { return };
             let cause = match found {
-                Ok(addrs) => self.dial(&core, addrs).await.filter(|_| core.peers.count() == 0),
+                Ok(addrs) => self.dial(&core, addrs).await.filter(|_| !core.peers.has_member()),
                 Err(error) => Some(format!("discovery failed: {error}")),
             };
             self.note(&core, cause);
-            let is_connected = core.peers.count() > 0;
+            let is_connected = core.peers.has_member();
             let next = if is_connected { TOGETHER } else { pause };
             pause = if is_connected { ALONE.0 } else { (2 * pause).min(ALONE.1) };
             // Keeps nodes that were started together from searching at the same moments.

@@ -11,6 +11,7 @@ use thiserror::Error;
 pub use regatta_proto::host::ConnectError;
 
 use crate::actor::SendError;
+use crate::supervisor::Restart;
 
 /// Why a node was not started.
 #[derive(Debug, Error)]
@@ -196,4 +197,21 @@ impl From<CallError> for AttachError {
             CallError::Timeout => Self::Timeout,
         }
     }
+}
+
+/// Why a child cannot be the only one of its name in the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum UniqueChildError {
+    /// The text is not a valid process name.
+    #[error(transparent)]
+    Name(#[from] ParseIdError),
+    /// A unique child is always started again, because the other candidates do not learn why it ended.
+    #[error("the child is `Restart::{0:?}`, and a unique one must be `Restart::Permanent`")]
+    NotPermanent(Restart),
+    /// A child of `ChildSpec::from_fn` runs as soon as it has a pid, before the name can be confirmed for it.
+    #[error(
+        "the child has a custom start; use `ChildSpec::process` or `server`, or put it below a `supervisor`"
+    )]
+    CustomStart,
 }

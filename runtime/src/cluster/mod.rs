@@ -65,7 +65,9 @@ pub use client::{ClientError, ClusterClient};
 pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
 pub use conflict::{Keep, NameConflict, OnConflict, Resolver};
 pub use discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
-pub use error::{AttachError, BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError};
+pub use error::{
+    AttachError, BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueChildError,
+};
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };

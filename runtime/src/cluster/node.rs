@@ -6,7 +6,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::NodeId;
@@ -20,9 +19,6 @@ use super::error::{BindError, ForgetError};
 use super::events::{Evidence, NodeEvents};
 use super::trust::Identity;
 use crate::actor::{Runtime, SendError};
-
-/// Longest time that [`ClusterNode::connect`] may wait for names, whatever the limits say.
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(3_600);
 
 /// A runtime that is a member of a cluster.
 ///
@@ -141,7 +137,7 @@ impl ClusterNode {
     pub async fn connect(&self, addr: SocketAddr) -> Result<RemoteNode, ConnectError> {
         let core = self.core();
         let within = core.read_engine(|engine| engine.limits().handshake_timeout);
-        let until = core.runtime.clock().now() + within.min(CONNECT_TIME_MAX);
+        let until = core.runtime.clock().now() + within;
         let id = core.dial(addr).await?;
         core.introduced(&id, until).await;
         Ok(RemoteNode { node: self.clone(), id })

@@ -163,6 +163,11 @@ impl Peers {
         }
     }
 
+    /// Whether a node is connected that is no client.
+    pub(crate) fn has_member(&self) -> bool {
+        self.all().iter().any(|outbox| !outbox.peer.is_client())
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.view.load().by_name.len()
     }

@@ -13,9 +13,11 @@ use tokio::sync::oneshot;
 
 use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
 use super::core::{Core, Life};
+use super::error::UniqueChildError;
 use super::node::ClusterNode;
 use crate::actor::{Context, IntoExitReason, ProcessHandle};
-use crate::server::Server;
+use crate::server::{Server, ServerOptions};
+use crate::supervisor::{ChildSpec, Restart};
 
 impl ClusterNode {
     /// Makes this node a candidate for running `body` as the cluster's only process with the global name
@@ -172,8 +174,33 @@ impl ClusterNode {
         let args = Arc::new(args);
         self.candidate(name.into(), quorum, move |ctx, confirmed| {
             let args = Arc::clone(&args);
-            ctx.runtime().start_later::<S>(async move { confirmed.await.ok().map(|token| args(token)) })
+            ctx.runtime().start_later::<S>(ServerOptions::default(), async move {
+                confirmed.await.ok().map(|token| args(token))
+            })
         })
+    }
+
+    /// [`run_unique`](Self::run_unique) for a process, server or supervisor that a [`ChildSpec`] describes.
+    ///
+    /// The candidates take the place of its supervisor: one of them starts the child again whenever it ends. It
+    /// is stopped like any unique process, and not as [`ChildSpec::shutdown`] says. The child holds the name, and
+    /// [`fencing_token`](Self::fencing_token) returns its token.
+    ///
+    /// # Errors
+    /// [`UniqueChildError`]. Nothing was started.
+    pub fn run_unique_child(
+        &self,
+        name: impl Into<String>,
+        quorum: Quorum,
+        child: ChildSpec,
+    ) -> Result<ProcessHandle, UniqueChildError> {
+        if child.restart != Restart::Permanent {
+            return Err(UniqueChildError::NotPermanent(child.restart));
+        }
+        let start = child.deferred.ok_or(UniqueChildError::CustomStart)?;
+        Ok(self.candidate(name.into(), quorum, move |ctx, confirmed| {
+            start(ctx, Box::pin(async move { confirmed.await.is_ok() }))
+        })?)
     }
 
     fn candidate(
@@ -228,7 +255,7 @@ impl Candidate {
                     let node = core.id.name.clone();
                     drop(core);
                     let reason = self.wait_for_end(&child).await;
-                    if let Some(reason) = reason.filter(|reason| !is_orderly(reason)) {
+                    if let Some(reason) = reason.filter(|reason| !reason.is_orderly()) {
                         let (name, pid) = (&self.name, child.process.pid());
                         tracing::warn!(
                             %node, %name, %pid, %reason,
@@ -310,10 +337,6 @@ impl Drop for Child {
             None => self.process.kill(),
         }
     }
-}
-
-fn is_orderly(reason: &ExitReason) -> bool {
-    matches!(reason, ExitReason::Normal | ExitReason::Shutdown)
 }
 
 /// Longest random delay before a candidate asks for a name that has become free.

@@ -76,14 +76,15 @@ impl Runtime {
     /// Spawns a server that starts with the arguments that `args` returns, or ends if it returns none.
     pub(crate) fn start_later<S: Server>(
         &self,
+        options: ServerOptions,
         args: impl Future<Output = Option<S::Args>> + Send + 'static,
     ) -> ProcessHandle {
-        let label = Some(type_name::<S>().to_owned());
-        let spawn = SpawnOptions { label, ..SpawnOptions::default() };
+        let ServerOptions { name, label, mailbox } = options;
+        let label = Some(label.unwrap_or_else(|| type_name::<S>().to_owned()));
+        let spawn = SpawnOptions { label, mailbox, ..SpawnOptions::default() };
         self.launch(spawn, IS_SERVER, type_name::<S>, |ctx| async move {
             let Some(args) = args.await else { return ExitReason::Shutdown };
-            let (started, _) = oneshot::channel();
-            run::serve::<S>(ctx, args, None, started).await
+            run::serve::<S>(ctx, args, name, oneshot::channel().0).await
         })
     }
 

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_proto::id::Pid;
+use regatta_proto::reason::ExitReason;
 use serde::{Deserialize, Serialize};
 
 use super::run::Supervisor;
-use crate::actor::{Context, IntoExitReason, SpawnOptions};
+use crate::actor::{Context, IntoExitReason, ProcessHandle, SpawnOptions};
 use crate::server::{Server, ServerOptions, StartError};
 
 /// Which other children are restarted with one.
@@ -64,14 +65,20 @@ pub enum ChildKind {
 
 type Starting<'a> = Pin<Box<dyn Future<Output = Result<Pid, StartError>> + Send + 'a>>;
 
+/// Spawns the process of a child, which runs none of the child's code until the future returns `true`.
+pub(crate) type DeferredStart =
+    Arc<dyn Fn(&Context, Pin<Box<dyn Future<Output = bool> + Send>>) -> ProcessHandle + Send + Sync>;
+
 /// Describes a child: how it is started, restarted and stopped.
 #[derive(Clone)]
 pub struct ChildSpec {
     pub(super) id: String,
-    pub(super) restart: Restart,
+    pub(crate) restart: Restart,
     pub(super) shutdown: Shutdown,
     pub(super) kind: ChildKind,
     pub(super) start: Arc<dyn for<'a> Fn(&'a Context) -> Starting<'a> + Send + Sync>,
+    /// `None` if the program spawns the process itself.
+    pub(crate) deferred: Option<DeferredStart>,
 }
 
 impl ChildSpec {
@@ -83,7 +90,15 @@ impl ChildSpec {
     {
         let id = id.into();
         let label = id.clone();
-        Self::from_fn(id, move |ctx| {
+        let later = (label.clone(), body.clone());
+        let deferred: DeferredStart = Arc::new(move |ctx, may_run| {
+            let (label, body) = later.clone();
+            ctx.spawn(move |ctx| async move {
+                ctx.set_label(label);
+                if may_run.await { body(ctx).await.into_exit_reason() } else { ExitReason::Shutdown }
+            })
+        });
+        let child = Self::from_fn(id, move |ctx| {
             let options = SpawnOptions {
                 label: Some(label.clone()),
                 link: Some(ctx.pid()),
@@ -92,7 +107,8 @@ impl ChildSpec {
             };
             let child = ctx.runtime().spawn_with(options, body.clone());
             Box::pin(async move { Ok(child.pid()) })
-        })
+        });
+        Self { deferred: Some(deferred), ..child }
     }
 
     /// A server. `args` is called for each start.
@@ -101,13 +117,20 @@ impl ChildSpec {
         options: ServerOptions,
         args: impl Fn() -> S::Args + Send + Sync + 'static,
     ) -> Self {
-        Self::from_fn(id, move |ctx| {
+        let args = Arc::new(args);
+        let later = (options.clone(), args.clone());
+        let deferred: DeferredStart = Arc::new(move |ctx, may_run| {
+            let (options, args) = later.clone();
+            ctx.runtime().start_later::<S>(options, async move { may_run.await.then(|| args()) })
+        });
+        let child = Self::from_fn(id, move |ctx| {
             let (options, args) = (options.clone(), args());
             Box::pin(async move {
                 let server = ctx.start_link_with::<S>(options, args).await?;
                 Ok(server.pid().expect("a server that was started is known by its pid"))
             })
-        })
+        });
+        Self { deferred: Some(deferred), ..child }
     }
 
     /// A supervisor below this one.
@@ -130,6 +153,7 @@ impl ChildSpec {
             shutdown: Shutdown::Timeout(SHUTDOWN_TIMEOUT),
             kind: ChildKind::default(),
             start: Arc::new(start),
+            deferred: None,
         }
     }
 

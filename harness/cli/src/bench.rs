@@ -9,7 +9,7 @@ use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_scenario::document::{Machine, revision};
 use regatta_scenario::exit;
 
-use super::output::{Outputs, Progress};
+use super::output::{Outputs, Progress, keep};
 
 /// Measure latency, throughput and costs of load scenarios.
 #[derive(Debug, Args)]
@@ -37,6 +37,7 @@ pub(super) struct BenchArgs {
 
 impl BenchArgs {
     pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+        self.outputs.check()?;
         let results = results::folder();
         let read = |name: &Option<String>| name.as_ref().map(|name| store::read(&results, name)).transpose();
         let (baseline, stored) = (read(&self.baseline)?, read(&self.stored)?);
@@ -59,20 +60,26 @@ impl BenchArgs {
             self.outputs.write(&benchmark, &benchmark.report(), None, terminal)?;
             return Ok(exit::PASS);
         }
-        self.save.as_deref().map_or(Ok(()), store::check_name)?;
+        self.save.as_deref().map_or(Ok(()), |name| store::check_place(&results, name))?;
         let suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
         let mut measurement = {
             let mut progress = Progress::new(terminal);
             measure(&suite, &results, &self.plan, &mut |text| progress.show(text))?
         };
         compare(&mut measurement.benchmark);
-        let run = match &self.save {
-            Some(name) => RunFolder::named(&results, name)?,
-            None => RunFolder::unique(&results, &revision())?,
-        };
-        store::write(&run, &mut measurement)?;
-        let (folder, benchmark) = (run.finish()?, &measurement.benchmark);
-        self.outputs.write(benchmark, &benchmark.report(), Some(&folder), terminal)?;
+        let folder = keep(terminal, || {
+            let run = match &self.save {
+                Some(name) => RunFolder::named(&results, name)?,
+                None => RunFolder::unique(&results, &revision())?,
+            };
+            store::write(&run, &mut measurement)?;
+            Ok(run.finish()?)
+        });
+        let benchmark = &measurement.benchmark;
+        self.outputs.write(benchmark, &benchmark.report(), folder.as_deref(), terminal)?;
+        if self.save.is_some() && folder.is_none() {
+            return Ok(exit::INTERNAL);
+        }
         Ok(if benchmark.failures.is_empty() { exit::PASS } else { exit::INVALID })
     }
 }

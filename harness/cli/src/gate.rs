@@ -9,7 +9,7 @@ use regatta_perf::results::{self, RunFolder, write_text};
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_perf::{Error, self_test};
 
-use super::output::{Outputs, Progress};
+use super::output::{Outputs, Progress, keep};
 
 /// Compare this build with another one, and fail if it is worse.
 #[derive(Debug, Args)]
@@ -38,6 +38,8 @@ pub(super) struct GateArgs {
 
 impl GateArgs {
     pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+        self.outputs.check()?;
+        self.junit.as_deref().map_or(Ok(()), results::check_writable)?;
         let suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
         let needs_speed = self.self_test || self.plan.runs(Tier::Counts) || self.plan.runs(Tier::Paired);
         if needs_speed && !suite.info.machine.optimised {
@@ -61,13 +63,12 @@ impl GateArgs {
         if let Some(path) = &self.junit {
             write_text(path, &report.junit())?;
         }
-        let folder = if results.is_dir() {
+        let store = || {
             let run = RunFolder::unique(&results, &format!("gate-{}", gate.origin.revision))?;
             gate.store(run.path())?;
-            Some(run.finish()?)
-        } else {
-            None
+            Ok(run.finish()?)
         };
+        let folder = if results.is_dir() { keep(terminal, store) } else { None };
         self.outputs.write(&gate, &report, folder.as_deref(), terminal)?;
         Ok(gate.verdict.exit_code())
     }
@@ -81,7 +82,7 @@ impl GateArgs {
         self.outputs.write(&test, &test.report(), None, terminal)?;
         let results = results::folder();
         if results.is_dir() {
-            test.store(&results)?;
+            keep(terminal, || Ok(test.store(&results)?));
         }
         Ok(test.exit_code())
     }

@@ -7,7 +7,7 @@ use clap::Args;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_perf::Error;
 use regatta_perf::report::{PAGE, Report};
-use regatta_perf::results::write_text;
+use regatta_perf::results::{check_writable, write_text};
 
 /// Files that a report is written to.
 #[derive(Debug, Args)]
@@ -25,6 +25,12 @@ pub(super) struct Outputs {
 }
 
 impl Outputs {
+    /// Checks that the requested files can be written.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        let json = self.json.iter().filter(|path| *path != Path::new("-"));
+        json.chain(&self.markdown).chain(&self.html).try_for_each(|path| check_writable(path))
+    }
+
     /// Shows the report on the terminal and writes the requested files. `folder` is that of the run, if it has one.
     pub(super) fn write(
         &self,
@@ -57,6 +63,11 @@ impl Outputs {
         }
         Ok(())
     }
+}
+
+/// Stores a run. A failure is only a warning, so that the report is still shown.
+pub(super) fn keep<T>(terminal: &mut Terminal<'_>, store: impl FnOnce() -> Result<T, Error>) -> Option<T> {
+    store().inspect_err(|error| writeln!(terminal.err, "warning: this run is not kept: {error}")).ok()
 }
 
 /// Says why a verb has no result, and returns its exit code.

@@ -133,7 +133,7 @@ pub fn run(
 ) -> Result<GateResult, Error> {
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
-    if plan.base.is_some() && !counts && !paired {
+    if plan.base.is_some() && plan.tiers.is_empty() && !counts && !paired {
         let why = format!("a base is compared by paired gates, and there is neither {COUNTS} nor {PAIRED}");
         return Err(why.into());
     }
@@ -153,7 +153,7 @@ pub fn run(
         paired: None,
         self_test,
     };
-    if let Some(revision) = &plan.base {
+    if let Some(revision) = plan.base.as_ref().filter(|_| counts || paired) {
         progress(&format!("building {revision}"));
         let base = suite.at(revision)?;
         gate.base_commit = Some(base.commit);

@@ -8,12 +8,14 @@ use std::path::{Component, Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use regatta_scenario::document::{Machine, revision};
-use regatta_scenario::files;
 use regatta_scenario::shell::quoted;
+use regatta_scenario::{files, name_text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use time::OffsetDateTime;
+
+use crate::Error;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
 pub trait Document: Serialize + DeserializeOwned {
@@ -100,6 +102,14 @@ pub fn write_text(path: &Path, text: &str) -> io::Result<()> {
     files::write(path, text).map_err(|error| named(path, &error))
 }
 
+/// Checks that a file that was asked for can be written, before anything is measured for it.
+///
+/// # Errors
+/// Why it cannot.
+pub fn check_writable(path: &Path) -> Result<(), Error> {
+    files::check_writable(path).map_err(|error| format!("cannot write `{}`: {error}", name_text(path)).into())
+}
+
 /// Writes a file with a JSON value on each line; none without lines.
 ///
 /// # Errors
@@ -123,7 +133,7 @@ pub fn scenario_name(results: &Path, file: &Path) -> String {
     let (project, file) = (real(project.parent().unwrap_or(&project)), real(file));
     let path = file.strip_prefix(&project).unwrap_or(&file).with_extension("");
     let names = path.components().filter(|component| matches!(component, Component::Normal(_)));
-    names.map(|name| name.as_os_str().to_string_lossy()).collect::<Vec<_>>().join("/")
+    names.map(|name| name_text(Path::new(&name))).collect::<Vec<_>>().join("/")
 }
 
 /// The file of a run's folder that holds its document.
@@ -203,6 +213,9 @@ impl RunFolder {
         let folder = run_folder(&self.results, &self.name);
         let replaced = replaced_folder(&self.results, &self.name);
         let rename = || {
+            // Two runs of one name take their turns.
+            let lock = fs::File::open(self.results.join("runs"))?;
+            lock.lock()?;
             match fs::rename(self.path(), &folder) {
                 Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {
                     remove(&replaced)?;

@@ -22,9 +22,10 @@ pub fn project() -> PathBuf {
 /// # Errors
 /// The file cannot be written, or is read-only. An earlier one is unchanged.
 pub fn write(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
+    let is_descriptor = ["/dev/stdout", "/dev/stderr", "/dev/fd"].iter().any(|name| path.starts_with(name));
     let earlier = match OpenOptions::new().append(true).open(path) {
         // A pipe or device cannot be replaced, nor can what a descriptor stands for.
-        Ok(mut file) if path.starts_with("/dev") || !file.metadata()?.is_file() => {
+        Ok(mut file) if is_descriptor || !file.metadata()?.is_file() => {
             return file.write_all(content.as_ref());
         }
         Ok(file) => Some(file.metadata()?.permissions()),

@@ -9,6 +9,7 @@ mod prompt;
 mod replay;
 mod run;
 mod shrink;
+mod stdout;
 mod terminal;
 mod verbs;
 

@@ -12,6 +12,7 @@ use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
 use regatta_scenario::{Scenario, World, exit, files, name_text};
 
 use super::prompt::Prompt;
+use super::stdout;
 use super::terminal::{Failure, Terminal, plural};
 use crate::report::folder;
 use crate::report::json::document;
@@ -130,7 +131,8 @@ impl Run {
                 let message = format!("--in-turns is for real time, and `{title}` would run in sim");
                 return Err(Failure::usage(message));
             }
-            options.in_turns = true;
+            let output = stdout::duplicate().map_err(|error| Failure::new(exit::INTERNAL, error))?;
+            options.turns = Some(Arc::new(output));
         }
         options.breakpoint = self.breakpoint(&selected).map_err(Failure::usage)?;
         let jobs = self.jobs(&selected);
@@ -187,6 +189,11 @@ impl Run {
         }
     }
 
+    /// Whether the document goes to the standard output, for another program.
+    fn prints_json(&self) -> bool {
+        self.json.as_deref() == Some(Path::new("-"))
+    }
+
     /// How often each scenario runs.
     fn times(&self) -> usize {
         let seeds = self.seeds.as_ref().map_or(1, |seeds| seeds.end - seeds.start);
@@ -217,7 +224,8 @@ impl Run {
         let names = jobs.iter().map(|job| job.scenario.full_title().chars().count());
         let width = names.chain(deselected.iter().map(|left| left.name.chars().count())).max().unwrap_or(0);
         // A document on the standard output moves the report to the standard error.
-        let to_err = self.json.as_deref() == Some(Path::new("-"));
+        let to_err = self.prints_json();
+        let _reserved = to_err.then(stdout::Reserved::new);
         let out = if to_err { &mut terminal.err } else { &mut terminal.out };
         // The prompt must not be overwritten.
         out.live &= self.break_at.is_none();
@@ -264,16 +272,16 @@ impl Run {
             .map_err(|error| Failure::new(exit::INTERNAL, error))?
             + "\n";
         let results = files::project().join("results");
-        if results.is_dir() {
+        if results.is_dir() && !self.prints_json() {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            let copy = results.join(format!("runs/{}.json", now.as_millis()));
+            let copy = results.join(format!("runs/{}-{}.json", now.as_millis(), std::process::id()));
             if let Err(error) = files::write(&copy, &json) {
                 let why = format!("`{}` cannot be written: {error}", name_text(&copy));
                 writeln!(terminal.err, "warning: this run is not kept: {why}");
             }
         }
         match self.json.as_deref() {
-            Some(path) if path == Path::new("-") => terminal.out.write_raw(&json),
+            Some(_) if self.prints_json() => terminal.out.write_raw(&json),
             Some(path) => files::write(path, &json).map_err(|error| Failure::write(path, error))?,
             None => {}
         }

@@ -75,11 +75,9 @@ impl ScenarioRunner {
     /// Waits for the run's next turn if it takes turns with others. Concurrent loads have one after the
     /// other.
     async fn take_turn(&self) -> Result<Option<MutexGuard<'_, ()>>, StepError> {
-        if !self.session.options.in_turns {
-            return Ok(None);
-        }
+        let Some(output) = self.session.options.turns.clone() else { return Ok(None) };
         let turn = self.turn.lock().await;
-        let take = || take_turn(&mut io::stdin().lock(), &mut io::stdout());
+        let take = move || take_turn(&mut io::stdin().lock(), &mut &*output);
         let taken = tokio::task::spawn_blocking(take).await;
         if taken.unwrap_or(false) { Ok(Some(turn)) } else { Err("there are no more turns".into()) }
     }

@@ -32,9 +32,9 @@ pub struct RunOptions {
     pub time_factor: Option<NonZeroU32>,
     /// Where the run stops for commands. In real time it has no timeout then.
     pub breakpoint: Option<Breakpoint>,
-    /// Whether the run takes turns with others that measure, over the standard input and output. It has no
-    /// timeout then, and cannot be simulated.
-    pub in_turns: bool,
+    /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard
+    /// input. It has no timeout then, and cannot be simulated.
+    pub turns: Option<Arc<std::fs::File>>,
     /// Becomes `true` when the run has to stop.
     pub stop: Option<watch::Receiver<bool>>,
 }

@@ -56,7 +56,8 @@ impl ScenarioRunner {
     /// Plays the scenario to its end, and completes the report.
     pub(super) async fn play(self: Arc<Self>, mut report: RunReport) -> RunReport {
         let Session { scenario, options, cluster, results, .. } = &*self.session;
-        let waits = (options.breakpoint.is_some() || options.in_turns) && self.session.world != World::Sim;
+        let waits =
+            (options.breakpoint.is_some() || options.turns.is_some()) && self.session.world != World::Sim;
         let within = if waits { TIMEOUT_INTERACTIVE } else { scenario.timeout };
         let monitor = self.monitor.clone();
         let observing = self.session.cluster.spawn(async move { monitor.watch().await });

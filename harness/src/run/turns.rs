@@ -14,7 +14,7 @@ use regatta_scenario::document::{GO, READY};
 /// are no more.
 pub(super) fn take_turn(input: &mut impl BufRead, output: &mut impl Write) -> bool {
     let mut line = String::new();
-    let asked = writeln!(output, "{READY}").and_then(|()| output.flush());
+    let asked = output.write_all(format!("{READY}\n").as_bytes());
     asked.is_ok() && input.read_line(&mut line).is_ok() && line.trim() == GO
 }
 

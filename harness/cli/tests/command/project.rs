@@ -174,6 +174,9 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
     project.commit();
     project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 80;\n");
     project.commit();
+    // As after a cache was restored, and in a hook of Git.
+    project.write("repo/service/target/gate/tree/.git", "gitdir: gone");
+    let index = project.path("repo/.git/index");
     // With a platform, Cargo builds into another folder: what is compared must not be a program that an earlier gate left.
     let rustc = Command::new("rustc").arg("-vV").output().expect("it starts");
     let rustc = String::from_utf8_lossy(&rustc.stdout).into_owned();
@@ -185,6 +188,7 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
         ("HEAD~1", None, 100.0, 3),
     ] {
         let mut gate = project.regatta(&["gate", "--base", base, "--blocks", "12", "--json", "-"]);
+        gate.env("GIT_INDEX_FILE", &index);
         let output =
             gate.envs(platform.map(|platform| ("CARGO_BUILD_TARGET", platform))).output().expect("it runs");
         assert_eq!(output.status.code(), Some(code), "{base} on {platform:?}: {}", text(&output));
@@ -192,6 +196,7 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
         assert_eq!(metric["series"]["base"][0].as_f64(), Some(work), "{base} on {platform:?}: {metric}");
         assert_eq!(metric["series"]["head"][0].as_f64(), Some(130.0), "{metric}");
     }
+    project.git(&["diff", "--cached", "--quiet"]);
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! What is measured, kept and compared: exact values that repeat, and runs that are stored.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -113,6 +115,58 @@ fn a_run_is_kept_whole_and_stands_beside_another() {
     let output = regatta(folder.path(), &["--baseline", "nothing", "bench"], &[]);
     assert_eq!(output.status.code(), Some(64), "{}", text(&output));
     assert!(text(&output).contains("stored runs: after, before"), "{}", text(&output));
+}
+
+/// Writes a short scenario with exact values, whose echo makes so many allocations more.
+fn short(path: &Path, allocations: usize) {
+    let text = EXACT
+        .replace("2000", "32")
+        .replace("ARGS", &format!("args = {{ work_allocations = {allocations} }}"));
+    scenario::files::write(path, text).expect("written");
+}
+
+#[test]
+fn each_file_has_its_accepted_values_and_each_command_its_folder() {
+    let folder = tempdir();
+    let files: [&[u8]; 4] = [b"svc1/load/path.toml", b"svc2/load/path.toml", b"l\xff.toml", b"l\xfe.toml"];
+    for (allocations, file) in files.iter().enumerate() {
+        short(&folder.path().join(OsStr::from_bytes(file)), allocations);
+    }
+    let passes = |arguments: &[&[u8]]| {
+        let arguments = arguments.iter().map(|argument| OsStr::from_bytes(argument));
+        let output =
+            Command::new(PROGRAM).args(arguments).current_dir(folder.path()).output().expect("it starts");
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output));
+    };
+    passes(&[b"gate", b"--accept", b"."]);
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| passes(&[b"bench", b"--rounds=1", files[2]]));
+            scope.spawn(|| passes(&[b"gate", b"--base=HEAD", b"--tiers=exact", files[0], files[3]]));
+        }
+    });
+    let runs = fs::read_dir(folder.path().join("results/runs")).expect("a folder").flatten();
+    assert_eq!(runs.filter(|run| run.path().join("manifest.json").is_file()).count(), 5);
+    assert_eq!(scenario::discover([folder.path()]).expect("files").len(), 4, "stored copies are left out");
+}
+
+#[test]
+fn a_measurement_that_cannot_be_kept_is_reported_all_the_same() {
+    let folder = tempdir();
+    short(&folder.path().join("a.toml"), 0);
+    let ends = |arguments: &[&str], code, part| {
+        let output = regatta(folder.path(), arguments, &["a.toml"]);
+        assert!(output.status.code() == Some(code) && text(&output).contains(part), "{}", text(&output));
+    };
+    let runs = folder.path().join("results/runs");
+    scenario::files::write(&runs.join("notes/mine.txt"), "").expect("written");
+    ends(&["--save=notes", "bench"], 64, "is not a stored run");
+    // Not even root can write below a file.
+    fs::remove_dir_all(&runs).and_then(|()| fs::write(&runs, "")).expect("replaced");
+    ends(&["--rounds=1", "bench"], 0, "this run is not kept");
+    ends(&["--accept", "gate"], 0, "this run is not kept");
+    ends(&["--save=before", "bench"], 64, "cannot write");
+    ends(&["--junit=results/runs/j.xml", "gate"], 64, "cannot write");
 }
 
 #[test]

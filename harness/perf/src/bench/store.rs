@@ -11,12 +11,24 @@ use crate::Error;
 use crate::results::{self, MANIFEST, RunFolder, replaced_folder, run_folder, write_lines, write_text};
 
 /// Checks that a run can have this name, which is that of a folder.
+fn check_name(name: &str) -> Result<(), Error> {
+    let is_folder = !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\\']);
+    if is_folder { Ok(()) } else { Err(format!("`{name}` cannot be the name of a run").into()) }
+}
+
+/// Checks that a run can be stored under this name, and would replace nothing but an earlier run.
 ///
 /// # Errors
 /// It cannot.
-pub fn check_name(name: &str) -> Result<(), Error> {
-    let is_folder = !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\\']);
-    if is_folder { Ok(()) } else { Err(format!("`{name}` cannot be the name of a run").into()) }
+pub fn check_place(results: &Path, name: &str) -> Result<(), Error> {
+    check_name(name)?;
+    let folder = run_folder(results, name);
+    if folder.exists() && !folder.join(MANIFEST).is_file() {
+        return Err(
+            format!("`{}` exists and is not a stored run; choose another name", folder.display()).into()
+        );
+    }
+    results::check_writable(&folder.join(MANIFEST))
 }
 
 /// Writes everything about a benchmark into the folder of a run, and gives it the name of that.

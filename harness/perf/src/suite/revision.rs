@@ -59,16 +59,26 @@ fn check_out(root: &Path, tree: &Path, commit: &str) -> Result<(), Error> {
     if is_tree {
         git(tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
     } else {
+        // A build folder from a cache has the working tree of another clone.
+        if tree.exists() {
+            fs::remove_dir_all(tree)?;
+        }
         // Git may still list a working tree whose folder was deleted.
         git(root, &["worktree", "prune"])?;
         git(root, &["worktree", "add", "--quiet", "--force", "--detach", &path, commit])?;
     }
     git(tree, &["clean", "--quiet", "-ffdx"])?;
+    git(tree, &["submodule", "--quiet", "update", "--init", "--recursive", "--force"])?;
     Ok(())
 }
 
 fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
-    let output = Command::new("git").current_dir(folder).args(arguments).output();
+    let mut git = Command::new("git");
+    // Git sets these for its hooks. A checkout of the base would change the user's own index or branch.
+    for variable in ["GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"] {
+        git.env_remove(variable);
+    }
+    let output = git.current_dir(folder).args(arguments).output();
     let output = output.map_err(|error| Error::Usage(format!("cannot start `git`: {error}")))?;
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())

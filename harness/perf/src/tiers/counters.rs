@@ -95,7 +95,7 @@ impl Counter {
         };
         let arm = Arm { program: program.clone(), scenario: scenario.to_owned(), world: Some(world) };
         let command = arm.command(1);
-        tool.arg(command.get_program()).args(command.get_args()).current_dir(std::env::temp_dir());
+        tool.arg(command.get_program()).args(command.get_args());
         tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut trial = Trial::start(&mut tool, program.stop())?;
         trial.wait(COUNT_TIMEOUT)?;

@@ -77,10 +77,12 @@ pub(crate) fn compare(
     let mut counts = Counts::default();
     for metric in &metrics {
         progress(&format!("counting {}", metric.name));
-        let is_possible = Counter::of(&metric.name).check();
-        match is_possible.and_then(|()| decide(metric, base, &head.program, &lengths, &lengths)) {
+        let counter = Counter::of(&metric.name);
+        match counter.check().and_then(|()| decide(metric, base, &head.program, &lengths, &lengths)) {
             Ok(result) => counts.metrics.push(result),
             Err(error @ Error::Trial(TrialError::Interrupted)) => return Err(error),
+            // The tool works with the base, so the head is at fault.
+            Err(error) if counter.count(base, &lengths).is_ok() => return Err(error),
             Err(why) => counts.unsupported.push(format!("{}: {why}", metric.name)),
         }
     }

@@ -1,15 +1,15 @@
 //! One trial: a program runs a scenario in a process of its own and reports what it measured.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use regatta_scenario::World;
 use regatta_scenario::document::{GO, Outcome, READY, ScenarioResult};
-use regatta_scenario::{World, files};
 use serde::Deserialize;
 use thiserror::Error;
 
@@ -92,11 +92,6 @@ impl Arm {
         if let Some(world) = self.world {
             command.args(["--world", world.name()]);
         }
-        // In a project with a folder `results`, every trial would leave a file there. A failed one is explained in the project.
-        let explained = std::env::var_os("REGATTA_RESULTS").map(PathBuf::from);
-        let explained = explained.unwrap_or_else(|| files::project().join("target/regatta"));
-        command.env("REGATTA_RESULTS", std::path::absolute(&explained).unwrap_or(explained));
-        command.current_dir(std::env::temp_dir());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
@@ -140,9 +135,13 @@ impl Trial {
             TrialError::Start { program, source }
         })?;
         let stdout = BufReader::new(child.stdout.take().expect("the output is piped"));
-        let stderr = child.stderr.take().expect("the output is piped");
+        let mut stderr = child.stderr.take().expect("the output is piped");
         // Each pipe has its own reader, since a full one would block the process.
-        let messages = thread::spawn(|| io::read_to_string(stderr).unwrap_or_default());
+        let messages = thread::spawn(move || {
+            let mut bytes = Vec::new();
+            let _partial = stderr.read_to_end(&mut bytes);
+            String::from_utf8_lossy(&bytes).into_owned()
+        });
         let (sender, lines) = mpsc::channel();
         // Sending fails if the trial has been dropped.
         thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));

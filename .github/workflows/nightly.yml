@@ -71,6 +71,8 @@ jobs:
         run: cargo test --locked
         working-directory: examples/own-cluster
       - run: target/release/regatta run scenarios --world sim --seeds 0..200
+      - name: each seed repeats
+        run: target/release/regatta run scenarios --long --world sim --seeds 0..20 --twice
       - name: engines alone, over chaos
         run: cargo test --release --locked -p regatta --test protocol chaos
         env:

@@ -28,6 +28,7 @@ impl Server for Office {
     type Cast = ();
 
     async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        println!("the office is open");
         Ok(Self::default())
     }
 

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use own_cluster::{Office, Order};
-use regatta_harness::behaviour::message::Kind;
-use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
+use regatta_harness::behaviour::Behaviours;
 use regatta_harness::history::{EventKind, History};
 use regatta_harness::load::allocation::Counting;
 
@@ -15,27 +14,13 @@ static ALLOCATOR: Counting = Counting;
 
 fn main() -> ExitCode {
     let mut behaviours = Behaviours::default();
-    // As a `behaviour` of a `[[process]]`, and as a `factory` of a `spawn` step.
-    behaviours.add("office", office);
+    // As a `behaviour` of a `[[process]]`, and as a `factory` of a `spawn` step. Each request is an order.
+    behaviours.add_server_proxy::<Office>("office", |_| (), |_| Order { tickets: 1 });
     behaviours.add_checker("a-reply-for-each-request", replies);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios"), behaviours)
 }
 
-/// The office of this crate behind the harness's mailbox, which checks order, size and checksum of what comes. Each request
-/// of a scenario is an order of one ticket.
-async fn office(mut inbox: Inbox, _setup: Setup) {
-    let office = inbox.context.start_link::<Office>(()).await.expect("an office starts");
-    while let Some(message) = inbox.next().await {
-        if message.kind == Kind::Request {
-            // An office that fails ends this process too, as they are linked.
-            let Ok(ticket) = inbox.context.call(&office, Order { tickets: 1 }).await else { continue };
-            let reply = message.reply(inbox.context.pid(), Some(ticket.to_string().as_bytes()));
-            inbox.send(message.from, reply).await;
-        }
-    }
-}
-
-/// Nobody is answered twice, and nobody who did not ask.
+/// No request is answered twice, and no reply comes without a request.
 fn replies(history: &History) -> Result<(), String> {
     let mut open: BTreeMap<_, u64> = BTreeMap::new();
     for event in &history.events {

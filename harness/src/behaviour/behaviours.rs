@@ -11,6 +11,7 @@ use regatta_scenario::Vocabulary;
 
 use super::finder::{FINDER, finder};
 use super::inbox::Inbox;
+use super::message::{Kind, Message};
 use super::setup::{HARNESS_LABEL, Setup, SpawnArgs};
 use super::{basic, caller, client, mixer, names, register, server, supervisor, watcher};
 use crate::history::{self, Checker, History};
@@ -95,7 +96,7 @@ impl Behaviours {
     /// Adds a server as a behaviour, or replaces the behaviour with this name. `args` makes the argument of its `init`.
     ///
     /// The process is the server itself, so that other processes can call it by the names that the scenario gives it. It
-    /// does not answer the steps `call` and `send`, nor loads. For those, add a behaviour that calls the server.
+    /// does not answer the steps `call` and `send`, nor loads. For those, use [`add_server_proxy`](Self::add_server_proxy).
     pub fn add_server<S: Server>(
         &mut self,
         name: impl Into<String>,
@@ -111,6 +112,19 @@ impl Behaviours {
             setup.shared.enter(&setup.label, pid);
             pid
         });
+    }
+
+    /// Adds a server that steps and loads can call, or replaces the behaviour with this name.
+    ///
+    /// The process is a proxy, which starts the server and is linked to it. For each message, it calls the server
+    /// with what `call` makes of it. A request gets the server's reply as JSON, and none if the call fails.
+    pub fn add_server_proxy<S: Server>(
+        &mut self,
+        name: impl Into<String>,
+        args: impl Fn(&Setup) -> S::Args + Send + Sync + 'static,
+        call: impl Fn(&Message) -> S::Call + Clone + Send + Sync + 'static,
+    ) {
+        self.add(name, move |inbox, setup| proxy::<S>(inbox, args(&setup), call.clone()));
     }
 
     fn insert(&mut self, name: String, start: impl Fn(&Runtime, Setup) -> Pid + Send + Sync + 'static) {
@@ -162,6 +176,23 @@ impl Behaviours {
 impl fmt::Debug for Behaviours {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.all.keys()).finish()
+    }
+}
+
+async fn proxy<S: Server>(mut inbox: Inbox, args: S::Args, call: impl Fn(&Message) -> S::Call) {
+    // The report lists a server that fails to start.
+    let Ok(server) = inbox.context.start_link::<S>(args).await else { return };
+    while let Some(message) = inbox.next().await {
+        let request = call(&message);
+        let body = inbox.context.call(&server, request).await.map(|reply| serde_json::to_vec(&reply));
+        match body {
+            Ok(body) if message.kind == Kind::Request => {
+                let reply = message.reply(inbox.context.pid(), Some(&body.unwrap_or_default()));
+                inbox.send(message.from, reply).await;
+            }
+            Ok(_) => {}
+            Err(error) => tracing::warn!(%error, "a call of the proxy failed"),
+        }
     }
 }
 

@@ -15,6 +15,8 @@ use super::tally::Tally;
 
 /// Missing sequence numbers of one sender that are remembered.
 const MISSING_MAX: usize = 65_536;
+/// Longer than any run, and short enough to be added to the time.
+const TIMEOUT_MAX: Duration = Duration::from_secs(1 << 30);
 /// Ended monitors that are remembered.
 const ENDED_MONITORS_MAX: usize = 256;
 
@@ -84,7 +86,7 @@ impl Inbox {
     /// # Errors
     /// [`ReceiveTimeout`] if no message arrives in time.
     pub async fn next_within(&mut self, timeout: Duration) -> Result<Option<Message>, ReceiveTimeout> {
-        self.next_until(Instant::now() + timeout).await
+        self.next_until(Instant::now() + timeout.min(TIMEOUT_MAX)).await
     }
 
     /// Like [`next_within`](Self::next_within), with a deadline.

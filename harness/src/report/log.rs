@@ -6,13 +6,32 @@ use std::time::Duration;
 use crate::history::line_time;
 use crate::run::Artifacts;
 
+/// Lines of the service that a report shows.
+const SERVICE_LINES_MAX: usize = 20;
+
 /// Each line with its time, its node and the number of the step.
 pub(super) fn merged(artifacts: &Artifacts) -> String {
+    select(artifacts, |_| true)
+}
+
+/// The same for the last lines that the service itself has logged.
+pub(super) fn of_service(artifacts: &Artifacts) -> String {
+    let is_library = |word: &str| {
+        let libraries = ["regatta", "regatta_proto", "regatta_harness", "quinn_proto", "quinn_udp", "rustls"];
+        word.ends_with(':') && word.split(':').next().is_some_and(|name| libraries.contains(&name))
+    };
+    let text = select(artifacts, |line| line_time(line).is_some() && !line.split(' ').any(is_library));
+    let earlier = text.lines().count().saturating_sub(SERVICE_LINES_MAX);
+    let note = (earlier > 0).then(|| format!("… and {earlier} earlier lines in log.txt\n"));
+    note.unwrap_or_default() + &text.split_inclusive('\n').skip(earlier).collect::<String>()
+}
+
+fn select(artifacts: &Artifacts, is_wanted: impl Fn(&str) -> bool) -> String {
     let mut lines = Vec::new();
     for (node, log) in &artifacts.logs {
         // A line without a time belongs to the one before it: a panic, or what a process prints.
         let mut at = Duration::ZERO;
-        for line in log.lines() {
+        for line in log.lines().filter(|line| is_wanted(line)) {
             let (time, text) = line_time(line).map_or((None, line), |(time, text)| (Some(time), text));
             at = time.unwrap_or(at);
             lines.push((at, node, text));
@@ -33,6 +52,15 @@ pub(super) fn merged(artifacts: &Artifacts) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_report_shows_the_lines_of_the_service_only() {
+        let log = "0.100000  INFO node{name=n1}: regatta::cluster::host: connection up\n\
+                   0.200000  WARN regatta_shop::till: no paper\n";
+        let artifacts =
+            Artifacts { logs: [("n1".to_owned(), log.to_owned())].into(), ..Artifacts::default() };
+        assert_eq!(of_service(&artifacts), "    0.200000  n1  start     WARN regatta_shop::till: no paper\n");
+    }
 
     #[test]
     fn lines_are_ordered_by_time_and_the_rest_of_an_entry_stays_with_it() {

@@ -7,7 +7,7 @@ use regatta_scenario::document::{Deselected, Outcome};
 use regatta_scenario::{World, name_text};
 
 use super::output::Output;
-use super::{commands, processes, tables};
+use super::{commands, log, processes, tables};
 use crate::run::{Job, RunReport};
 
 /// From this number of runs on, progress is a bar instead of names.
@@ -188,6 +188,12 @@ impl<'a, 'o> Reporter<'a, 'o> {
         if count > 0 {
             self.labelled("processes that ended abnormally", "");
             self.quote(&processes::exits(report));
+        }
+        if let Some(lines) =
+            report.artifacts.as_deref().map(log::of_service).filter(|lines| !lines.is_empty())
+        {
+            self.labelled("what the service logged", "");
+            self.quote(&lines);
         }
     }
 

@@ -71,6 +71,7 @@ impl ScenarioRunner {
                 self.session.find(finding(Outcome::Interrupted, "interrupted", self.position().1));
                 report.findings = std::mem::take(&mut results.lock().findings);
                 (report.exits, report.exits_left_out) = self.session.exits();
+                report.waits = self.monitor.waits();
                 cluster.abandon();
                 return report;
             }

@@ -592,6 +592,7 @@ fn a_run_that_hangs_names_the_processes_that_wait_for_each_other() {
     waits.sort_unstable();
     assert_eq!(waits, expected, "{:#?}", report.waits);
     assert!(report.waits.iter().all(|wait| wait.step.is_some_and(|step| step >= 2)), "{:#?}", report.waits);
+    assert!(report.artifacts.expect("it is explained").logs["n2"].contains("calls the first server"));
 }
 
 #[test]
@@ -607,4 +608,17 @@ fn a_run_that_passes_reports_abnormal_exits_and_keeps_the_log() {
     assert!(exit.reason.contains("no paper on n2") && exit.step == Some(3), "{exit:?}");
     let artifacts = report.artifacts.expect("it is explained");
     assert!(artifacts.logs["n2"].contains("no paper on n2"), "{}", artifacts.logs["n2"]);
+}
+
+#[test]
+fn a_simulation_with_retry_tokens_repeats_at_another_real_time() {
+    let text = include_str!("../../../scenarios/connections/cross-dials.toml");
+    let scenario =
+        Arc::new(load_str("x.toml", text, &Vocabulary::default()).expect("no mistake").swap_remove(0));
+    let digest =
+        || run(scenario.clone(), World::Sim, &RunOptions { seed: 1, ..RunOptions::default() }).digest;
+    let first = digest();
+    // A token has a time in whole seconds.
+    std::thread::sleep(Duration::from_secs(1));
+    assert_eq!(digest(), Some(first.expect("a simulation has one")));
 }

@@ -15,11 +15,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 pub(super) struct Calls(Mutex<(Option<Duration>, Vec<LongCall>)>);
 
 impl Agent {
-    /// The calls that processes have waited for long. A run that measures does not look for them.
+    /// The calls that processes have waited for long.
     pub(super) fn long_calls(&self) -> Vec<LongCall> {
-        if !self.context.settings.records {
-            return Vec::new();
-        }
         let now = self.context.shared.recorder.now();
         let mut last = self.calls.0.lock();
         if last.0.is_none_or(|at| now >= at + LOOK_EVERY) {

@@ -23,6 +23,8 @@ pub struct Verdict {
     closed: bool,
     /// The observation that explains a failure.
     broken_by: Option<Arc<Observation>>,
+    /// The last observation, and the value of the condition in it. Most observations change nothing.
+    last: Option<(Arc<Observation>, Option<bool>)>,
 }
 
 /// The time in which an expectation counts.
@@ -64,8 +66,10 @@ impl Verdict {
         if self.met && matches!(expectation.rule, Rule::Sometimes(_)) {
             return false;
         }
-        let value = condition.evaluate(observation);
-        self.had_value |= value.is_ok();
+        let unchanged = self.last.take().filter(|(last, _)| last.agrees_on(observation, condition.source()));
+        let value = unchanged.map_or_else(|| condition.evaluate(observation).ok(), |(_, value)| value);
+        self.last = Some((observation.clone(), value));
+        self.had_value |= value.is_some();
         let holds = value.unwrap_or(false);
         if !holds || matches!(expectation.rule, Rule::Never(_)) {
             self.broken_by = Some(observation.clone());

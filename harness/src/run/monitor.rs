@@ -26,9 +26,7 @@ use crate::history::EventKind;
 use crate::load::allocation::uncounted;
 use crate::world::words;
 
-/// How often the cluster is observed if nothing notifies of a change, in real time.
-const EVERY: Duration = Duration::from_millis(5);
-/// The same in virtual time, where every change notifies.
+/// How often the cluster is observed in virtual time if nothing notifies of a change.
 const EVERY_SIM: Duration = Duration::from_millis(50);
 /// How often it is observed while a load runs, because that costs time that the load needs.
 const EVERY_UNDER_LOAD: Duration = Duration::from_millis(100);
@@ -92,7 +90,8 @@ impl Monitor {
     /// Observes the cluster whenever it changes.
     pub(super) async fn watch(&self) {
         let mut changes = self.session.shared.changes();
-        let every = if self.session.world == World::Sim { EVERY_SIM } else { EVERY };
+        let real = self.session.cluster.context().settings.poll_every;
+        let every = if self.session.world == World::Sim { EVERY_SIM } else { real };
         loop {
             let under_load = self.session.loads_running.load(Relaxed) > 0;
             let pause = sleep(if under_load { EVERY_UNDER_LOAD } else { every });

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use regatta::{Clock, SystemClock};
 use regatta_scenario::document::Outcome;
@@ -115,6 +115,9 @@ fn context(
             faults: records || scenario.has_faults(),
             records,
             parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
+            // A time factor stands for a busy machine, and polling is most of the work of a quiet run.
+            poll_every: Duration::from_millis(5)
+                * options.time_factor.map_or(1, |factor| factor.get().min(4)),
         },
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),

@@ -1,6 +1,7 @@
 //! What every node of a run is started with.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::Clock;
@@ -41,6 +42,8 @@ pub(crate) struct RunSettings {
     pub(crate) records: bool,
     /// What the nodes' views contain.
     pub(crate) parts: ViewParts,
+    /// How often counters are read in real time. Everything else notifies of its changes.
+    pub(crate) poll_every: Duration,
 }
 
 /// The secrets of connections, as lines of the NSS key log format.

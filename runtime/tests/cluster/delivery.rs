@@ -129,9 +129,7 @@ fn sealed(number: u32, len: usize) -> Bytes {
 
 fn is_whole(body: &[u8]) -> bool {
     let number = |at: usize| u32::from_be_bytes(body[at..at + 4].try_into().expect("four bytes"));
-    body.len() >= 8
-        && number(4) as usize == body.len()
-        && body[8..].iter().all(|byte| *byte == number(0) as u8)
+    body.len() >= 8 && number(4) as usize == body.len() && body == sealed(number(0), body.len())
 }
 
 #[test]

@@ -99,6 +99,7 @@ fn two_clusters_become_one_when_any_two_of_their_nodes_connect() {
 fn fifty_nodes_form_exactly_1225_connections_within_five_seconds() {
     let mut mesh = world(1, 50);
     mesh.path.latency = Duration::from_millis(1);
+    mesh.path.jitter = Duration::from_micros(200);
     for node in 1..50 {
         mesh.connect(node, 0);
     }
@@ -106,7 +107,10 @@ fn fifty_nodes_form_exactly_1225_connections_within_five_seconds() {
     assert!(mesh.run_until(Duration::from_secs(5), |mesh| is_full(mesh, &all)));
     assert_eq!(count_connections(&mesh), 1_225);
     mesh.run_for(SOON);
+    let first = mesh.nodes[0].engine.view();
+    assert_eq!((first.members.len(), first.cuts.len()), (50, 0));
     for node in &mesh.nodes {
+        assert_eq!(node.engine.view(), first, "as {} sees it", node.engine.id());
         let stats = node.engine.stats();
         assert_eq!((stats.connections_up, stats.connections_down, stats.handshakes_refused), (49, 0, 0));
     }

@@ -80,31 +80,6 @@ fn claim_all(mesh: &mut Mesh, each: usize, max: Duration) -> (Duration, f64) {
 }
 
 #[test]
-fn fifty_nodes_that_start_at_once_are_a_full_mesh_of_single_connections_within_five_seconds() {
-    let mut mesh = world(50);
-    let took = form(&mut mesh);
-    assert!(took <= Duration::from_secs(5), "{took:?}");
-    mesh.run_for(Duration::from_secs(2));
-    assert_eq!(connections(&mesh), 1_225);
-    assert!(
-        mesh.nodes.iter().all(|node| node.engine.stats().connections_down == 0),
-        "no connection gave way after it was up"
-    );
-}
-
-#[test]
-fn fifty_nodes_that_start_at_once_see_the_same_cluster() {
-    let mut mesh = world(50);
-    form(&mut mesh);
-    mesh.run_for(Duration::from_secs(3));
-    let first = mesh.nodes[0].engine.view();
-    assert_eq!((first.members.len(), first.cuts.len()), (50, 0));
-    for node in &mesh.nodes[1..] {
-        assert_eq!(node.engine.view(), first, "as {} sees it", node.engine.id());
-    }
-}
-
-#[test]
 fn ten_nodes_with_ten_thousand_names_each_converge_within_ten_seconds() {
     let mut mesh = world(10);
     form(&mut mesh);

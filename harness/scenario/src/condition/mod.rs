@@ -92,7 +92,8 @@ impl Condition {
 
     /// Whether the condition holds for `observation`.
     ///
-    /// # Errors [`ConditionError`] when the condition has no value. Callers count it as not met: a step, load or
+    /// # Errors
+    /// [`ConditionError`] when the condition has no value. Callers count it as not met: a step, load or
     /// process that it refers to may not exist yet.
     pub fn evaluate(&self, observation: &Observation) -> Result<bool, ConditionError> {
         Scope::new(observation).boolean(&self.expression).map_err(ConditionError)

@@ -34,6 +34,11 @@ impl Observation {
         self.variable(variable).map_or(serde_json::Value::Null, Into::into)
     }
 
+    /// Whether the variables whose names occur in this text have the same values in another observation.
+    pub(crate) fn agrees_on(&self, other: &Self, text: &str) -> bool {
+        self.variables.iter().all(|(name, value)| other.variable(name) == Some(value) || !text.contains(name))
+    }
+
     pub(super) fn variable(&self, name: &str) -> Option<&Value> {
         self.variables.get(name)
     }

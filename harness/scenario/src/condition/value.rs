@@ -31,8 +31,8 @@ impl PartialEq for Value {
             (Self::Null, Self::Null) => true,
             (Self::Bool(one), Self::Bool(other)) => one == other,
             (Self::Text(one), Self::Text(other)) => one == other,
-            (Self::List(one), Self::List(other)) => one == other,
-            (Self::Map(one), Self::Map(other)) => one == other,
+            (Self::List(one), Self::List(other)) => Arc::ptr_eq(one, other) || one == other,
+            (Self::Map(one), Self::Map(other)) => Arc::ptr_eq(one, other) || one == other,
             _ => self.compare(other) == Some(Ordering::Equal),
         }
     }

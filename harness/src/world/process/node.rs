@@ -32,8 +32,6 @@ use crate::world::tasks::leftover_tasks;
 use crate::world::udp::UdpNode;
 use crate::world::view::NodeView;
 
-/// How often a node reports when nothing notifies it of a change.
-const REPORT_EVERY: Duration = Duration::from_millis(5);
 /// How long a report waits for more changes.
 const COLLECT_FOR: Duration = Duration::from_millis(1);
 
@@ -136,7 +134,7 @@ async fn serve(
     let mut terminate = signal(SignalKind::terminate())?;
     let (replies, mut replied) = unbounded_channel();
     let mut changes = context.shared.changes();
-    let mut tick = interval(REPORT_EVERY);
+    let mut tick = interval(context.settings.poll_every);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (view, state, counts) = (Arc::default(), StateUpdate::default(), BTreeMap::new());
     let mut reporter = Reporter { context, node: &node, output, view, state, counts };

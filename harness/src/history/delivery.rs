@@ -8,11 +8,13 @@ use super::event::EventKind;
 pub(super) fn check(history: &History) -> Result<(), String> {
     // In the world `process`, a message may be recorded as sent shortly after it was recorded as received:
     // all sends are collected first. Receivers are not compared, because a name can move while a message is
-    // in flight.
-    let sent =
-        history.select(|event| if let EventKind::Sent(message) = event { Some(message) } else { None });
-    let sent: BTreeMap<_, u64> =
-        sent.map(|(_, message)| ((message.from, &message.kind, message.number), message.bytes)).collect();
+    // in flight. A sender numbers its messages to each receiver separately, so a number may have several sizes.
+    let mut sent: BTreeMap<_, Vec<u64>> = BTreeMap::new();
+    for event in &history.events {
+        if let EventKind::Sent(message) = &event.kind {
+            sent.entry((message.from, &message.kind, message.number)).or_default().push(message.bytes);
+        }
+    }
     let mut arrived = BTreeSet::new();
     let mut problems = Vec::new();
     let received =
@@ -22,8 +24,8 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         let problem = match sent.get(&key) {
             _ if !arrived.insert((key, message.to)) => "twice".to_owned(),
             None => "which nobody sent".to_owned(),
-            Some(bytes) if *bytes != message.bytes => {
-                format!("with {} bytes instead of {bytes}", message.bytes)
+            Some(sizes) if !sizes.contains(&message.bytes) => {
+                format!("with {} bytes instead of {}", message.bytes, sizes[0])
             }
             Some(_) => continue,
         };

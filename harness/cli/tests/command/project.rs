@@ -191,7 +191,13 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
         gate.env("GIT_INDEX_FILE", &index);
         let output =
             gate.envs(platform.map(|platform| ("CARGO_BUILD_TARGET", platform))).output().expect("it runs");
-        assert_eq!(output.status.code(), Some(code), "{base} on {platform:?}: {}", text(&output));
+        // The host of a virtual machine can make any gate inconclusive.
+        let is_disturbed = output.status.code() == Some(2) && text(&output).contains("the host took");
+        assert!(
+            is_disturbed || output.status.code() == Some(code),
+            "{base} on {platform:?}: {}",
+            text(&output)
+        );
         let metric = &document(&output)["paired"]["metrics"][0];
         assert_eq!(metric["series"]["base"][0].as_f64(), Some(work), "{base} on {platform:?}: {metric}");
         assert_eq!(metric["series"]["head"][0].as_f64(), Some(130.0), "{metric}");

@@ -16,6 +16,7 @@ mod protocol {
     mod formation;
     mod groups;
     mod healing;
+    mod hostile;
     mod lanes;
     mod leaving;
     mod loss;

@@ -36,6 +36,14 @@ pub const MESSAGE_BYTES_CEILING: usize = 16 * 1024 * 1024;
 /// Maximum size of a frame without its body: kind, serials, a name, a reason.
 pub const FRAME_OVERHEAD_BYTES_MAX: usize = 8 * 1024;
 
+/// Queued answers to a peer above which exit reasons are cut to [`SHORT_REASON_BYTES`]. Answers are the frames
+/// that a peer can cause at will: `Down`s, exits over links, acknowledgements and refusals.
+pub const LONG_ANSWERS_BYTES_MAX: usize = 8 * 1024 * 1024;
+/// What is left of the text or payload of an exit reason above [`LONG_ANSWERS_BYTES_MAX`].
+pub const SHORT_REASON_BYTES: usize = 32;
+/// The longest `Down` with a short reason.
+const SHORT_ANSWER_BYTES: usize = 32 + SHORT_REASON_BYTES;
+
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
 #[derive(Debug, Clone)]
 pub struct Limits {
@@ -44,6 +52,11 @@ pub struct Limits {
     pub message_bytes_max: usize,
     /// Unfinished large bodies and the frames held behind them, per peer. Default 32 MiB.
     pub reassembly_bytes_max: usize,
+    /// How long a peer with unfinished large bodies may send no signal data at all. Default 30 s.
+    pub reassembly_timeout: Duration,
+    /// Memory for all peers together: reassembly, links and monitors, control streams, and queues above their
+    /// high-water marks. Above it, the connection that holds the most is closed. Default 1 GiB.
+    pub held_bytes_max: usize,
     /// High-water mark of a connection's queue: above it, senders wait. Default 4 MiB.
     pub queue_bytes_high: usize,
     /// Low-water mark of a connection's queue: below it, waiting senders continue. Default 1 MiB.
@@ -96,7 +109,7 @@ pub struct Limits {
     /// Half-open connections from one address above which new ones from there are refused. Default 128.
     pub half_open_max_per_address: usize,
     /// Links and monitors across one connection, plus unlinks and expired spawns that the peer has not
-    /// answered. Default 1,048,576.
+    /// answered. Default 262,144.
     pub watches_per_connection_max: usize,
     /// Known other nodes, connected or not. Default 4,096.
     pub members_max: usize,
@@ -117,6 +130,8 @@ impl Default for Limits {
         Self {
             message_bytes_max: 1024 * 1024,
             reassembly_bytes_max: 32 * 1024 * 1024,
+            reassembly_timeout: Duration::from_secs(30),
+            held_bytes_max: 1024 * 1024 * 1024,
             queue_bytes_high: 4 * 1024 * 1024,
             queue_bytes_low: 1024 * 1024,
             stream_window_bytes: 1024 * 1024,
@@ -138,7 +153,7 @@ impl Default for Limits {
             half_open_max: 512,
             half_open_retry_per_address: 16,
             half_open_max_per_address: 128,
-            watches_per_connection_max: 1 << 20,
+            watches_per_connection_max: 1 << 18,
             members_max: 4_096,
             names_per_peer_max: 1 << 18,
             lease: Duration::from_secs(3),
@@ -149,6 +164,14 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// Queued answers above which a peer is disconnected. There is room for all its links and monitors to fire
+    /// at once.
+    pub(crate) fn answer_bytes_max(&self) -> usize {
+        self.watches_per_connection_max
+            .saturating_mul(SHORT_ANSWER_BYTES)
+            .saturating_add(LONG_ANSWERS_BYTES_MAX)
+    }
+
     /// The same limits with times that can be added to the current time.
     pub(crate) fn bounded(self) -> Self {
         Self {
@@ -181,7 +204,7 @@ pub struct TooLarge {
 
 /// Largest datagram that path MTU discovery tries: one page, which loopback and jumbo frames carry. Larger
 /// ones are slower on loopback.
-pub(crate) const MTU_MAX: u16 = 4_096;
+pub const MTU_MAX: u16 = 4_096;
 
 /// Longest acknowledgement delay of the peer: the minimum that QUIC allows. It bounds how late the loss of a
 /// last packet is noticed.

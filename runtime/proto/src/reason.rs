@@ -32,6 +32,15 @@ impl ExitReason {
         Self::Custom(payload.as_ref().into())
     }
 
+    /// Cuts the text or payload to at most `max` bytes.
+    pub(crate) fn truncate(&mut self, max: usize) {
+        match self {
+            Self::Panic(text) if text.len() > max => *text = text[..text.floor_char_boundary(max)].into(),
+            Self::Custom(payload) if payload.len() > max => *payload = payload[..max].into(),
+            _ => {}
+        }
+    }
+
     /// Whether the process ended as intended: [`Normal`](Self::Normal) or [`Shutdown`](Self::Shutdown).
     #[must_use]
     pub fn is_orderly(&self) -> bool {

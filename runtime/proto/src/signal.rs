@@ -7,6 +7,7 @@
 use bytes::Bytes;
 
 use crate::id::{Name, Reference};
+use crate::limits::SHORT_REASON_BYTES;
 use crate::reason::ExitReason;
 
 /// The target of a signal on the receiving node.
@@ -74,6 +75,27 @@ pub enum Signal {
         /// Why the process ended.
         reason: ExitReason,
     },
+}
+
+impl Signal {
+    /// Whether this is an [answer](crate::limits::LONG_ANSWERS_BYTES_MAX).
+    #[must_use]
+    pub const fn is_answer(&self) -> bool {
+        matches!(
+            self,
+            Self::Down { .. }
+                | Self::LinkExit(_)
+                | Self::UnlinkAck { .. }
+                | Self::Reply { result: Err(_), .. }
+        )
+    }
+
+    /// Cuts the exit reason of an answer to [`SHORT_REASON_BYTES`].
+    pub fn shorten(&mut self) {
+        if let Self::Down { reason, .. } | Self::LinkExit(reason) = self {
+            reason.truncate(SHORT_REASON_BYTES);
+        }
+    }
 }
 
 /// Why a request that reached its node got no reply.

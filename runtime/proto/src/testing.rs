@@ -173,6 +173,8 @@ pub struct Mesh {
     sent: u64,
     /// UDP payload bytes that all nodes have sent, including lost datagrams.
     pub bytes_sent: u64,
+    /// If set, collects the datagrams to addresses without a node: source, destination and content.
+    pub outbound: Option<Vec<(SocketAddr, SocketAddr, BytesMut)>>,
     random: u64,
     next_token: u64,
 }
@@ -194,6 +196,7 @@ impl Mesh {
             cut: BTreeSet::new(),
             sent: 0,
             bytes_sent: 0,
+            outbound: None,
             random: seed.wrapping_mul(2).wrapping_add(1),
             next_token: 1,
         }
@@ -428,7 +431,12 @@ impl Mesh {
         }
         for (to, data) in sent {
             self.bytes_sent += data.len() as u64;
-            let Some(to) = self.by_addr.get(&to).copied() else { continue };
+            let Some(to) = self.by_addr.get(&to).copied() else {
+                if let Some(outbound) = &mut self.outbound {
+                    outbound.push((from, to, data));
+                }
+                continue;
+            };
             let path = self.paths.get(&(index, to)).copied().unwrap_or(self.path);
             let lost = self.chance(1_000) < u64::from(path.loss_permille);
             if lost || self.cut.contains(&(index, to)) {

@@ -18,6 +18,7 @@ use std::task::Waker;
 use bytes::Bytes;
 use futures_task::ArcWake;
 use regatta_proto::id::Pid;
+use regatta_proto::limits::MTU_MAX;
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
 
@@ -234,7 +235,7 @@ impl ProcessCell {
     /// Puts a message into the mailbox and wakes the receiver.
     #[inline]
     pub(crate) fn send(self: &Arc<Self>, payload: Bytes) -> Result<(), SendError> {
-        self.put(Envelope::Message(payload)).map_err(|(error, message)| {
+        self.put(self.lock(), Envelope::Message(payload)).map_err(|(error, message)| {
             drop(message);
             error
         })
@@ -243,14 +244,32 @@ impl ProcessCell {
     /// Puts a typed message into the mailbox and wakes the receiver. A refused message is returned, so that its sender can
     /// be told why.
     pub(crate) fn post(self: &Arc<Self>, message: PendingMessage) -> Result<(), (SendError, PendingMessage)> {
-        self.put(Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
+        self.put(self.lock(), Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
             (error, message.received().expect_err("it is the typed message that was put"))
         })
     }
 
+    /// Puts a body from another node into the mailbox, as the entry that `wrap` makes of it. If the mailbox is long, a
+    /// small body is copied out of its packet, so that it holds no more memory than it counts for.
     #[inline]
-    fn put(self: &Arc<Self>, message: Envelope) -> Result<(), (SendError, Envelope)> {
+    pub(crate) fn deliver(
+        self: &Arc<Self>,
+        mut body: Bytes,
+        wrap: impl FnOnce(Bytes) -> Envelope,
+    ) -> Result<(), (SendError, Envelope)> {
         let mut state = self.lock();
+        if !state.mailbox.takes_slices(&self.own.handled) && body.len() < usize::from(MTU_MAX) {
+            body = Bytes::copy_from_slice(&body);
+        }
+        self.put(state, wrap(body))
+    }
+
+    #[inline]
+    fn put(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State>,
+        message: Envelope,
+    ) -> Result<(), (SendError, Envelope)> {
         if let Phase::Ended(_) = state.phase {
             return Err((SendError::NoProc, message));
         }

@@ -9,6 +9,7 @@ use regatta_proto::signal::{ReplyError, Signal};
 
 use super::cell::{IS_SERVER, ProcessCell};
 use super::error::SendError;
+use super::mailbox::{Envelope, Other};
 use super::pending_calls::CallEnd;
 use super::received::Received;
 use super::remote_request::RemoteRequest;
@@ -26,9 +27,14 @@ impl Runtime {
     /// [`SendError::NoProc`], or [`SendError::MailboxFull`] for a message that the mailbox refuses.
     pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
-            Signal::Message(payload) => self.send_to(to, payload),
+            Signal::Message(payload) => self.deliver_message(to, payload),
             signal => self.take(from, to, self.inner.table.find(to), signal),
         }
+    }
+
+    #[inline]
+    pub(super) fn deliver_message(&self, to: u64, payload: Bytes) -> Result<(), SendError> {
+        self.put_into(to, |cell| take_message(cell, payload))
     }
 
     /// Delivers a signal to the process that is registered under a local name.
@@ -38,7 +44,7 @@ impl Runtime {
     pub fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
         let cell = self.inner.registry.find(to);
         if let Signal::Message(payload) = signal {
-            return self.push(cell.as_ref(), payload);
+            return self.count(cell.map_or(Err(SendError::NoProc), |cell| take_message(&cell, payload)));
         }
         let serial = cell.as_ref().map_or(0, |cell| cell.serial());
         self.take(from, serial, cell, signal)
@@ -175,13 +181,21 @@ impl Runtime {
             refuse(ReplyError::NoServer);
             return Ok(());
         }
-        let message =
-            PendingMessage::new(Arc::new(RemoteRequest::new(Arc::clone(&cell), from, reference, body)));
-        let Err((error, message)) = cell.post(message) else { return Ok(()) };
+        let wrap = |body| {
+            let request = RemoteRequest::new(Arc::clone(&cell), from, reference, body);
+            Envelope::Other(Other::Typed(PendingMessage::new(Arc::new(request))))
+        };
+        let Err((error, refused)) = cell.deliver(body, wrap) else { return Ok(()) };
+        let message = refused.received().expect_err("it is the typed message that was put");
         match error {
             SendError::MailboxFull => message.refuse(ReplyError::MailboxFull),
             _ => message.refuse(ReplyError::NoProc),
         }
         self.count(Err(error))
     }
+}
+
+#[inline]
+fn take_message(cell: &Arc<ProcessCell>, payload: Bytes) -> Result<(), SendError> {
+    cell.deliver(payload, Envelope::Message).map_err(|(error, _)| error)
 }

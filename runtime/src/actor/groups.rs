@@ -170,7 +170,7 @@ impl Runtime {
     pub(crate) fn deliver_group(&self, group: &str, payload: &Bytes) {
         for (serial, _) in self.inner.groups.local_members(group, self.incarnation()) {
             // The sender is not told of a full mailbox. The refusal is counted.
-            let _refused = self.send_to(serial, payload.clone());
+            let _refused = self.deliver_message(serial, payload.clone());
         }
     }
 

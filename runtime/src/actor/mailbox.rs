@@ -17,6 +17,9 @@ use super::received::Received;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
+/// Entries of a mailbox that may be slices of received packets. Each keeps up to 4 KiB in memory.
+const PACKET_SLICES_MAX: u64 = 4_096;
+
 /// What happens to a message for a full mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
@@ -156,6 +159,15 @@ impl Mailbox {
         self.pushed += 1;
         self.inbox.push_back(message);
         Ok(())
+    }
+
+    /// Whether a message from another node may stay a slice of its packet.
+    #[inline]
+    pub(crate) fn takes_slices(&mut self, handled: &Handled) -> bool {
+        if self.pushed - self.handled >= PACKET_SLICES_MAX {
+            self.handled = handled.count();
+        }
+        self.pushed - self.handled < PACKET_SLICES_MAX
     }
 
     pub(crate) fn policy(&self) -> OverflowPolicy {

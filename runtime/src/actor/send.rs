@@ -70,10 +70,20 @@ impl Runtime {
     /// Puts a message into the mailbox of the process or alias with this serial.
     #[inline]
     pub(crate) fn send_to(&self, serial: u64, payload: Bytes) -> Result<(), SendError> {
+        self.put_into(serial, |cell| cell.send(payload))
+    }
+
+    /// Calls `put` with the process that has this serial or alias, and counts a refusal.
+    #[inline]
+    pub(super) fn put_into(
+        &self,
+        serial: u64,
+        put: impl FnOnce(&Arc<ProcessCell>) -> Result<(), SendError>,
+    ) -> Result<(), SendError> {
         let sent = if Aliases::is_one(serial) {
-            self.inner.aliases.receiver(serial).map(|cell| cell.send(payload))
+            self.inner.aliases.receiver(serial).map(|cell| put(&cell))
         } else {
-            self.reach(serial, |cell| cell.send(payload))
+            self.reach(serial, put)
         };
         let sent = sent.unwrap_or(Err(SendError::NoProc));
         if sent.is_ok() { sent } else { self.count(sent) }

@@ -257,6 +257,15 @@ impl Core {
         Ok(())
     }
 
+    /// [`push`](Self::push) for a frame that the peer has caused. The engine limits how many of those may wait.
+    pub(crate) fn answer(
+        &self,
+        outbox: &Arc<Outbox>,
+        put: impl FnOnce(&mut Outgoing) -> Result<usize, TooLarge>,
+    ) -> Result<(), SendError> {
+        self.push(outbox, |outgoing| put(outgoing).inspect(|bytes| outbox.budget.add_answer(*bytes)))
+    }
+
     /// Notes the end of a tracked process.
     pub(crate) fn process_ended(&self, serial: u64) {
         self.ended.lock().push(serial);

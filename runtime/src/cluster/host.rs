@@ -168,7 +168,7 @@ impl NodeHost<'_> {
             Event::AckRequested { connection, call, delivery } => {
                 if let Some(peer) = core.peers.by_connection(connection) {
                     // Fails if the connection has ended. Its end also ends the peer's call.
-                    let _ = core.push(&peer, |outgoing| Ok(outgoing.ack(call, delivery)));
+                    let _ = core.answer(&peer, |outgoing| Ok(outgoing.ack(call, delivery)));
                 }
             }
             Event::QueryReceived { connection, stream, query } => {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use regatta_proto::connection::outgoing::GroupMessage;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
-use regatta_proto::limits::NEVER;
+use regatta_proto::limits::{LONG_ANSWERS_BYTES_MAX, NEVER};
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 use tokio::time::{Instant, timeout_at};
@@ -26,7 +26,7 @@ impl RemoteNodes {
 }
 
 impl Remote for RemoteNodes {
-    fn signal(&self, from: u64, to: Pid, signal: Signal) -> Result<(), SendError> {
+    fn signal(&self, from: u64, to: Pid, mut signal: Signal) -> Result<(), SendError> {
         let core = self.core()?;
         // Only messages wait for a dial or for room. Links, monitors and exits get through or fail at once.
         let is_message = matches!(signal, Signal::Message(_));
@@ -34,6 +34,12 @@ impl Remote for RemoteNodes {
             if is_message { core.outbox_to(to.incarnation())? } else { core.peers.find(to.incarnation())? };
         if is_message && !outbox.has_room() {
             return Err(SendError::Busy);
+        }
+        if signal.is_answer() {
+            if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
+                signal.shorten();
+            }
+            return core.answer(&outbox, |outgoing| outgoing.signal(from, to, signal));
         }
         core.push(&outbox, |outgoing| outgoing.signal(from, to, signal))
     }

@@ -205,7 +205,8 @@ impl Core {
         };
         // If the connection is lost, the caller's side of links and monitors has been undone with it. This
         // undoes the child's.
-        let answered = self.push(&peer, |outgoing| Ok(outgoing.spawn_reply(child, caller, request, &result)));
+        let answered =
+            self.answer(&peer, |outgoing| Ok(outgoing.spawn_reply(child, caller, request, &result)));
         if child != 0 {
             if answered.is_err() && request.link {
                 let pid = Pid::new(self.id.incarnation, child);

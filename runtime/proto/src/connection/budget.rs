@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 #[derive(Debug)]
 pub struct SendBudget {
     queued: AtomicUsize,
+    /// At least this many of them are answers. Any written byte may have been one.
+    answers: AtomicUsize,
     /// Set by a sender that found the queue full; cleared when the engine announces room.
     waited_for: AtomicBool,
     high: usize,
@@ -19,7 +21,13 @@ pub struct SendBudget {
 
 impl SendBudget {
     pub(crate) fn new(high: usize, low: usize) -> Self {
-        Self { queued: AtomicUsize::new(0), waited_for: AtomicBool::new(false), high, low }
+        Self {
+            queued: AtomicUsize::new(0),
+            answers: AtomicUsize::new(0),
+            waited_for: AtomicBool::new(false),
+            high,
+            low,
+        }
     }
 
     /// Bytes in the queue.
@@ -46,8 +54,24 @@ impl SendBudget {
         self.queued.fetch_add(bytes, Ordering::AcqRel);
     }
 
+    /// Notes that queued bytes are an [answer](crate::limits::LONG_ANSWERS_BYTES_MAX), which cannot wait for room.
+    pub fn add_answer(&self, bytes: usize) {
+        self.answers.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// A lower bound of the answers in the queue, in bytes.
+    #[must_use]
+    pub fn answer_bytes(&self) -> usize {
+        self.answers.load(Ordering::Relaxed)
+    }
+
     /// Counts written bytes. Returns whether waiting senders must be woken.
     pub(crate) fn release(&self, bytes: usize) -> bool {
+        // Only the engine subtracts, so the value cannot fall in between.
+        let answers = self.answer_bytes();
+        if answers > 0 {
+            self.answers.fetch_sub(answers.min(bytes), Ordering::Relaxed);
+        }
         let before = self.queued.fetch_sub(bytes, Ordering::SeqCst);
         before - bytes < self.low && self.waited_for.swap(false, Ordering::SeqCst)
     }

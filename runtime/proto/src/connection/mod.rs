@@ -5,6 +5,7 @@
 pub mod budget;
 pub mod close;
 pub mod handshake;
+mod held;
 pub(crate) mod lane_count;
 pub(crate) mod loss_probe;
 pub mod outgoing;

@@ -5,14 +5,13 @@
 //! The held bytes are limited; a peer that follows the protocol stays well below the limit (see
 //! [`sender`](super::sender)).
 
-use std::collections::VecDeque;
-
 use bytes::{Buf, Bytes, BytesMut};
 use rustc_hash::FxHashMap;
 use thiserror::Error;
 
+use super::held::{HeldFrames, SENDER_BYTES, frame_bytes};
 use super::streams::{STREAM_BULK, STREAM_LANE, STREAM_UNORDERED};
-use crate::limits::{FRAME_OVERHEAD_BYTES_MAX, LANES};
+use crate::limits::{BULK_BYTES_MIN, FRAME_OVERHEAD_BYTES_MAX, LANES};
 use crate::signal::TargetRef;
 use crate::wire::codec::{self, Deframer, TooLong};
 use crate::wire::frame::{self, Frame, FrameBody, FrameError};
@@ -106,11 +105,13 @@ pub(crate) struct Receiver {
     /// The sender that waits for each body.
     expected: FxHashMap<u64, u64>,
     /// Held frames by sender. The first one is the stub of the body that the sender waits for.
-    held: FxHashMap<u64, VecDeque<Bytes>>,
-    /// Bytes of unfinished bodies, of complete ones without a stub, and of held frames.
+    held: FxHashMap<u64, HeldFrames>,
+    /// Memory for unfinished bodies, complete ones without a stub, and held frames.
     held_bytes: usize,
     held_bytes_max: usize,
     message_bytes_max: usize,
+    /// The longest frame on a lane. Larger bodies have streams of their own.
+    lane_frame_max: usize,
 }
 
 impl Receiver {
@@ -124,7 +125,12 @@ impl Receiver {
             held_bytes: 0,
             held_bytes_max,
             message_bytes_max,
+            lane_frame_max: message_bytes_max.min(BULK_BYTES_MIN) + FRAME_OVERHEAD_BYTES_MAX,
         }
+    }
+
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.held_bytes
     }
 
     /// Handles a chunk of a stream, and passes every frame that is ready to `ready`.
@@ -144,7 +150,7 @@ impl Receiver {
         match stream {
             Stream::Preface(_) => unreachable!("replaced above"),
             Stream::Lane { lane, deframer } => {
-                let max = self.message_bytes_max + FRAME_OVERHEAD_BYTES_MAX;
+                let max = self.lane_frame_max;
                 let mut at = 0;
                 // Fast path: most chunks contain whole message frames and no body is awaited, so each message
                 // costs one slice.
@@ -265,7 +271,7 @@ impl Receiver {
                 let max = self.message_bytes_max;
                 let fits = usize::try_from(len).ok().filter(|len| *len <= max);
                 let bytes = fits.ok_or(ReceiveError::Message { len, max })?;
-                self.hold(bytes)?;
+                self.hold(body_bytes(bytes))?;
                 Ok(Some((Stream::Bulk { id, len, body: BytesMut::with_capacity(bytes) }, BULK_PREFACE_BYTES)))
             }
             [STREAM_UNORDERED, ..] => Ok(Some((Stream::Unordered(Deframer::default()), 1))),
@@ -281,8 +287,7 @@ impl Receiver {
         deframer: &mut Deframer,
         ready: &mut impl FnMut(Ready<'_>) -> Result<(), ReceiveError>,
     ) -> Result<(), ReceiveError> {
-        let max = self.message_bytes_max + FRAME_OVERHEAD_BYTES_MAX;
-        while let Some(frame) = deframer.next(max)? {
+        while let Some(frame) = deframer.next(self.lane_frame_max)? {
             if frame::is_fence(&frame) {
                 self.fence(lane);
                 break;
@@ -306,30 +311,26 @@ impl Receiver {
         }
         let Frame { from, body } = frame::read(&frame)?;
         if let Some(queue) = self.held.get_mut(&from) {
-            let bytes = frame.len();
-            queue.push_back(frame);
-            return self.hold(bytes);
+            queue.push(&frame);
+            return self.hold(frame_bytes(&frame));
         }
         let FrameBody::Bulk { bulk, .. } = body else { return ready(Ready::Frame { frame, body: None }) };
         if self.whole.contains_key(&bulk) {
             return self.bulk_ready(frame, bulk, ready);
         }
-        self.wait(frame, from, bulk)
+        self.hold(SENDER_BYTES + frame_bytes(&frame))?;
+        let mut queue = HeldFrames::default();
+        queue.push(&frame);
+        self.wait(queue, from, bulk)
     }
 
     /// Holds the frames of a sender until body `bulk` is complete.
-    fn wait(&mut self, stub: Bytes, from: u64, bulk: u64) -> Result<(), ReceiveError> {
+    fn wait(&mut self, queue: HeldFrames, from: u64, bulk: u64) -> Result<(), ReceiveError> {
         if self.expected.insert(bulk, from).is_some() {
             return Err(ReceiveError::Twice(bulk));
         }
-        let bytes = stub.len();
-        let held = self.held.entry(from).or_default();
-        if planted!(SecondBodyLate) {
-            held.push_back(stub);
-        } else {
-            held.push_front(stub);
-        }
-        self.hold(bytes)
+        self.held.insert(from, queue);
+        Ok(())
     }
 
     fn bulk_ready(
@@ -339,7 +340,7 @@ impl Receiver {
         ready: &mut impl FnMut(Ready<'_>) -> Result<(), ReceiveError>,
     ) -> Result<(), ReceiveError> {
         let body = self.whole.remove(&bulk).expect("the caller saw it");
-        self.held_bytes -= body.len();
+        self.held_bytes -= body_bytes(body.len());
         if let FrameBody::Bulk { len, .. } = frame::read(&stub)?.body
             && len != body.len() as u64
         {
@@ -355,19 +356,26 @@ impl Receiver {
         ready: &mut impl FnMut(Ready<'_>) -> Result<(), ReceiveError>,
     ) -> Result<(), ReceiveError> {
         let mut queue = self.held.remove(&from).expect("a sender that is expected holds frames");
-        while let Some(frame) = queue.pop_front() {
-            self.held_bytes -= frame.len();
-            let FrameBody::Bulk { bulk, .. } = frame::read(&frame)?.body else {
-                ready(Ready::Frame { frame, body: None })?;
-                continue;
+        while let Some(frame) = queue.front() {
+            let bulk = match frame::read(&frame)?.body {
+                FrameBody::Bulk { bulk, .. } => Some(bulk),
+                _ => None,
             };
-            if self.whole.contains_key(&bulk) {
-                self.bulk_ready(frame, bulk, ready)?;
-            } else {
-                self.held.insert(from, queue);
-                return self.wait(frame, from, bulk);
+            if let Some(bulk) = bulk.filter(|bulk| !self.whole.contains_key(bulk)) {
+                if planted!(SecondBodyLate) {
+                    queue.remove_front();
+                    queue.push(&frame);
+                }
+                return self.wait(queue, from, bulk);
+            }
+            queue.remove_front();
+            self.held_bytes -= frame_bytes(&frame);
+            match bulk {
+                Some(bulk) => self.bulk_ready(frame, bulk, ready)?,
+                None => ready(Ready::Frame { frame, body: None })?,
             }
         }
+        self.held_bytes -= SENDER_BYTES;
         Ok(())
     }
 
@@ -376,6 +384,11 @@ impl Receiver {
         let max = self.held_bytes_max;
         if self.held_bytes > max { Err(ReceiveError::Held { max }) } else { Ok(()) }
     }
+}
+
+/// Memory for a large body. One that is not large counts like the smallest that is.
+fn body_bytes(len: usize) -> usize {
+    len.max(BULK_BYTES_MIN)
 }
 
 /// Whether the frame is the stub of a large body.

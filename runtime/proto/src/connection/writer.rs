@@ -5,6 +5,11 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use quinn_proto::{Connection, StreamId, WriteError};
 
+/// From this many waiting chunks on, small ones are merged: each costs about 100 bytes besides its content.
+const MERGE_FROM_CHUNKS: usize = 256;
+/// The largest result of a merge.
+const MERGED_BYTES_MAX: usize = 1_024;
+
 /// A stream and the chunks queued for it.
 #[derive(Debug, Default)]
 pub(crate) struct Writer {
@@ -41,7 +46,14 @@ impl Writer {
 
     pub(crate) fn push(&mut self, chunk: Bytes) {
         self.waiting_bytes += chunk.len();
-        self.chunks.push_back(chunk);
+        if self.chunks.len() >= MERGE_FROM_CHUNKS
+            && let Some(last) = self.chunks.back_mut()
+            && last.len() + chunk.len() <= MERGED_BYTES_MAX
+        {
+            *last = [&last[..], &chunk].concat().into();
+        } else {
+            self.chunks.push_back(chunk);
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -94,5 +106,19 @@ impl Writer {
         let preface = bytes.min(self.preface_bytes);
         self.preface_bytes -= preface;
         bytes - preface
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_queue_of_tiny_chunks_is_dense_and_in_order() {
+        let bytes: Vec<u8> = (0..=250).cycle().take(10 * MERGED_BYTES_MAX).collect();
+        let mut writer = Writer::default();
+        bytes.chunks(2).for_each(|chunk| writer.push(Bytes::copy_from_slice(chunk)));
+        assert!(writer.chunks.len() <= MERGE_FROM_CHUNKS + 10, "{} chunks", writer.chunks.len());
+        assert_eq!(writer.chunks.make_contiguous().concat(), bytes);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, ConnectionError, StreamId};
@@ -89,6 +89,10 @@ pub(crate) struct PeerConnection {
     /// Queries that wait for a stream: the call and the encoded query.
     pub(crate) queued_queries: VecDeque<(u64, Bytes)>,
     pub(crate) watches: Watches,
+    /// What the connection counts towards [`Limits::held_bytes_max`].
+    pub(crate) held_bytes: usize,
+    /// Time since the last signal data. Counted in heartbeats, so that a stall of this node does not add to it.
+    pub(crate) streams_idle: Duration,
     /// The peer's copy of the local names when it opened the connection.
     pub(crate) held: control::NamesVersion,
     /// The peer has sent its members, and then all its names.
@@ -147,6 +151,8 @@ impl PeerConnection {
             writing: BTreeSet::new(),
             queued_queries: VecDeque::new(),
             watches: Watches::default(),
+            held_bytes: 0,
+            streams_idle: Duration::ZERO,
             held: control::NamesVersion::default(),
             is_introduced: false,
             paging: None,
@@ -190,6 +196,25 @@ impl PeerConnection {
             return Err(CloseReason::new(CloseCode::Limit, detail));
         }
         Ok(())
+    }
+
+    /// Checks the limit of links and monitors.
+    pub(crate) fn check_watches(&self, limits: &Limits) -> Result<(), CloseReason> {
+        let (count, max) = (self.watches.len(), limits.watches_per_connection_max);
+        if count > max {
+            let detail =
+                format!("{count} links and monitors across one connection exceed the limit of {max}");
+            return Err(CloseReason::new(CloseCode::Limit, detail));
+        }
+        Ok(())
+    }
+
+    /// Frees the buffers of a connection that has ended. QUIC lingers for a time that the peer can stretch.
+    pub(crate) fn free_buffers(&mut self) {
+        self.sender = Sender::new(self.sender.budget.clone());
+        self.receiver = Receiver::new(0, 0);
+        self.streams.clear();
+        self.exchanges.clear();
     }
 
     /// Closes the QUIC connection. The caller handles the consequences.

@@ -105,6 +105,8 @@ impl Engine {
         let (id, peer) = (connection.id, connection.peer_id().clone());
         let watches = std::mem::take(&mut connection.watches);
         let budget = connection.sender.budget.clone();
+        connection.free_buffers();
+        self.held_bytes -= std::mem::take(&mut connection.held_bytes);
         self.stats.connections_down += 1;
         self.peers.ended(index, &peer.name);
         let pid = |serial| Pid::new(peer.incarnation, serial);
@@ -159,11 +161,7 @@ impl Engine {
     /// Ends a connection that exceeds its limit of links and monitors.
     pub(super) fn check_watch_limit(&mut self, now: Instant, index: ConnectionIndex, host: &mut impl Host) {
         let connection = self.connections[index as usize].as_deref();
-        if connection
-            .is_some_and(|connection| connection.watches.len() > self.limits.watches_per_connection_max)
-        {
-            let refusal =
-                CloseReason::new(CloseCode::Limit, "too many links and monitors across one connection");
+        if let Some(Err(refusal)) = connection.map(|connection| connection.check_watches(&self.limits)) {
             self.end(now, index, (&refusal).into(), Some(&refusal), host);
         }
     }

@@ -11,6 +11,7 @@ use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
 use crate::host::{CallError, ConnectError, Event, Host};
+use crate::limits::MTU_MAX;
 
 /// Maximum size of one transmit. With segmentation offload, systems refuse larger ones, and quinn-udp does
 /// not report that.
@@ -30,6 +31,11 @@ impl Engine {
         host: &mut impl Host,
     ) {
         self.stats.datagrams_received += 1;
+        // Peers are told this limit. It bounds the memory that a slice of a packet holds.
+        if data.len() > usize::from(MTU_MAX) {
+            return;
+        }
+        self.packet = data.as_ptr().addr()..data.as_ptr().addr() + data.len();
         let mut response = Vec::new();
         match self.endpoint.handle(now, from, to, ecn, data, &mut response) {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
@@ -102,6 +108,9 @@ impl Engine {
         loop {
             while let Some(index) = self.dirty.pop_front() {
                 self.service(now, index, host);
+                if self.held_bytes > self.limits.held_bytes_max {
+                    self.close_largest(now, host);
+                }
             }
             self.send_ballots(now, host);
             self.send_names(now, host);
@@ -209,6 +218,9 @@ impl Engine {
                 host.event(Event::Writable { connection: connection.id });
             }
             self.stats.datagrams_dropped += std::mem::take(&mut connection.sender.datagrams_dropped);
+        }
+        if end.is_none() && connection.phase == Phase::Live {
+            end = self.count_held(&mut connection).err().map(Stop::from);
         }
         if end.is_none() && self.is_flushed(&mut connection) {
             end = Some(Stop::Flushed);

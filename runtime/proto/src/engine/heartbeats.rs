@@ -33,6 +33,7 @@ impl Engine {
         self.heartbeat_due = (!live.is_empty()).then_some(next);
         for index in live {
             let Some(Some(connection)) = self.connections.get_mut(index as usize) else { continue };
+            connection.streams_idle += heartbeat;
             if planted!(NoKeepAlive) {
                 continue;
             }

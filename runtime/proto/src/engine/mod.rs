@@ -24,8 +24,11 @@ mod failures;
 mod handshake;
 mod heartbeats;
 mod members;
+mod memory;
 mod names;
 mod queries;
+#[cfg(feature = "testing")]
+mod raw;
 mod receive;
 mod send;
 mod shutdown;
@@ -33,6 +36,8 @@ mod state;
 
 pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 pub use self::confirmed::ConfirmRequest;
+#[cfg(feature = "testing")]
+pub use self::raw::RawConnection;
 pub use self::state::Engine;
 pub use crate::cluster::members::{AddressFamilies, MemberInfo, MemberStatus, MembershipConfig};
 pub use crate::cluster::topology::ClusterView;

@@ -1,5 +1,7 @@
 //! Received signals, from the bytes of their lanes to the host.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use quinn_proto::{ReadError, StreamId};
 use rustc_hash::FxHashMap;
@@ -12,7 +14,7 @@ use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::receiver::{Ready, ReceiveError, Stream};
 use crate::host::{CallOutcome, Event, Host, PeerConnectionId};
 use crate::id::{NodeId, Pid};
-use crate::limits::PENDING_ACKS_MAX;
+use crate::limits::{MTU_MAX, PENDING_ACKS_MAX};
 use crate::signal::{Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
 use crate::wire::frame::{self, Frame, FrameBody};
@@ -25,6 +27,7 @@ impl Engine {
         id: StreamId,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
+        connection.streams_idle = Duration::ZERO;
         self.read_stream(connection, id, false, host)?;
         while connection.receiver.all_fences_reached() {
             // Streams that were blocked by a fence get no new `Readable` event.
@@ -78,8 +81,15 @@ impl Engine {
             if connection.receiver.is_at_fence(stream) {
                 break Ok(false);
             }
-            match chunks.next(usize::MAX) {
-                Ok(Some(chunk)) => {
+            match chunks.next(MTU_MAX.into()) {
+                Ok(Some(mut chunk)) => {
+                    // QUIC merges data that had to wait into buffers as large as a window. A message must
+                    // not be a slice of one.
+                    if !self.packet.contains(&chunk.bytes.as_ptr().addr())
+                        && !matches!(stream, Stream::Bulk { .. })
+                    {
+                        chunk.bytes = Bytes::copy_from_slice(&chunk.bytes);
+                    }
                     if let Err(error) = connection.receiver.chunk(stream, chunk.bytes, &mut deliver) {
                         break Err(refusal(&error));
                     }
@@ -103,14 +113,7 @@ impl Engine {
         };
         self.stats.signals_received += inbox.signals;
         result?;
-        if connection.watches.len() > self.limits.watches_per_connection_max {
-            return Err(CloseReason::new(
-                CloseCode::Limit,
-                "too many links and monitors across one connection",
-            )
-            .into());
-        }
-        Ok(())
+        Ok(connection.check_watches(&self.limits)?)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -38,6 +39,10 @@ pub struct Engine {
     pub(super) sending: VecDeque<ConnectionIndex>,
     /// Datagrams that belong to no connection: refusals, retries, version negotiation and resets.
     pub(super) stateless: VecDeque<(Transmit, Vec<u8>)>,
+    /// Where in memory the last received datagram lies.
+    pub(super) packet: Range<usize>,
+    /// The sum of [`PeerConnection::held_bytes`].
+    pub(super) held_bytes: usize,
     pub(super) peers: PeerTable,
     pub(super) members: Members,
     pub(super) topology: Topology,
@@ -146,6 +151,8 @@ impl Engine {
             dirty: VecDeque::new(),
             sending: VecDeque::new(),
             stateless: VecDeque::new(),
+            packet: 0..0,
+            held_bytes: 0,
             calls: PendingCalls::default(),
             pending_spawns: PendingSpawns::default(),
             superseded_dials: BTreeMap::new(),

@@ -1,0 +1,51 @@
+//! Limits on the memory that peers make this node hold, and on how long.
+
+use std::time::Instant;
+
+use super::connection::{PeerConnection, Phase};
+use super::state::Engine;
+use crate::connection::close::{CloseCode, CloseReason};
+use crate::host::Host;
+
+/// Memory for a link or monitor, in the engine and in the process.
+const WATCH_BYTES: usize = 100;
+
+impl Engine {
+    /// Counts what a live connection holds now.
+    ///
+    /// # Errors
+    /// The peer does not read the answers that it causes, or does not finish its large bodies.
+    pub(super) fn count_held(&mut self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
+        let (limits, sender) = (&self.limits, &connection.sender);
+        let held = connection.receiver.held_bytes()
+            + connection.watches.len() * WATCH_BYTES
+            + sender.control_waiting_bytes()
+            + sender.budget.queued_bytes().saturating_sub(limits.queue_bytes_high);
+        self.held_bytes = self.held_bytes + held - std::mem::replace(&mut connection.held_bytes, held);
+
+        let (answers, max) = (sender.budget.answer_bytes(), limits.answer_bytes_max());
+        if answers > max {
+            let detail = format!("{answers} bytes of unread answers exceed the limit of {max}");
+            return Err(CloseReason::new(CloseCode::Limit, detail));
+        }
+        let max = limits.reassembly_timeout;
+        if connection.receiver.held_bytes() > 0 && connection.streams_idle > max {
+            let detail =
+                format!("a body made no progress for {:?}; the limit is {max:?}", connection.streams_idle);
+            return Err(CloseReason::new(CloseCode::Limit, detail));
+        }
+        Ok(())
+    }
+
+    /// Closes the connection that holds the most, because all together hold too much.
+    #[cold]
+    pub(super) fn close_largest(&mut self, now: Instant, host: &mut impl Host) {
+        let live = self.connections.iter().flatten().filter(|connection| connection.phase == Phase::Live);
+        let Some(largest) = live.max_by_key(|connection| connection.held_bytes) else { return };
+        let (all, max, own) = (self.held_bytes, self.limits.held_bytes_max, largest.held_bytes);
+        let detail =
+            format!("{all} bytes held for all peers exceed the limit of {max}; this one holds {own}");
+        let refusal = CloseReason::new(CloseCode::Limit, detail);
+        self.end(now, largest.id.index, (&refusal).into(), Some(&refusal), host);
+    }
+}

@@ -1,0 +1,31 @@
+//! Frames and streams, written by hand from `docs/WIRE.md`.
+
+use quinn_proto::{Dir, StreamId};
+use regatta_proto::engine::RawConnection;
+
+pub(super) const MESSAGE: u8 = 1;
+pub(super) const BULK: u8 = 2;
+pub(super) const MONITOR: u8 = 6;
+/// An unknown kind that the receiver skips.
+pub(super) const PADDING: u8 = 0x9f;
+
+/// A frame that starts with numbers: the sender, the target, and those of its kind.
+pub(super) fn frame(kind: u8, numbers: &[u64], rest: &[u8]) -> Vec<u8> {
+    let len = 1 + 8 * numbers.len() + rest.len();
+    let mut frame = Vec::with_capacity(4 + len);
+    frame.extend_from_slice(&(len as u32).to_le_bytes());
+    frame.push(kind);
+    for number in numbers {
+        frame.extend_from_slice(&(number | 3 << 62).to_be_bytes());
+    }
+    frame.extend_from_slice(rest);
+    frame
+}
+
+/// Opens the stream of a large body, and sends only its number and length.
+pub(super) fn begin_body(raw: &mut RawConnection<'_>, number: u64, len: u64) -> StreamId {
+    let stream = raw.quic().streams().open(Dir::Uni).expect("a stream is free");
+    let preface = [&[2][..], &number.to_le_bytes(), &len.to_le_bytes()].concat();
+    raw.quic().send_stream(stream).write(&preface).expect("the window is open");
+    stream
+}

@@ -1,0 +1,176 @@
+//! Attempts to make a node hold more memory than it accounts for.
+
+use std::time::Duration;
+
+use quinn_proto::Dir;
+use regatta::{ExitReason, Limits, Pid};
+use regatta_proto::limits::{BIDI_STREAMS, SHORT_REASON_BYTES};
+
+use super::allocator;
+use super::cluster::{Cluster, STEP, idle_process};
+use super::frames::{BULK, MESSAGE, MONITOR, PADDING, begin_body, frame};
+use crate::protocol::world::SOON;
+
+const HELD: &str = "(0x15): bodies and frames held for the peer exceed";
+
+/// 10,000 monitors, others in each round.
+fn monitors(round: u32, target: u64) -> Vec<u8> {
+    let frames: Vec<_> = (0..10_000)
+        .map(|number| frame(MONITOR, &[1 << 40 | u64::from(round), target, 1 << 40 | number], &[]))
+        .collect();
+    frames.concat()
+}
+
+/// 250 messages of one byte, each in a large packet.
+fn padded_messages(to: Pid) -> Vec<u8> {
+    [frame(MESSAGE, &[1, to.serial()], b"!"), frame(PADDING, &[2, 0], &[0; 4_000])].concat().repeat(250)
+}
+
+fn mailbox_depth(cluster: &Cluster) -> u64 {
+    cluster.a.runtime().process_info(cluster.leader).expect("it lives").mailbox_depth
+}
+
+#[tokio::test(start_paused = true)]
+async fn too_many_monitors_on_one_process_close_the_connection() {
+    let mut cluster = Cluster::new().await;
+    let target = idle_process(&cluster.a);
+    cluster.flood(40, |round, raw| raw.lane(&monitors(round, target.serial()))).await;
+    cluster.a.runtime().exit(target, ExitReason::custom([0; 4_096]));
+    cluster
+        .assert_unharmed(Some("links and monitors across one connection exceed the limit of 262144"))
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_honest_peer_gets_every_down_of_a_burst_with_a_large_reason() {
+    const MONITORS: usize = 20_000;
+    let mut cluster =
+        Cluster::with(Limits { watches_per_connection_max: MONITORS, ..Limits::default() }).await;
+    let target = idle_process(&cluster.a);
+    let watcher = cluster.b.runtime().spawn(move |mut ctx| async move {
+        for _ in 0..MONITORS {
+            ctx.monitor(target);
+        }
+        ctx.runtime().exit(target, ExitReason::custom([0; 4_096]));
+        for number in 0..MONITORS {
+            let Some((_, _, ExitReason::Custom(reason))) = ctx.recv().await.down() else {
+                panic!("no custom reason")
+            };
+            assert!(reason.len() == 4_096 || reason.len() == SHORT_REASON_BYTES && number > 2_000);
+        }
+    });
+    cluster.assert_unharmed(None).await;
+    assert_eq!(watcher.join().await, ExitReason::Normal);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_answers_close_the_connection() {
+    // Lower limits than the defaults, to save time.
+    let mut cluster = Cluster::with(Limits { watches_per_connection_max: 50_000, ..Limits::default() }).await;
+    let absent = monitors(0, 1 << 40);
+    cluster.attack("a", |raw| raw.quic().set_receive_window(0u32.into()));
+    cluster.flood(100, |_, raw| raw.lane(&absent)).await;
+    cluster.assert_unharmed(Some("bytes of unread answers exceed the limit")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_messages_in_a_long_mailbox_do_not_hold_their_packets() {
+    let mut cluster = Cluster::new().await;
+    let messages = padded_messages(cluster.leader);
+    cluster.flood(80, |_, raw| raw.lane(&messages)).await;
+    cluster.assert_unharmed(None).await;
+    assert_eq!(mailbox_depth(&cluster), 20_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn frames_behind_a_missing_body_do_not_hold_their_packets_and_time_out() {
+    let mut cluster = Cluster::new().await;
+    let messages = padded_messages(cluster.leader);
+    cluster.attack("a", |raw| raw.lane(&frame(BULK, &[1, 1, 0, 100_000], &[])));
+    cluster.flood(80, |_, raw| raw.lane(&messages)).await;
+    cluster.run_for(Limits::default().reassembly_timeout).await;
+    cluster.assert_unharmed(Some("(0x15): a body made no progress")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_body_arrives_with_the_frames_behind_it() {
+    let mut cluster =
+        Cluster::with(Limits { reassembly_timeout: Duration::from_secs(2), ..Limits::default() }).await;
+    let to = cluster.leader.serial();
+    let body = cluster.attack("a", |raw| {
+        raw.lane(&frame(BULK, &[1, to, 0, 100_000], &[]));
+        raw.lane(&frame(MESSAGE, &[1, to], b"!").repeat(1_000));
+        begin_body(raw, 0, 100_000)
+    });
+    for _ in 0..5 {
+        cluster.run_for(Duration::from_secs(1)).await;
+        cluster.attack("a", |raw| raw.quic().send_stream(body).write(&[0; 20_000])).expect("it is open");
+    }
+    cluster.attack("a", |raw| raw.quic().send_stream(body).finish()).expect("it is open");
+    cluster.assert_unharmed(None).await;
+    assert_eq!(mailbox_depth(&cluster), 1_001);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stubs_of_many_senders_close_the_connection() {
+    let mut cluster = Cluster::new().await;
+    let stubs: Vec<_> = (0..10_000).map(|from| frame(BULK, &[from, 1, from, 100_000], &[])).collect();
+    cluster.attack("a", |raw| raw.lane(&stubs.concat()));
+    cluster.assert_unharmed(Some(HELD)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_bodies_close_the_connection() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| {
+        for number in 0..1_000 {
+            let stream = begin_body(raw, number, 0);
+            raw.quic().send_stream(stream).finish().expect("it is open");
+        }
+    });
+    cluster.assert_unharmed(Some(HELD)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn half_sent_streams_are_limited_in_number_and_time() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| {
+        for number in 0..100 {
+            let stream = begin_body(raw, number, 100_000);
+            raw.quic().send_stream(stream).write(&[0; 50_000]).expect("it is open");
+        }
+        let mut streams = 1;
+        while let Some(query) = raw.quic().streams().open(Dir::Bi) {
+            raw.quic().send_stream(query).write(&[0, 0, 1, 0]).expect("it is open");
+            streams += 1;
+        }
+        assert_eq!(streams, BIDI_STREAMS);
+    });
+    cluster.run_for(Limits::default().reassembly_timeout - SOON - 100 * STEP).await;
+    cluster.assert_unharmed(None).await;
+    cluster.assert_unharmed(Some("(0x15): a body made no progress")).await;
+    assert!(allocator::peak_mib() <= 32);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_length_is_checked_before_memory_is_allocated() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| begin_body(raw, 0, 4 << 30));
+    cluster.assert_unharmed(Some("(0x15): a message of 4294967296 bytes")).await;
+    for len in [u32::MAX, 1 << 20] {
+        let mut cluster = Cluster::new().await;
+        cluster.attack("a", |raw| raw.lane(&len.to_le_bytes()));
+        cluster.assert_unharmed(Some(&format!("(0x15): a frame of {len} bytes"))).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn above_the_total_limit_the_peer_that_holds_the_most_is_closed() {
+    let mut cluster = Cluster::with(Limits { held_bytes_max: 1 << 20, ..Limits::default() }).await;
+    cluster.attack("a", |raw| begin_body(raw, 0, 1_000_000));
+    cluster.assert_unharmed(None).await;
+    // It is the honest peer that crosses the limit.
+    cluster.b.runtime().send(cluster.leader, vec![0; 100_000]).await.expect("they are connected");
+    cluster.assert_unharmed(Some("held for all peers exceed the limit of 1048576")).await;
+    assert_eq!(mailbox_depth(&cluster), 1);
+}

@@ -1,0 +1,7 @@
+//! A valid member breaks the rules, and the cluster is not harmed.
+
+mod allocator;
+mod cluster;
+mod frames;
+mod memory;
+mod socket;

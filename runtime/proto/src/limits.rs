@@ -44,6 +44,11 @@ pub const SHORT_REASON_BYTES: usize = 32;
 /// The longest `Down` with a short reason.
 const SHORT_ANSWER_BYTES: usize = 32 + SHORT_REASON_BYTES;
 
+/// How many times a process is a member of one group, as other nodes see it.
+pub const GROUP_JOINS_MAX: u32 = 1_024;
+/// Replies to other peers' calls at which a connection is closed.
+pub const FORGED_REPLIES_MAX: u32 = 3;
+
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
 #[derive(Debug, Clone)]
 pub struct Limits {
@@ -113,7 +118,7 @@ pub struct Limits {
     pub watches_per_connection_max: usize,
     /// Known other nodes, connected or not. Default 4,096.
     pub members_max: usize,
-    /// Global names and group memberships of one peer, together. Default 262,144.
+    /// Global names and group memberships of one peer, together; each join counts. Default 262,144.
     pub names_per_peer_max: usize,
     /// How long a confirmed name stays valid after the last successful request to the voters; it is renewed
     /// four times per lease. Must be the same on all nodes. A node does not vote for this long after its

@@ -221,3 +221,16 @@ fn a_pending_confirmation_blocks_plain_local_claims() {
     assert!(mesh.run_until(SOON, |mesh| outcome(mesh, 0, 1).is_some()));
     assert_eq!(holders(&mesh), [0]);
 }
+
+#[test]
+fn when_two_clusters_merge_the_holder_with_a_majority_keeps_the_name() {
+    let mut mesh = certified(9, &NAMES[..3], &Limits::default());
+    connect(&mut mesh, 1, 0);
+    mesh.run_for(GROWN_UP);
+    let lower = confirmed(&mut mesh, 0, 1).expect("two of two");
+    mesh.run_for(SOON);
+    assert!(confirmed(&mut mesh, 2, 2).expect("one of one") > lower);
+    connect(&mut mesh, 2, 0);
+    mesh.run_for(SOON);
+    assert!((0..3).all(|node| owner(&mesh, node, "leader") == Some(("a".to_owned(), 1))));
+}

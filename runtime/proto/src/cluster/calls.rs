@@ -31,6 +31,11 @@ impl PendingCalls {
         self.deadlines.insert((deadline, call));
     }
 
+    /// Whether the call waits for a reply, on any connection.
+    pub(crate) fn contains(&self, call: u64) -> bool {
+        self.waiting.contains_key(&call)
+    }
+
     /// Removes a call whose reply arrived on `connection`. Returns `false` if no such call is pending there.
     pub(crate) fn complete(&mut self, call: u64, connection: ConnectionIndex) -> bool {
         let Some(waiting) = self.waiting.get(&call).filter(|waiting| waiting.connection == connection) else {

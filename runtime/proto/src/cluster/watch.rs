@@ -48,6 +48,11 @@ impl Watches {
         self.links.len() + self.unlinking.len() + self.monitoring.len() + self.watched.len() + given_up
     }
 
+    /// Whether a local process has a call or monitor with this reference across the connection.
+    pub(crate) fn awaits(&self, reference: Reference) -> bool {
+        self.asking.contains_key(&reference) || self.monitoring.contains_key(&reference)
+    }
+
     /// Notes a frame that is being sent.
     pub(crate) fn sent(&mut self, track: &Track) {
         match track {

@@ -64,6 +64,8 @@ pub struct NodeStats {
     pub datagrams_dropped: u64,
     /// Signals delivered to the host.
     pub signals_received: u64,
+    /// Replies and `Down`s that were ignored because another peer owed them.
+    pub replies_forged: u64,
     /// UDP datagrams sent, on all connections so far.
     pub datagrams_sent: u64,
     /// UDP datagrams received.

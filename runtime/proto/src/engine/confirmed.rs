@@ -12,7 +12,7 @@ use crate::host::{Event, Host};
 use crate::id::Name;
 use crate::limits::NEVER;
 use crate::registry::{ClaimError, ConfirmError, ConflictPolicy, Quorum};
-use crate::wire::control::{Ballots, ControlBody, Votes};
+use crate::wire::control::{Ballots, ControlBody, Verdict, Vote, Votes};
 
 /// Ballots per control message. With the longest names it stays below the limit of a control frame.
 const BALLOTS_PER_MESSAGE: usize = 150;
@@ -46,7 +46,7 @@ impl Engine {
             Some(ConfirmError::Taken(owner))
         } else if let Some(owner) = self.claimed_here(name.as_str()) {
             Some(ConfirmError::Taken(owner))
-        } else if let Err(ClaimError::TooMany { max }) = self.may_claim() {
+        } else if let Err(ClaimError::TooMany { max }) = self.may_claim(1) {
             Some(ConfirmError::TooMany { max })
         } else {
             None
@@ -172,7 +172,12 @@ impl Engine {
             return Ok(());
         }
         let asked = ballots.ballots.iter().take(BALLOTS_PER_MESSAGE);
-        let votes = asked.map(|ballot| self.voter.vote(now, host.wall_ms(), &peer, ballot)).collect();
+        let votes: Vec<Vote> =
+            asked.map(|ballot| self.voter.vote(now, host.wall_ms(), &peer, ballot)).collect();
+        for vote in votes.iter().filter(|vote| vote.verdict() == Verdict::Granted) {
+            let changes = self.names.granted(&vote.name, &peer, vote.token);
+            self.report(changes, host);
+        }
         let voters = self.members.voters(now, 2 * voters_lease(self.limits.lease)) as u64;
         connection.send_control(ControlBody::Votes(Votes { votes, voters }))?;
         Ok(())

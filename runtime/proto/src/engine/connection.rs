@@ -89,6 +89,8 @@ pub(crate) struct PeerConnection {
     /// Queries that wait for a stream: the call and the encoded query.
     pub(crate) queued_queries: VecDeque<(u64, Bytes)>,
     pub(crate) watches: Watches,
+    /// Replies of the peer to calls that went to other peers.
+    pub(crate) replies_forged: u32,
     /// What the connection counts towards [`Limits::held_bytes_max`].
     pub(crate) held_bytes: usize,
     /// Time since the last signal data. Counted in heartbeats, so that a stall of this node does not add to it.
@@ -151,6 +153,7 @@ impl PeerConnection {
             writing: BTreeSet::new(),
             queued_queries: VecDeque::new(),
             watches: Watches::default(),
+            replies_forged: 0,
             held_bytes: 0,
             streams_idle: Duration::ZERO,
             held: control::NamesVersion::default(),

@@ -5,11 +5,13 @@ use std::time::{Duration, Instant};
 
 use super::connection::{PeerConnection, Stop, encode};
 use super::state::Engine;
-use crate::cluster::names::Change;
+use crate::cluster::confirmed::rules::TOKEN_MAX;
+use crate::cluster::names::{Change, TooMany};
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::host::{Event, Host};
 use crate::id::{Name, Pid};
+use crate::limits::GROUP_JOINS_MAX;
 use crate::registry::{ClaimError, ConflictPolicy, Owner};
 use crate::wire::control;
 
@@ -36,7 +38,7 @@ impl Engine {
         if let Some(owner) = self.names.owner(name.as_str()).or_else(|| self.claimed_here(name.as_str())) {
             return Err(ClaimError::Taken(owner));
         }
-        self.may_claim()?;
+        self.may_claim(1)?;
         self.names.claim(name.clone(), serial, policy, host.wall_ms()).map_err(ClaimError::Taken)?;
         let pid = Pid::new(self.me.incarnation, serial);
         let owner = Owner { node: self.me.name.clone(), pid, token: None };
@@ -53,11 +55,11 @@ impl Engine {
     }
 
     /// Checks the limit beyond which peers would end their connections.
-    pub(super) fn may_claim(&self) -> Result<(), ClaimError> {
+    pub(super) fn may_claim(&self, more: usize) -> Result<(), ClaimError> {
         let max = self.limits.names_per_peer_max;
-        let claimed = self.names.own_count();
+        let claimed = self.names.own_count() + more;
         // Confirmed names are counted twice here; the exact count is slow and only needed near the limit.
-        let fits = claimed + self.claimant.len() < max || claimed + self.claimant.attempts() < max;
+        let fits = claimed + self.claimant.len() <= max || claimed + self.claimant.attempts() <= max;
         if fits { Ok(()) } else { Err(ClaimError::TooMany { max }) }
     }
 
@@ -85,7 +87,10 @@ impl Engine {
     /// Sets a local process's join count for a group, and announces it to peers like a global name. Above
     /// `names_per_peer_max`, a new membership is not announced, and counted in `memberships_unannounced`.
     pub fn set_membership(&mut self, now: Instant, group: Name, serial: u64, count: u32) {
-        if !self.names.has_membership(&group, serial) && count > 0 && self.may_claim().is_err() {
+        self.stats.memberships_unannounced += u64::from(count > GROUP_JOINS_MAX);
+        let count = count.min(GROUP_JOINS_MAX);
+        let more = count.saturating_sub(self.names.membership(&group, serial));
+        if more > 0 && self.may_claim(more as usize).is_err() {
             self.stats.memberships_unannounced += 1;
             return;
         }
@@ -240,9 +245,24 @@ impl Engine {
     ) -> Result<(), Stop> {
         let peer = connection.peer_id();
         let (version, is_last) = (names.version, !names.more);
-        let Ok(changes) = self.names.handle_update(peer, names, host.wall_ms()) else {
-            return Err(CloseReason::new(CloseCode::Limit, "the peer claims too many global names").into());
+        check_numbers(&names)?;
+        let granted = names
+            .claimed
+            .iter()
+            .filter(|claim| claim.token > 0 && self.voter.has_granted(&claim.name, peer, claim.token));
+        let granted: Vec<control::Claim> = granted.cloned().collect();
+        let mut changes = match self.names.handle_update(peer, names, host.wall_ms()) {
+            Ok(changes) => changes,
+            Err(TooMany { claims, changes }) => {
+                self.report(changes, host);
+                let max = self.limits.names_per_peer_max;
+                let detail = format!("{claims} global names and group memberships exceed the limit of {max}");
+                return Err(CloseReason::new(CloseCode::Limit, detail).into());
+            }
         };
+        for claim in granted {
+            changes.extend(self.names.granted(&claim.name, peer, claim.token));
+        }
         let is_complete = is_last && self.names.copy_version(peer).version == version;
         self.report(changes, host);
         if is_complete && !std::mem::replace(&mut connection.is_introduced, true) {
@@ -253,6 +273,20 @@ impl Engine {
         }
         Ok(())
     }
+}
+
+/// Refuses numbers that no honest node sends.
+fn check_numbers(names: &control::Names) -> Result<(), CloseReason> {
+    if let Some(count) =
+        names.memberships.iter().map(|membership| membership.count).find(|count| *count > GROUP_JOINS_MAX)
+    {
+        let detail = format!("{count} joins of one group exceed the limit of {GROUP_JOINS_MAX}");
+        return Err(CloseReason::new(CloseCode::Limit, detail));
+    }
+    if let Some(token) = names.claimed.iter().map(|claim| claim.token).find(|token| *token > TOKEN_MAX) {
+        return Err(CloseReason::protocol(format_args!("token {token} exceeds the limit of {TOKEN_MAX}")));
+    }
+    Ok(())
 }
 
 /// Minimum pause between two name announcements, per peer. Changes in between leave in one message, and a

@@ -14,7 +14,7 @@ use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::receiver::{Ready, ReceiveError, Stream};
 use crate::host::{CallOutcome, Event, Host, PeerConnectionId};
 use crate::id::{NodeId, Pid};
-use crate::limits::{MTU_MAX, PENDING_ACKS_MAX};
+use crate::limits::{FORGED_REPLIES_MAX, MTU_MAX, PENDING_ACKS_MAX};
 use crate::signal::{Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
 use crate::wire::frame::{self, Frame, FrameBody};
@@ -66,6 +66,8 @@ impl Engine {
             pending_spawns: &mut self.pending_spawns,
             pending_acks: &mut connection.pending_acks,
             signals: 0,
+            others: &self.connections,
+            forged: 0,
         };
         let mut receive = connection.quic.recv_stream(id);
         let Ok(mut chunks) = receive.read(true) else {
@@ -113,6 +115,14 @@ impl Engine {
         };
         self.stats.signals_received += inbox.signals;
         result?;
+        if inbox.forged > 0 {
+            self.stats.replies_forged += u64::from(inbox.forged);
+            connection.replies_forged += inbox.forged;
+            if connection.replies_forged >= FORGED_REPLIES_MAX {
+                let detail = format!("{} replies to calls of other peers", connection.replies_forged);
+                return Err(CloseReason::protocol(detail).into());
+            }
+        }
         Ok(connection.check_watches(&self.limits)?)
     }
 }
@@ -131,6 +141,10 @@ struct Inbox<'a, H> {
     pending_spawns: &'a mut PendingSpawns,
     pending_acks: &'a mut FxHashMap<u64, u64>,
     signals: u64,
+    /// All connections but this one.
+    others: &'a [Option<Box<PeerConnection>>],
+    /// Replies that another peer owes. Late replies, which honest peers send too, are owed by none.
+    forged: u32,
 }
 
 impl<H: Host> Inbox<'_, H> {
@@ -161,6 +175,8 @@ impl<H: Host> Inbox<'_, H> {
                 if self.calls.complete(call, self.connection.index) {
                     self.pending_spawns.take(call);
                     self.host.event(Event::CallEnded { call, result: Ok(CallOutcome::Delivery(delivery)) });
+                } else {
+                    self.forged += u32::from(self.calls.contains(call));
                 }
             }
             FrameBody::Skipped => {}
@@ -173,6 +189,10 @@ impl<H: Host> Inbox<'_, H> {
         if let (TargetRef::Serial(to), false) = (to, matches!(signal, Signal::Message(_)))
             && !self.watches.received(from.serial(), to, &signal)
         {
+            if let Signal::Reply { reference, .. } | Signal::Down { reference, .. } = signal {
+                self.forged +=
+                    u32::from(self.others.iter().flatten().any(|other| other.watches.awaits(reference)));
+            }
             return;
         }
         let message = matches!(signal, Signal::Message(_));
@@ -198,6 +218,7 @@ impl<H: Host> Inbox<'_, H> {
 
     fn spawned(&mut self, call: u64, result: Result<Pid, SpawnRefusal>) {
         if !self.calls.complete(call, self.connection.index) {
+            self.forged += u32::from(self.calls.contains(call));
             // Ignored after the deadline, or if this peer was never asked.
             if let (Some(SpawnWatch { caller, link, monitor }), Ok(child)) =
                 (self.watches.late_spawn(call), result)

@@ -5,15 +5,15 @@ use bytes::{BufMut, BytesMut};
 /// The largest value.
 pub(super) const MAX: u64 = (1 << 62) - 1;
 
-/// Encodes `value`, at most [`MAX`]. Returns the bytes and how many of them are used.
+/// Encodes `value`. Returns the bytes and how many of them are used. A value above [`MAX`], such as the serial of a
+/// pid that a peer has invented, becomes [`MAX`].
 #[inline]
 pub(super) fn encode(value: u64) -> ([u8; 8], usize) {
-    debug_assert!(value <= MAX, "{value} does not fit into a varint");
-    let (tag, len) = match value {
-        0..0x40 => (0, 1),
-        0x40..0x4000 => (1, 2),
-        0x4000..0x4000_0000 => (2, 4),
-        _ => (3, 8),
+    let (value, tag, len) = match value {
+        0..0x40 => (value, 0, 1),
+        0x40..0x4000 => (value, 1, 2),
+        0x4000..0x4000_0000 => (value, 2, 4),
+        _ => (value.min(MAX), 3, 8),
     };
     ((value << (64 - 8 * len) | tag << 62).to_be_bytes(), len)
 }

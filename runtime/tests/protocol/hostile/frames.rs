@@ -6,6 +6,11 @@ use regatta_proto::engine::RawConnection;
 pub(super) const MESSAGE: u8 = 1;
 pub(super) const BULK: u8 = 2;
 pub(super) const MONITOR: u8 = 6;
+pub(super) const DOWN: u8 = 10;
+pub(super) const REPLY: u8 = 14;
+pub(super) const ACK: u8 = 16;
+/// Added to a kind: the target is a name.
+pub(super) const NAMED: u8 = 0x40;
 /// An unknown kind that the receiver skips.
 pub(super) const PADDING: u8 = 0x9f;
 

@@ -4,4 +4,6 @@ mod allocator;
 mod cluster;
 mod frames;
 mod memory;
+mod names;
+mod replies;
 mod socket;

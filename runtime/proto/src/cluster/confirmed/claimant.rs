@@ -108,6 +108,16 @@ struct Round {
     refused: BTreeSet<NodeName>,
 }
 
+impl Round {
+    /// Whether some of the grants are a majority of the voters that this node and each of their senders know. A voter
+    /// that exaggerates the number thus only devalues its own grant.
+    fn has_majority(&self, quorum: Quorum, electorate: Electorate) -> bool {
+        let mut known: Vec<usize> = self.granted.values().copied().collect();
+        known.sort_unstable();
+        (1..).zip(known).any(|(grants, voters)| grants >= needed(quorum, electorate.voters.max(voters)))
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Claimant {
     lease: Duration,
@@ -308,12 +318,12 @@ impl Claimant {
                 Verdict::Granted | Verdict::JustStarted | Verdict::Refused => {}
             }
         }
-        let needed = self.needed(&name, electorate);
+
         let claim = self.claims.get_mut(&name).expect("just found");
         let round = claim.rounds.iter().find(|round| round.number == vote.round).expect("just found");
         let begins = if planted!(LeaseFromAnswer) { now } else { round.asked_at };
         let until = begins + self.lease;
-        if round.granted.len() < needed {
+        if !round.has_majority(claim.quorum, electorate) {
             let answered = round.granted.len() + round.refused.len();
             if let State::Trying { is_stale, .. } = claim.state
                 && is_stale

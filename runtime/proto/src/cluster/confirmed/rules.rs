@@ -12,6 +12,9 @@ pub(super) const TOKEN_COUNTER_BITS: u32 = 16;
 /// up all tokens.
 pub(super) const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
 
+/// No clock, however wrong, leads to a higher token: this one stands for the year 6429.
+pub(crate) const TOKEN_MAX: u64 = 1 << 63;
+
 /// Whether the token's clock is at most slightly ahead of this node's.
 pub(super) fn is_plausible(token: u64, wall_ms: u64) -> bool {
     token >> TOKEN_COUNTER_BITS <= wall_ms.saturating_add(CLOCK_AHEAD_MS_MAX)

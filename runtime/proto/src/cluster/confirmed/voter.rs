@@ -12,6 +12,9 @@ use super::rules::{is_plausible, voters_lease};
 use crate::id::{Name, NodeId};
 use crate::wire::control::{Ballot, Verdict, Vote};
 
+/// A full table is searched for expired grants at most this often per lease, and per table of new names.
+const SWEEPS_MAX: u32 = 16;
+
 /// The last grant for a name.
 #[derive(Debug)]
 struct Entry {
@@ -37,12 +40,14 @@ pub(crate) struct Voter {
     votes_from: Option<Instant>,
     lease_max: Duration,
     names_max: usize,
+    /// Ballots for new names since the last search for expired grants, and when that was.
+    sweep: Option<(usize, Instant)>,
 }
 
 impl Voter {
     /// A voter that grants leases up to `lease_max` and remembers up to `names_max` names.
     pub(crate) fn new(lease_max: Duration, names_max: usize) -> Self {
-        Self { entries: BTreeMap::new(), floor: 0, votes_from: None, lease_max, names_max }
+        Self { entries: BTreeMap::new(), floor: 0, votes_from: None, lease_max, names_max, sweep: None }
     }
 
     /// Notes that the node is running. Only the first call counts: grants from before a restart may last for
@@ -124,6 +129,12 @@ impl Voter {
         Verdict::Granted
     }
 
+    /// Whether the last grant of the name went to this claimant under this token, and was not released.
+    pub(crate) fn has_granted(&self, name: &str, claimant: &NodeId, token: u64) -> bool {
+        let grant = self.entries.get(name).and_then(|entry| entry.grant.as_ref());
+        grant.is_some_and(|grant| grant.claimant == *claimant && grant.token == token)
+    }
+
     /// Releases the claimant's grant if it was made under this token or a lower one.
     pub(crate) fn released(&mut self, claimant: &NodeId, name: &str, token: u64) {
         if let Some(entry) = self.entries.get_mut(name) {
@@ -140,7 +151,12 @@ impl Voter {
 
     /// Whether there is room for another name. Forgets names without a valid grant if necessary.
     fn has_room(&mut self, now: Instant) -> bool {
-        if self.entries.len() >= self.names_max {
+        let is_due = self.sweep.as_mut().is_none_or(|(ballots, at)| {
+            *ballots += 1;
+            *ballots >= self.names_max / SWEEPS_MAX as usize || now >= *at + self.lease_max / SWEEPS_MAX
+        });
+        if self.entries.len() >= self.names_max && is_due {
+            self.sweep = Some((0, now));
             let floor = &mut self.floor;
             self.entries.retain(|_, entry| {
                 let is_held = entry.grant.as_ref().is_some_and(|grant| grant.until > now);

@@ -20,4 +20,8 @@ pub(crate) enum Change {
 
 /// The peer claims more names than its limit.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TooMany;
+pub(crate) struct TooMany {
+    pub(crate) claims: usize,
+    /// What was applied before the limit was reached.
+    pub(crate) changes: Vec<Change>,
+}

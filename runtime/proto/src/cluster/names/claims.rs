@@ -29,6 +29,13 @@ impl Claimants {
         }
     }
 
+    pub(super) fn all_mut(&mut self) -> &mut [ClaimEntry] {
+        match self {
+            Self::One(entry) => std::slice::from_mut(entry),
+            Self::Many(all) => all,
+        }
+    }
+
     /// Stores a claim, and returns the one that its owner had before.
     pub(super) fn insert(&mut self, entry: ClaimEntry) -> Option<ClaimEntry> {
         match self {
@@ -69,8 +76,11 @@ pub(super) struct OwnerState {
     pub(super) version: u64,
     pub(super) digest: u64,
     pub(super) claims: usize,
-    /// Claims to names; `claims` also counts memberships.
+    /// Claims to names; `claims` also counts each join of a group.
     pub(super) names: usize,
+    /// Those names, so that they are found without a scan of the table. May also contain withdrawn ones, and
+    /// duplicates.
+    pub(super) index: Vec<Name>,
     /// Claims to names that were not received in this sync round.
     pub(super) stale: usize,
     /// Counts the full transfers.
@@ -89,6 +99,7 @@ impl OwnerState {
             digest: 0,
             claims: 0,
             names: 0,
+            index: Vec::new(),
             stale: 0,
             sync_round: 0,
             is_syncing: false,

@@ -52,6 +52,28 @@ impl Names {
         is_new.then_some(Change::Kept { name, serial, loser, policy })
     }
 
+    /// This node has granted the token to `holder`. If that has claimed the name under this token, its claim now
+    /// wins over those of other peers, whatever tokens they announce.
+    pub(crate) fn granted(&mut self, name: &str, holder: &NodeId, token: u64) -> Vec<Change> {
+        let mut changes = Vec::new();
+        let (Some(number), Some((name, claimants))) = (self.number(holder), self.claims.get_key_value(name))
+        else {
+            return changes;
+        };
+        let is_news = |entry: &ClaimEntry| {
+            entry.owner == number && entry.claim.token == token && !entry.claim.is_granted
+        };
+        if token == 0 || !claimants.all().iter().any(is_news) {
+            return changes;
+        }
+        let (name, before) = (name.clone(), self.winner(claimants));
+        for entry in self.claims.get_mut(&name).expect("just found").all_mut() {
+            entry.claim.is_granted = entry.owner == number || entry.owner == OWN && entry.claim.is_granted;
+        }
+        self.note_change(&mut changes, name, Some(before));
+        changes
+    }
+
     /// Records a new owner, if it changed, and resolves the conflict with a local claim.
     pub(super) fn note_change(&mut self, changes: &mut Vec<Change>, name: Name, before: Option<Owner>) {
         let owner = self.owner(name.as_str());
@@ -105,9 +127,14 @@ impl Names {
         }
     }
 
-    pub(super) fn rank(&self, entry: &ClaimEntry) -> (Reverse<u64>, u64, Incarnation, NodeName) {
+    pub(super) fn rank(
+        &self,
+        entry: &ClaimEntry,
+    ) -> (Reverse<(bool, bool, u64)>, u64, Incarnation, NodeName) {
         let id = &self.owner_state(entry.owner).id;
-        (Reverse(entry.claim.token), entry.claim.claimed_at, id.incarnation, id.name.clone())
+        let is_granted = entry.claim.is_granted;
+        let confirmation = (is_granted && entry.owner == OWN, is_granted, entry.claim.token);
+        (Reverse(confirmation), entry.claim.claimed_at, id.incarnation, id.name.clone())
     }
 
     pub(super) fn as_owner(&self, entry: &ClaimEntry) -> Owner {

@@ -9,9 +9,9 @@ use crate::id::{Name, Pid};
 use crate::wire::control::GroupMembership;
 
 impl Names {
-    /// Whether a local process is a member of the group.
-    pub(crate) fn has_membership(&self, group: &Name, serial: u64) -> bool {
-        self.own.has_membership(group, serial)
+    /// How many times a local process is a member of the group.
+    pub(crate) fn membership(&self, group: &Name, serial: u64) -> u32 {
+        self.own.membership(group, serial)
     }
 
     /// Sets how often a local process is a member of a group. Returns whether that changed.
@@ -72,7 +72,7 @@ impl Names {
         let hash = |count| if count > 0 { membership_hash(group.as_str(), serial, count) } else { 0 };
         let state = self.owner_state_mut(number);
         state.digest = state.digest.wrapping_sub(hash(before)).wrapping_add(hash(count));
-        state.claims = state.claims + usize::from(before == 0) - usize::from(count == 0);
+        state.claims = state.claims + count as usize - before as usize;
         let pid = Pid::new(state.id.incarnation, serial);
         changes.push(Change::Member { group, pid, count });
     }

@@ -15,7 +15,8 @@
 //! other one, or withdraws it. At any moment there is one winner, and afterwards one claim.
 //!
 //! A claim confirmed by a majority ([`confirmed`](super::confirmed)) wins over one that is not. Of two
-//! confirmed claims the higher token wins: its holder took over from one that had lost its majority.
+//! confirmed claims, a node believes the one that it has seen granted: its own while the lease lasts, then the
+//! one that it voted for last. Otherwise the higher token wins.
 //!
 //! # Network partitions
 //! The claims of an unreachable node stay until the node is down. Each side keeps the names of its own nodes,
@@ -33,6 +34,6 @@ mod tests;
 #[cfg(test)]
 mod tests_groups;
 
-pub(crate) use self::change::Change;
+pub(crate) use self::change::{Change, TooMany};
 pub(crate) use self::own::Key;
 pub(crate) use self::table::Names;

@@ -33,6 +33,8 @@ pub(super) struct Claim {
     pub(super) kept_against: u64,
     /// Fencing token of a confirmed claim; 0 if the claim is not confirmed.
     pub(super) token: u64,
+    /// This node has seen the token granted: by its own vote, or to itself by a majority. Not announced.
+    pub(super) is_granted: bool,
 }
 
 /// What one change is about, and where a page ends. All names sort before all memberships.
@@ -51,13 +53,13 @@ pub(super) fn membership_hash(group: &str, serial: u64, count: u32) -> u64 {
 impl From<&control::Claim> for Claim {
     fn from(claim: &control::Claim) -> Self {
         let control::Claim { serial, claimed_at, resolves, kept_against, token, .. } = *claim;
-        Self { serial, claimed_at, resolves, kept_against, token }
+        Self { serial, claimed_at, resolves, kept_against, token, is_granted: false }
     }
 }
 
 impl Claim {
     pub(super) fn to_wire(self, name: &Name) -> control::Claim {
-        let Self { serial, claimed_at, resolves, kept_against, token } = self;
+        let Self { serial, claimed_at, resolves, kept_against, token, .. } = self;
         control::Claim { name: name.to_string(), serial, claimed_at, resolves, kept_against, token }
     }
 
@@ -89,6 +91,8 @@ pub(super) struct OwnClaims {
     by_serial: BTreeMap<u64, BTreeSet<Name>>,
     /// How often each process has joined each group.
     memberships: BTreeMap<(Name, u64), u32>,
+    /// The sum of those counts.
+    joins: usize,
     /// What the latest changes were about. The last one led to the current version.
     log: VecDeque<Key>,
     /// Version and digest as last announced.
@@ -98,7 +102,7 @@ pub(super) struct OwnClaims {
 impl OwnClaims {
     /// Number of claims and memberships.
     pub(super) fn len(&self) -> usize {
-        self.claims.len() + self.memberships.len()
+        self.claims.len() + self.joins
     }
 
     /// The local process that holds the name.
@@ -182,6 +186,7 @@ impl OwnClaims {
         }
         let hash = |count| if count > 0 { membership_hash(key.0.as_str(), serial, count) } else { 0 };
         self.digest = self.digest.wrapping_sub(hash(before)).wrapping_add(hash(count));
+        self.joins = self.joins + count as usize - before as usize;
         self.changed(Key::Member(key.0.clone(), serial));
         if count > 0 {
             self.memberships.insert(key, count);
@@ -191,9 +196,9 @@ impl OwnClaims {
         true
     }
 
-    /// Whether the process is a member of the group.
-    pub(super) fn has_membership(&self, group: &Name, serial: u64) -> bool {
-        self.memberships.contains_key(&(group.clone(), serial))
+    /// How many times the process is a member of the group.
+    pub(super) fn membership(&self, group: &Name, serial: u64) -> u32 {
+        self.memberships.get(&(group.clone(), serial)).copied().unwrap_or(0)
     }
 
     /// All memberships.

@@ -42,7 +42,7 @@ impl Names {
         let everything = message.all;
         if everything && (message.first || !state.is_syncing) {
             state.is_syncing = true;
-            state.sync_round += 1;
+            state.sync_round = state.sync_round.wrapping_add(1);
             state.stale = state.names;
             state.version = 0;
         }
@@ -70,14 +70,14 @@ impl Names {
             }
             self.insert(name.clone(), ClaimEntry { owner: number, sync_round, claim: Claim::from(&claim) });
             if self.owner_state(number).claims > 2 * self.per_peer_max {
-                return Err(TooMany);
+                return Err(TooMany { claims: self.owner_state(number).claims, changes });
             }
             self.note_change(&mut changes, name, before);
         }
         for membership in message.memberships {
             self.insert_membership(number, &membership, &mut changes);
             if self.owner_state(number).claims > 2 * self.per_peer_max {
-                return Err(TooMany);
+                return Err(TooMany { claims: self.owner_state(number).claims, changes });
             }
         }
         if everything && !message.more {
@@ -85,7 +85,7 @@ impl Names {
         }
         // A claim may arrive before the withdrawal that makes room for it.
         if !message.more && self.owner_state(number).claims > self.per_peer_max {
-            return Err(TooMany);
+            return Err(TooMany { claims: self.owner_state(number).claims, changes });
         }
         let state = self.owner_state_mut(number);
         if everything && !message.more {
@@ -150,8 +150,7 @@ impl Names {
             return Vec::new();
         };
         let mut changes = Vec::new();
-        let named = self.owner_state(number).names;
-        self.forget(number, named, &mut changes, |_| true);
+        self.forget(number, &mut changes, |_| true);
         self.forget_memberships(number, None, &mut changes);
         self.numbers.remove(peer);
         self.owners[number as usize] = None;
@@ -161,23 +160,15 @@ impl Names {
     /// A full transfer ended: removes what it did not contain.
     fn forget_stale(&mut self, number: u32, changes: &mut Vec<Change>) {
         let OwnerState { sync_round, stale, .. } = *self.owner_state(number);
-        self.forget(number, stale, changes, |entry| entry.sync_round != sync_round);
+        if stale > 0 {
+            self.forget(number, changes, |entry| entry.sync_round != sync_round);
+        }
         self.forget_memberships(number, Some(sync_round), changes);
     }
 
-    /// Removes `count` claims of one owner. The scan over all claims stops at the last of them.
-    fn forget(
-        &mut self,
-        number: u32,
-        count: usize,
-        changes: &mut Vec<Change>,
-        which: impl Fn(&ClaimEntry) -> bool,
-    ) {
-        let theirs = self.claims.iter().filter(|(_, claimants)| {
-            claimants.all().iter().any(|entry| entry.owner == number && which(entry))
-        });
-        let names: Vec<Name> = theirs.map(|(name, _)| name.clone()).take(count).collect();
-        for name in names {
+    /// Removes some claims of one owner.
+    fn forget(&mut self, number: u32, changes: &mut Vec<Change>, which: impl Fn(&ClaimEntry) -> bool) {
+        for name in self.names_of(number, which) {
             let before = self.owner(name.as_str());
             self.remove(&name, number);
             self.note_change(changes, name, before);

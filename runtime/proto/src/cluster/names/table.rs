@@ -60,7 +60,8 @@ impl Names {
         }
         self.clock = (wall_ms << CLOCK_COUNTER_BITS).max(self.clock + 1);
         let resolves = policy == ConflictPolicy::Resolve;
-        let claim = Claim { serial, claimed_at: self.clock, resolves, kept_against: 0, token: 0 };
+        let claim =
+            Claim { serial, claimed_at: self.clock, resolves, kept_against: 0, token: 0, is_granted: false };
         self.own.claim(name.clone(), claim, policy);
         self.insert(name, ClaimEntry { owner: OWN, sync_round: 0, claim });
         Ok(())
@@ -77,8 +78,14 @@ impl Names {
     ) -> Vec<Change> {
         self.clock = (wall_ms << CLOCK_COUNTER_BITS).max(self.clock + 1);
         let before = self.owner(name.as_str());
-        let claim =
-            Claim { serial, claimed_at: self.clock, resolves: false, kept_against: 0, token: token.raw() };
+        let claim = Claim {
+            serial,
+            claimed_at: self.clock,
+            resolves: false,
+            kept_against: 0,
+            token: token.raw(),
+            is_granted: true,
+        };
         self.own.claim(name.clone(), claim, policy);
         self.insert(name.clone(), ClaimEntry { owner: OWN, sync_round: 0, claim });
         let mut changes = Vec::new();
@@ -140,15 +147,19 @@ impl Names {
         self.own.page(after)
     }
 
-    pub(super) fn insert(&mut self, name: Name, entry: ClaimEntry) {
+    pub(super) fn insert(&mut self, name: Name, mut entry: ClaimEntry) {
         use std::collections::btree_map::Entry;
         let hash = entry.claim.hash(name.as_str());
-        let before = match self.claims.entry(name) {
+        let before = match self.claims.entry(name.clone()) {
             Entry::Vacant(slot) => {
                 slot.insert(Claimants::One(entry));
                 None
             }
             Entry::Occupied(mut slot) => {
+                let is_same =
+                    |old: &&ClaimEntry| old.owner == entry.owner && old.claim.token == entry.claim.token;
+                entry.claim.is_granted |=
+                    slot.get().all().iter().find(is_same).is_some_and(|old| old.claim.is_granted);
                 let before = slot.get_mut().insert(entry);
                 before.map(|before| (before.claim.hash(slot.key().as_str()), before.sync_round))
             }
@@ -160,6 +171,21 @@ impl Names {
         state.names += usize::from(before.is_none());
         state.stale -= usize::from(was_stale);
         state.digest = state.digest.wrapping_sub(hash_before).wrapping_add(hash);
+        if before.is_none() && entry.owner != OWN {
+            state.index.push(name);
+        }
+    }
+
+    /// The names of some claims of a peer, in order.
+    pub(super) fn names_of(&self, number: u32, which: impl Fn(&ClaimEntry) -> bool) -> Vec<Name> {
+        let matches =
+            |claimants: &Claimants| claimants.all().iter().any(|entry| entry.owner == number && which(entry));
+        let index = self.owner_state(number).index.iter();
+        let mut names: Vec<Name> =
+            index.filter(|name| self.claims.get(*name).is_some_and(matches)).cloned().collect();
+        names.sort();
+        names.dedup();
+        names
     }
 
     pub(super) fn remove(&mut self, name: &Name, number: u32) -> Option<ClaimEntry> {
@@ -175,6 +201,10 @@ impl Names {
         }
         if let Some(left) = left {
             self.claims.insert(name, left);
+        }
+        let state = self.owner_state(number);
+        if state.index.len() > 2 * state.names {
+            self.owner_state_mut(number).index = self.names_of(number, |_| true);
         }
         removed
     }

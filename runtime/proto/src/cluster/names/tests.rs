@@ -140,7 +140,7 @@ fn a_peer_with_too_many_claims_is_an_error() {
     let mut names = Names::new(node("a"), 2);
     let two = first(["x", "y", "x"].map(|name| claim(name, 1, 1)).into());
     assert!(names.handle_update(&node("b"), two, 0).is_ok());
-    assert_eq!(names.handle_update(&node("b"), first(vec![claim("z", 1, 1)]), 0), Err(TooMany));
+    assert!(matches!(names.handle_update(&node("b"), first(vec![claim("z", 1, 1)]), 0), Err(TooMany { .. })));
 }
 
 #[test]
@@ -440,6 +440,12 @@ fn play(history: &[Step]) -> Vec<Names> {
             Step::Confirm { node, name: n } => {
                 let name = name(&format!("n{n}"));
                 if all[node].owner(name.as_str()).is_none() {
+                    // A majority confirms a name only after the last holder's lease has ended.
+                    for names in &mut all {
+                        if names.owner(name.as_str()).is_some_and(|owner| owner.token.is_some()) {
+                            names.withdraw(name.as_str(), n as u64);
+                        }
+                    }
                     all[node].claim_confirmed(name, n as u64, POLICY, FencingToken::from_raw(later), 0);
                 }
             }

@@ -77,7 +77,7 @@ fn a_peer_announces_only_its_own_memberships_up_to_a_limit() {
     assert_eq!(held(&b, "a"), [("g".to_owned(), 1, 1)]);
     let many = (1..=4).map(|serial| said(serial, 1)).collect();
     let many = control::Names { memberships: many, version: 2, base: 1, ..control::Names::default() };
-    assert_eq!(b.handle_update(&node("a"), many, 0), Err(TooMany));
+    assert!(matches!(b.handle_update(&node("a"), many, 0), Err(TooMany { .. })));
 }
 
 #[test]

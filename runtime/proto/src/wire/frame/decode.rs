@@ -131,12 +131,22 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
         }
         _ => return Err(FrameError::Unknown(kind)),
     };
-    if let (FrameBody::Signal { signal, .. }, TargetRef::Group(_)) = (&body, to)
-        && !matches!(signal, Signal::Message(_))
-    {
+    if !matches!(to, TargetRef::Serial(_)) && !may_go_to_name(&body, matches!(to, TargetRef::Group(_))) {
         return Err(FrameError::Unknown(kind));
     }
     if data.is_empty() { Ok(Frame { from, body }) } else { Err(FrameError::Long(data.len())) }
+}
+
+/// Links, monitors and replies need a serial, by which the connection checks and counts them.
+fn may_go_to_name(body: &FrameBody<'_>, is_group: bool) -> bool {
+    match body {
+        FrameBody::Signal { signal: Signal::Message(_), .. }
+        | FrameBody::Bulk { bulk_kind: BulkKind::Message, .. }
+        | FrameBody::Skipped => true,
+        FrameBody::Signal { signal: Signal::Request { .. }, .. }
+        | FrameBody::Bulk { bulk_kind: BulkKind::Request(_), .. } => !is_group,
+        _ => false,
+    }
 }
 
 /// Decodes the kind, the sender and the target.
@@ -183,6 +193,7 @@ fn take_reason(data: &mut &[u8]) -> Result<ExitReason, FrameError> {
     }
     let len = data.get_u16_le() as usize;
     let (payload, rest) = data.split_at_checked(len).ok_or(FrameError::Short("reason"))?;
+    let payload = &payload[..len.min(ExitReason::PAYLOAD_BYTES_MAX)];
     *data = rest;
     Ok(match tag {
         0 => ExitReason::Normal,

@@ -1,0 +1,98 @@
+//! False claims, memberships and votes.
+
+use regatta_proto::limits::GROUP_JOINS_MAX;
+use regatta_proto::wire::control::{
+    Ballot, Ballots, Claim, ControlBody, GroupMembership, Names, Verdict, Vote, Votes,
+};
+
+use super::cluster::{Cluster, STEP};
+use crate::protocol::world::SOON;
+
+fn memberships(processes: u64, count: u32) -> ControlBody {
+    let memberships =
+        (0..processes).map(|serial| GroupMembership { group: "g".into(), serial, count }).collect();
+    ControlBody::Names(Names { memberships, ..Names::default() })
+}
+
+fn claim(name: &str, serial: u64, token: u64) -> ControlBody {
+    let claim = Claim { name: name.into(), serial, token, ..Claim::default() };
+    ControlBody::Names(Names { claimed: vec![claim], ..Names::default() })
+}
+
+#[tokio::test(start_paused = true)]
+async fn joins_are_limited_per_process_and_in_total() {
+    for (message, reason) in [
+        (memberships(1, u32::MAX), "4294967295 joins of one group exceed the limit of 1024"),
+        (memberships(5_000, GROUP_JOINS_MAX), "group memberships exceed the limit of 262144"),
+    ] {
+        let mut cluster = Cluster::new().await;
+        cluster.a.runtime().monitor_group(cluster.leader, "g").expect("it lives");
+        cluster.attack("a", |raw| raw.control(message));
+        cluster.assert_unharmed(Some(reason)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_honest_node_announces_no_more_joins_than_its_peers_accept() {
+    let mut cluster = Cluster::new().await;
+    for _ in 0..=GROUP_JOINS_MAX {
+        cluster.a.runtime().join_group("g", cluster.leader).expect("it lives");
+    }
+    cluster.assert_unharmed(None).await;
+    assert_eq!(cluster.b.runtime().group_members("g").len(), GROUP_JOINS_MAX as usize);
+    assert_eq!(cluster.a.stats().memberships_unannounced, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_impossible_token_closes_the_connection() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| raw.control(claim("leader", 1, u64::MAX)));
+    cluster.assert_unharmed(Some("(0x14): token 18446744073709551615 exceeds")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmed_name_is_neither_taken_without_votes_nor_withdrawn_by_another_node() {
+    let mut cluster = Cluster::new().await;
+    let token = cluster.a.fencing_token("leader").expect("it is confirmed").raw() + 1;
+    let ballot = Ballot { name: "leader".into(), serial: 1, token, lease_ms: 3_000, round: 1, renews: true };
+    for node in ["a", "b"] {
+        cluster.attack(node, |raw| {
+            raw.control(ControlBody::Names(Names { withdrawn: vec!["leader".into()], ..Names::default() }));
+            raw.control(claim("leader", 1, token));
+            raw.control(ControlBody::Ballots(Ballots {
+                ballots: vec![ballot.clone()],
+                ..Ballots::default()
+            }));
+        });
+    }
+    cluster.assert_unharmed(None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_exaggerates_the_number_of_voters_does_not_raise_the_majority() {
+    let mut cluster = Cluster::new().await;
+    let token = cluster.a.fencing_token("leader").expect("it is confirmed").raw();
+    let vote = |round| Vote {
+        name: "leader".into(),
+        token,
+        round,
+        verdict: Verdict::Granted as i32,
+        ..Vote::default()
+    };
+    for _ in 0..10 {
+        cluster.attack("a", |raw| {
+            raw.control(ControlBody::Votes(Votes { votes: (0..50).map(vote).collect(), voters: 4_000 }))
+        });
+        cluster.run_for(SOON / 10).await;
+    }
+    cluster.assert_unharmed(None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_serial_that_no_frame_can_carry_does_not_crash_the_sender() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| raw.control(claim("trap", u64::MAX, 0)));
+    cluster.run_for(STEP).await;
+    let trap = cluster.a.whereis_global_pid("trap").expect("the name was free");
+    assert_eq!(cluster.a.runtime().send(trap, "hello").await, Ok(()));
+}

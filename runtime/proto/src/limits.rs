@@ -49,6 +49,13 @@ pub const GROUP_JOINS_MAX: u32 = 1_024;
 /// Replies to other peers' calls at which a connection is closed.
 pub const FORGED_REPLIES_MAX: u32 = 3;
 
+/// Members of the full mesh that only one peer's gossip stands for. A peer that reports more is disconnected.
+pub const UNVERIFIED_PER_PEER_MAX: usize = 1_024;
+/// Cut pairs that the view of the cluster lists.
+pub const CUTS_MAX: usize = 16_384;
+/// Entries of all lists of connections that this node has from other nodes than their owners.
+pub const RELAYED_CONNECTIONS_MAX: usize = 1 << 18;
+
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
 #[derive(Debug, Clone)]
 pub struct Limits {

@@ -13,13 +13,16 @@
 //! - The view depends only on the rows, so equal rows give equal views.
 //! - While the owner of a row is connected, only the owner can change the row.
 //! - Hidden nodes are in no row. There are at most
-//!   [`Limits::members_max`](crate::limits::Limits::members_max) rows, each with at most as many entries.
+//!   [`Limits::members_max`](crate::limits::Limits::members_max) rows besides those of peers, each with at
+//!   most as many entries.
+//! - The work for a view is linear in the entries of the rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::detector::ConnectionGraph;
 use crate::cluster::digest::mix;
 use crate::id::{Incarnation, NodeId, NodeName};
+use crate::limits::{CUTS_MAX, RELAYED_CONNECTIONS_MAX};
 use crate::wire::control;
 
 /// The cluster as this node sees it. After a change has spread, it is equal on all nodes that can reach each
@@ -28,7 +31,8 @@ use crate::wire::control;
 pub struct ClusterView {
     /// This node and all nodes that it can reach, directly or through others, by name.
     pub members: Vec<NodeId>,
-    /// Pairs of members that should be connected but are not. The smaller name comes first.
+    /// Pairs of members that should be connected but are not. The smaller name comes first. At most
+    /// [`CUTS_MAX`] are listed.
     pub cuts: Vec<(NodeId, NodeId)>,
 }
 
@@ -39,6 +43,8 @@ struct Row {
     version: u64,
     sparse: bool,
     connected: BTreeSet<Incarnation>,
+    /// The entries that count towards [`RELAYED_CONNECTIONS_MAX`].
+    relayed: usize,
 }
 
 /// The rows of all nodes, including this one.
@@ -52,6 +58,8 @@ pub(crate) struct Topology {
     /// The connections that were last announced to the peers.
     announced: BTreeSet<Incarnation>,
     announced_version: u64,
+    /// The sum of [`Row::relayed`].
+    relayed: usize,
     rows_max: usize,
     /// Digest of the view; `None` after a change.
     digest: Option<u64>,
@@ -61,7 +69,7 @@ pub(crate) struct Topology {
 
 impl Topology {
     pub(crate) fn new(me: NodeId, sparse: bool, hidden: bool, rows_max: usize) -> Self {
-        let own = Row { name: me.name.clone(), version: 1, sparse, connected: BTreeSet::new() };
+        let own = Row { name: me.name.clone(), version: 1, sparse, relayed: 0, connected: BTreeSet::new() };
         Self {
             rows: BTreeMap::from([(me.incarnation, own)]),
             me,
@@ -70,6 +78,7 @@ impl Topology {
             announced: BTreeSet::new(),
             announced_version: 1,
             rows_max,
+            relayed: 0,
             digest: None,
             changed: false,
         }
@@ -143,18 +152,22 @@ impl Topology {
         let relayed = connections.base == 0 && !self.peers.contains_key(&owner);
         let known = self.rows.get(&owner).map(|row| row.version);
         let is_later = connections.version > known.unwrap_or(0);
+        let entries = if is_own { 0 } else { connections.connected.len() };
+        let all_relayed = self.relayed + entries - self.rows.get(&owner).map_or(0, |row| row.relayed);
         if owner == self.me.incarnation
             || is_own && name != from.name
             || !(is_own || relayed && is_later)
-            || known.is_none() && self.rows.len() > self.rows_max
+            || all_relayed > RELAYED_CONNECTIONS_MAX
+            || !is_own && known.is_none() && self.rows.len() > self.rows_max
             || connections.connected.len() > self.rows_max
         {
             return;
         }
         let row = self.rows.entry(owner).or_insert_with(|| Row {
-            name,
+            name: name.clone(),
             version: 0,
             sparse: connections.sparse,
+            relayed: 0,
             connected: BTreeSet::new(),
         });
         let connected = connections.connected.iter().copied().map(Incarnation::from_raw);
@@ -170,6 +183,7 @@ impl Topology {
                 row.connected.pop_last();
             }
         }
+        (row.name, row.relayed, self.relayed) = (name, entries, all_relayed);
         row.sparse = connections.sparse;
         row.version = connections.version;
         self.mark_changed();
@@ -177,27 +191,35 @@ impl Topology {
 
     /// Removes the row of an incarnation that will not return.
     pub(crate) fn forget(&mut self, node: &NodeId) {
-        if node.incarnation != self.me.incarnation && self.rows.remove(&node.incarnation).is_some() {
+        if node.incarnation != self.me.incarnation
+            && let Some(row) = self.rows.remove(&node.incarnation)
+        {
+            self.relayed -= row.relayed;
             self.mark_changed();
         }
     }
 
     /// Removes the rows of nodes that are neither known nor reachable, if there are many rows.
-    pub(crate) fn prune(&mut self, is_known: impl Fn(Incarnation) -> bool) {
+    pub(crate) fn prune(&mut self, is_known: impl Fn(&str, Incarnation) -> bool) {
         if self.rows.len() <= 2 * (1 + self.peers.len()) + 16 {
             return;
         }
         let component = self.component();
-        self.rows
-            .retain(|node, _| component.contains(node) || *node == self.me.incarnation || is_known(*node));
+        self.rows.retain(|node, row| {
+            component.contains(node) || *node == self.me.incarnation || is_known(row.name.as_str(), *node)
+        });
+        self.relayed = self.rows.values().map(|row| row.relayed).sum();
     }
 
-    /// The rows that a peer with a different view cannot have received from their owners.
+    /// The rows of reachable nodes that a peer with a different view cannot have received from their owners.
     pub(crate) fn rows_for(&self, peer: &NodeId) -> Vec<control::Connections> {
         let far = self.rows.iter().filter(|(owner, row)| {
             **owner != peer.incarnation && !row.connected.contains(&peer.incarnation) && row.version > 0
         });
-        far.filter(|(owner, _)| **owner != self.me.incarnation).map(|(owner, _)| self.row(*owner)).collect()
+        let component = self.component();
+        far.filter(|(owner, _)| **owner != self.me.incarnation && component.contains(owner))
+            .map(|(owner, _)| self.row(*owner))
+            .collect()
     }
 
     fn row(&self, owner: Incarnation) -> control::Connections {
@@ -289,6 +311,9 @@ impl Topology {
         for node in &full {
             for other in full.difference(&self.rows[node].connected).filter(|other| *other != node) {
                 cuts.insert((*node.min(other), *node.max(other)));
+                if cuts.len() == CUTS_MAX {
+                    return cuts;
+                }
             }
         }
         cuts

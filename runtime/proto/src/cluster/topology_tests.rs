@@ -226,7 +226,7 @@ fn rows_are_limited_in_number_and_length() {
     for incarnation in 1_000..1_050 {
         view.handle_update(&id(1), &row(incarnation, vec![]));
     }
-    view.prune(|incarnation| incarnation.raw() == 1_007);
+    view.prune(|_, incarnation| incarnation.raw() == 1_007);
     assert_eq!(view.rows.keys().map(|node| node.raw()).collect::<Vec<_>>(), [100, 1_007]);
 }
 
@@ -266,4 +266,19 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn relayed_rows_are_limited_in_total() {
+    let mut view = Topology::new(id(0), false, false, 4_096);
+    let row = control::Connections {
+        node: "x".into(),
+        version: 1,
+        connected: (0..4_096).collect(),
+        ..Default::default()
+    };
+    for incarnation in 1_000..1_100 {
+        view.handle_update(&id(1), &control::Connections { incarnation, ..row.clone() });
+    }
+    assert_eq!(view.rows.values().map(|row| row.connected.len()).sum::<usize>(), RELAYED_CONNECTIONS_MAX);
 }

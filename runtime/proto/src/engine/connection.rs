@@ -68,6 +68,17 @@ pub(crate) enum Exchange {
     Replying(Writer),
 }
 
+/// What the peer has sent since this node's last heartbeat. Limits small messages that cause much work.
+#[derive(Debug, Default)]
+pub(crate) struct RecentMessages {
+    /// Heartbeats whose digests were compared.
+    pub(crate) heartbeats: u32,
+    /// Whether it requested all names.
+    pub(crate) names_request: bool,
+    /// Unknown incarnations whose connections it listed.
+    pub(crate) unknown_nodes: BTreeSet<u64>,
+}
+
 #[derive(Debug)]
 pub(crate) struct PeerConnection {
     pub(crate) id: PeerConnectionId,
@@ -113,6 +124,7 @@ pub(crate) struct PeerConnection {
     pub(crate) frames_seen: u64,
     /// Heartbeats in a row that carried a different cluster view.
     pub(crate) views_differ: u32,
+    pub(crate) recent: RecentMessages,
     /// Deadline of the opening.
     pub(crate) open_by: Option<Instant>,
     /// While the opening waits for a sign of life of another start of the peer.
@@ -165,6 +177,7 @@ impl PeerConnection {
             heard_at: None,
             frames_seen: 0,
             views_differ: 0,
+            recent: RecentMessages::default(),
             open_by: Some(now + limits.handshake_timeout),
             contest: None,
             loss_probe: TailLossProbe::new(observer),

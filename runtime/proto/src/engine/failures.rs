@@ -378,7 +378,7 @@ impl Engine {
                 Err(refusal) => self.end(now, index, (&refusal).into(), Some(&refusal), host),
             }
         }
-        self.topology.prune(|incarnation| self.members.knows(incarnation));
+        self.topology.prune(|name, incarnation| self.members.knows(name, incarnation));
     }
 }
 

@@ -145,18 +145,17 @@ impl Engine {
                 Ok(())
             }
             (_, Phase::Live, ControlBody::NamesRequest(_)) => {
-                connection.paging = Some(None);
+                // A peer that still lacks the names asks again.
+                if !std::mem::replace(&mut connection.recent.names_request, true) {
+                    connection.paging = Some(None);
+                }
                 Ok(())
             }
             (_, Phase::Live, ControlBody::Members(members)) => {
-                self.handle_members(now, connection, &members, host);
-                Ok(())
+                self.handle_members(now, connection, &members, host)
             }
             (_, Phase::Live, ControlBody::Connections(connections)) => {
-                self.topology.handle_update(connection.peer_id(), &connections);
-                // The peer may have been the last one connected to a node that is unreachable here.
-                self.check_due = Some(now);
-                Ok(())
+                self.handle_connections(now, connection, &connections)
             }
             (_, _, body) => {
                 let kind = match body {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quinn_proto::FrameStats;
 
-use super::connection::{PeerConnection, Phase, Stop};
+use super::connection::{PeerConnection, Phase, RecentMessages, Stop};
 use super::state::Engine;
 use crate::cluster::detector::Detector;
 use crate::cluster::health::STALL;
@@ -19,6 +19,8 @@ use crate::wire::heartbeat::{Heartbeat, PROBES_PER_HEARTBEAT_MAX, ProbeReply};
 
 /// Heartbeats in a row that may carry a different view, before the peer is sent what it may lack.
 const VIEWS_DIFFER_MAX: u32 = 2;
+/// Heartbeats of a peer whose digests are compared between two heartbeats of this node.
+const COMPARISONS_MAX: u32 = 2;
 
 impl Engine {
     /// Sends a heartbeat to every peer.
@@ -34,6 +36,7 @@ impl Engine {
         for index in live {
             let Some(Some(connection)) = self.connections.get_mut(index as usize) else { continue };
             connection.streams_idle += heartbeat;
+            connection.recent = RecentMessages::default();
             if planted!(NoKeepAlive) {
                 continue;
             }
@@ -94,9 +97,10 @@ impl Engine {
             }
         }
         // Probes and their replies carry no digests.
-        if heartbeat.view == 0 {
+        if heartbeat.view == 0 || connection.recent.heartbeats == COMPARISONS_MAX {
             return Ok(());
         }
+        connection.recent.heartbeats += 1;
         let mut changes = Vec::new();
         let outdated =
             self.names.needs_resync(&peer, heartbeat.names_version, heartbeat.names_digest, &mut changes);
@@ -106,9 +110,11 @@ impl Engine {
         }
         connection.views_differ =
             if heartbeat.view == self.topology.digest() { 0 } else { connection.views_differ + 1 };
-        if connection.views_differ >= VIEWS_DIFFER_MAX {
+        // Rows that pile up would end the connection to a slow peer.
+        if connection.views_differ >= VIEWS_DIFFER_MAX && connection.sender.control_waiting_bytes() == 0 {
             connection.views_differ = 0;
-            for connections in self.topology.rows_for(&peer) {
+            let rows = self.topology.rows_for(&peer).into_iter();
+            for connections in rows.filter(|row| self.members.passes_on_connections(row)) {
                 connection.send_control(ControlBody::Connections(connections))?;
             }
         }

@@ -7,8 +7,10 @@ use super::connection::{Dial, PeerConnection, Phase, Stop};
 use super::state::Engine;
 use crate::cluster::members::{self, MemberInfo, MemberStatus};
 use crate::cluster::peers::ConnectionIndex;
+use crate::connection::close::{CloseCode, CloseReason};
 use crate::host::{ConnectError, Event, Host, NodeChange};
 use crate::id::{Incarnation, NodeId};
+use crate::limits::UNVERIFIED_PER_PEER_MAX;
 use crate::wire::control::{self, ControlBody};
 
 impl Engine {
@@ -101,7 +103,7 @@ impl Engine {
         connection: &PeerConnection,
         members: &control::Members,
         host: &mut impl Host,
-    ) {
+    ) -> Result<(), Stop> {
         let peer = connection.peer_id();
         let outcome = self.members.handle_gossip(peer, members, now);
         if outcome.is_open {
@@ -111,6 +113,32 @@ impl Engine {
         for node in outcome.left {
             self.node_left(node, false, host);
         }
+        outcome.excess.map_or(Ok(()), |count| Err(too_many_unverified(count)))
+    }
+
+    /// Handles the list of a node's connections. That of a third node counts only if it is a known member.
+    pub(super) fn handle_connections(
+        &mut self,
+        now: Instant,
+        connection: &mut PeerConnection,
+        row: &control::Connections,
+    ) -> Result<(), Stop> {
+        let peer = connection.peer_id();
+        if self.members.is_hidden(&peer.name) {
+            return Ok(());
+        }
+        if self.members.knows(&row.node, Incarnation::from_raw(row.incarnation)) {
+            self.topology.handle_update(peer, row);
+            // The peer may have been the last one connected to a node that is unreachable here.
+            self.check_due = Some(now);
+        } else if !row.sparse && self.members.is_voter(&peer.name) {
+            let unknown = &mut connection.recent.unknown_nodes;
+            unknown.insert(row.incarnation);
+            if unknown.len() > UNVERIFIED_PER_PEER_MAX {
+                return Err(too_many_unverified(unknown.len()));
+            }
+        }
+        Ok(())
     }
 
     /// Announces new members to the peers, and starts the dials that are due.
@@ -150,4 +178,9 @@ impl Engine {
             }
         }
     }
+}
+
+fn too_many_unverified(count: usize) -> Stop {
+    let detail = format!("{count} unverified members exceed the limit of {UNVERIFIED_PER_PEER_MAX}");
+    CloseReason::new(CloseCode::Limit, detail).into()
 }

@@ -3,6 +3,7 @@
 mod allocator;
 mod cluster;
 mod frames;
+mod gossip;
 mod memory;
 mod names;
 mod replies;

@@ -40,6 +40,10 @@ impl Members {
                 continue;
             }
             let addr = candidates[entry.backoff.attempts() as usize % candidates.len()];
+            if entry.wanted.is_none() && !self.pay_for_dial(&name, now) {
+                continue;
+            }
+            let entry = self.entries.get_mut(&name).expect("just found");
             entry.backoff.dialed();
             entry.dials += 1;
             self.dialing.insert(name.clone());
@@ -177,6 +181,6 @@ impl Members {
 }
 
 /// Whether the mesh alone is a reason to connect to this member.
-fn connects_by_default(dials_all: bool, other: &Entry) -> bool {
+pub(super) fn connects_by_default(dials_all: bool, other: &Entry) -> bool {
     dials_all && !other.sparse && !other.hidden
 }

@@ -26,6 +26,12 @@ pub(super) struct Entry {
     pub(super) last_addr: Option<SocketAddr>,
     /// Address at which another member last reported a connection to it.
     pub(super) reported_addr: Option<(SocketAddr, Instant)>,
+    /// Whether a node of this name has been connected to this one.
+    pub(super) is_verified: bool,
+    /// The peer whose budget pays for dials, until the member is verified.
+    pub(super) source: Option<NodeName>,
+    /// When it left, unless it has been connected since. Gossip of a later start does not make it a voter again.
+    pub(super) left_at: Option<Instant>,
     pub(super) status: MemberStatus,
     pub(super) since: Instant,
     /// Generation of its connection while it is up.
@@ -62,6 +68,9 @@ impl Entry {
             sparse: false,
             last_addr: None,
             reported_addr: None,
+            is_verified: false,
+            source: None,
+            left_at: None,
             status,
             since: now,
             connection: None,
@@ -93,7 +102,12 @@ impl Entry {
 
     /// Whether it votes on confirmed names.
     pub(super) fn votes(&self) -> bool {
-        !self.hidden && !self.sparse
+        self.is_verified && !self.hidden && !self.sparse
+    }
+
+    pub(super) fn leave(&mut self, now: Instant) {
+        (self.status, self.since) = (MemberStatus::Left, now);
+        self.left_at.get_or_insert(now);
     }
 
     pub(super) fn apply(&mut self, row: &Row, now: Instant) {

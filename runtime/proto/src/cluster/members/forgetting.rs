@@ -40,8 +40,7 @@ impl Members {
             return Err(id);
         }
         if entry.status != MemberStatus::Left {
-            entry.status = MemberStatus::Left;
-            entry.since = now;
+            entry.leave(now);
             self.failed_dials.extend(entry.wanted.take().map(|_| id.name.clone()));
             let due = now + self.forget_after;
             self.set_due(&id.name, Some(due));
@@ -64,17 +63,17 @@ impl Members {
 
     pub(super) fn remove(&mut self, name: &NodeName) {
         self.set_due(name, None);
+        self.discharge(name);
         if let Some(mut entry) = self.entries.remove(name) {
             self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
         }
     }
 
-    /// Number of nodes that vote on names, including this one: all that are neither hidden nor sparse. A node
-    /// that left still counts for `remember`, as long as its votes do.
+    /// Number of nodes that vote on names, including this one: all that are verified and neither hidden nor
+    /// sparse. A node that left still counts for `remember`, as long as its votes do.
     pub(crate) fn voters(&self, now: Instant, remember: Duration) -> usize {
         let others = self.entries.values().filter(|entry| {
-            let is_over =
-                entry.status == MemberStatus::Left && now.saturating_duration_since(entry.since) >= remember;
+            let is_over = entry.left_at.is_some_and(|at| now.saturating_duration_since(at) >= remember);
             entry.votes() && !is_over
         });
         others.count() + usize::from(self.votes())
@@ -82,8 +81,7 @@ impl Members {
 
     /// Whether this node is connected to more than half of the voters.
     pub(super) fn reaches_majority(&self) -> bool {
-        let others =
-            self.entries.values().filter(|entry| entry.votes() && entry.status != MemberStatus::Left);
+        let others = self.entries.values().filter(|entry| entry.votes() && entry.left_at.is_none());
         let (mut voters, mut connected) = (1, 1);
         for other in others {
             voters += 1;

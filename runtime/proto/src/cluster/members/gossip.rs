@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use super::dials::connects_by_default;
 use super::entry::{Entry, Row};
 use super::status::MemberStatus;
 use super::table::Members;
-use crate::id::{NodeId, NodeName};
+use crate::id::{Incarnation, NodeId, NodeName};
+use crate::limits::UNVERIFIED_PER_PEER_MAX;
 use crate::wire::{address, control};
 
 /// Updates are held back this long, to leave in one message.
@@ -20,6 +22,8 @@ pub(crate) struct GossipOutcome {
     pub(crate) is_open: bool,
     /// Members that this node could not reach and that left the cluster in an orderly way.
     pub(crate) left: Vec<NodeId>,
+    /// The sender stands for this many unverified members, which is too many. They were removed.
+    pub(crate) excess: Option<usize>,
 }
 
 impl Members {
@@ -36,16 +40,55 @@ impl Members {
                 continue;
             }
             if row.id == *from {
-                outcome.is_open = !row.hidden;
+                outcome.is_open = !row.hidden && !from.is_client();
                 self.handle_own_row(&row, now);
-            } else if !row.hidden {
+            } else if !row.hidden && !self.is_hidden(&from.name) {
                 self.is_sparse |= row.sparse;
                 if self.handle_report(from, &row, now) {
-                    outcome.left.push(row.id);
+                    outcome.left.push(row.id.clone());
+                }
+                if self.dials(&row) {
+                    self.charge(&row.id.name, &from.name, now);
+                }
+                let charged = self.charged_to(&from.name);
+                if charged > UNVERIFIED_PER_PEER_MAX {
+                    self.remove_charged(&from.name);
+                    // A sparse node passes on what it cannot verify, so the lie may be another's.
+                    outcome.excess = self.is_voter(&from.name).then_some(charged);
+                    break;
                 }
             }
         }
         outcome
+    }
+
+    /// Whether this node would dial the member of this row.
+    fn dials(&self, row: &Row) -> bool {
+        self.dials_all && !row.sparse && !row.left
+    }
+
+    /// Whether a peer takes no part in gossip.
+    pub(crate) fn is_hidden(&self, name: &NodeName) -> bool {
+        self.entries.get(name).is_some_and(|entry| entry.hidden)
+    }
+
+    /// Whether this node tells its peers of a member. One that it can verify has to be verified first.
+    fn passes_on(&self, name: &NodeName) -> bool {
+        self.entries.get(name).is_some_and(|entry| {
+            let awaits_proof = !entry.is_verified
+                && entry.status != MemberStatus::Left
+                && connects_by_default(self.dials_all, entry);
+            entry.version > 0 && !entry.hidden && !self.membership.hidden && !awaits_proof
+        })
+    }
+
+    /// Whether this node passes on a list of connections: it is of such a member, and agrees with what is known of it.
+    pub(crate) fn passes_on_connections(&self, row: &control::Connections) -> bool {
+        self.entries.get(row.node.as_str()).is_some_and(|entry| {
+            self.passes_on(&entry.id.name)
+                && entry.sparse == row.sparse
+                && self.knows(&row.node, Incarnation::from_raw(row.incarnation))
+        })
     }
 
     /// Applies what a peer reports about itself.
@@ -54,7 +97,10 @@ impl Members {
         let Some(entry) = self.entries.get_mut(name).filter(|entry| entry.connection.is_some()) else {
             return;
         };
-        if entry.id == row.id && row.version > entry.version {
+        // Whatever its version, because gossip may have announced any.
+        let differs = (row.version, &row.addrs, row.hidden, row.sparse)
+            != (entry.version, &entry.addrs, entry.hidden, entry.sparse);
+        if entry.id == row.id && differs {
             entry.apply(row, now);
             self.announce(name, name, now);
         }
@@ -66,7 +112,9 @@ impl Members {
         let name = &row.id.name;
         let Some(entry) = self.entries.get_mut(name) else {
             let is_recent = row.disconnected < self.forget_after;
-            if !row.left && is_recent && self.entries.len() < self.members_max {
+            // Reports that are never checked do not take the room of those that are.
+            let used = if self.dials(row) { self.charged } else { self.entries.len() };
+            if !row.left && is_recent && used < self.members_max {
                 let mut entry = Entry::new(row.id.clone(), MemberStatus::Discovered, now);
                 (entry.since, entry.term) = (row.since(now), row.term);
                 entry.apply(row, now);
@@ -105,8 +153,7 @@ impl Members {
         entry.id = row.id.clone();
         entry.apply(row, now);
         if row.left {
-            entry.status = MemberStatus::Left;
-            entry.since = now;
+            entry.leave(now);
             let due = now + self.forget_after;
             self.set_due(name, Some(due));
         } else if later {
@@ -140,7 +187,7 @@ impl Members {
         };
         let known = self.entries.values().filter(|entry| {
             let is_lost = matches!(entry.status, MemberStatus::Down | MemberStatus::Left);
-            !is_lost && entry.version > 0 && !entry.hidden && !self.membership.hidden && entry.id.name != *to
+            !is_lost && self.passes_on(&entry.id.name) && entry.id.name != *to
         });
         in_messages(std::iter::once(me).chain(known.map(|entry| to_wire(entry, now))).collect())
     }
@@ -153,13 +200,13 @@ impl Members {
         self.announce_at = None;
         let news = std::mem::take(&mut self.updates);
         news.into_iter()
+            .filter(|(name, _)| self.passes_on(name))
             .filter_map(|(name, from)| Some((from, to_wire(self.entries.get(&name)?, now))))
             .collect()
     }
 
     pub(super) fn announce(&mut self, name: &NodeName, from: &NodeName, now: Instant) {
-        let hidden = self.entries.get(name).is_none_or(|entry| entry.hidden || entry.version == 0);
-        if hidden || self.membership.hidden {
+        if !self.passes_on(name) {
             return;
         }
         self.updates.insert(name.clone(), from.clone());

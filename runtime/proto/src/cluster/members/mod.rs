@@ -9,11 +9,13 @@
 //! - Gossip never marks a node as up. It gives reasons to dial; only a handshake of this node's own makes a
 //!   member `Up`. For a connected member, gossip changes only where it is looked for once the connection is
 //!   lost.
+//! - A member is *verified* once a handshake of this node has proved its name. Until then it does not vote, and
+//!   is dialled within the budget of the peer that reported it. It is passed on only if this node does not dial it.
 //! - An incarnation that has left, or that a later one has replaced, is never dialled again.
 //! - Connection state carries the connection's generation, so the end of an old connection takes no member
 //!   down.
 //! - There are at most [`Limits::members_max`](crate::limits::Limits::members_max) members (or as many as are
-//!   connected) and [`DIALS_MAX`](dials::DIALS_MAX) dials.
+//!   connected), as many more that are dialled to verify them, and [`DIALS_MAX`](dials::DIALS_MAX) dials.
 //! - Gossip carries how long ago any node was connected to a member, so gossip alone does not keep a dead
 //!   member known.
 //! - Time alone never turns a minority into a majority: a lost voter is forgotten only while most voters are
@@ -24,6 +26,7 @@ mod dials;
 mod entry;
 mod forgetting;
 mod gossip;
+mod sources;
 mod status;
 mod table;
 #[cfg(test)]

@@ -23,6 +23,17 @@ const LOSSY_PAUSES: [Duration; 3] =
 /// After a connection of this length the path may be tried again at once.
 const LOSSY_UNTIL: Duration = Duration::from_secs(120);
 
+/// A peer that has reported members.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// Those that this node dials and has not verified.
+    pub(super) names: BTreeSet<NodeName>,
+    /// Those of them that wait for the budget.
+    pub(super) waiting: BTreeSet<NodeName>,
+    /// When the budget is full again.
+    pub(super) full_at: Instant,
+}
+
 /// All other nodes that this one knows.
 #[derive(Debug)]
 pub(crate) struct Members {
@@ -36,6 +47,9 @@ pub(crate) struct Members {
     pub(super) entries: BTreeMap<NodeName, Entry>,
     pub(super) due: BTreeSet<(Instant, NodeName)>,
     pub(super) dialing: BTreeSet<NodeName>,
+    pub(super) sources: BTreeMap<NodeName, Source>,
+    /// Entries that have a source.
+    pub(super) charged: usize,
     /// Members to announce to the peers, each with the peer that reported it.
     pub(super) updates: BTreeMap<NodeName, NodeName>,
     pub(super) announce_at: Option<Instant>,
@@ -66,6 +80,8 @@ impl Members {
             entries: BTreeMap::new(),
             due: BTreeSet::new(),
             dialing: BTreeSet::new(),
+            sources: BTreeMap::new(),
+            charged: 0,
             updates: BTreeMap::new(),
             announce_at: None,
             failed_dials: Vec::new(),
@@ -92,6 +108,7 @@ impl Members {
 
     /// A member's connection is established.
     pub(crate) fn connection_up(&mut self, id: &NodeId, generation: u64, addr: SocketAddr, now: Instant) {
+        self.refund(&id.name, now);
         let entry = self.entries.entry(id.name.clone());
         let entry = entry.or_insert_with(|| Entry::new(id.clone(), MemberStatus::Up, now));
         if entry.id != *id {
@@ -101,6 +118,11 @@ impl Members {
             entry.version = 0;
             entry.addrs = reported.map(|(_, addrs)| addrs).unwrap_or_default();
         }
+        if !entry.is_verified {
+            // Its own row is news for the peers now.
+            entry.version = 0;
+        }
+        (entry.is_verified, entry.left_at) = (true, None);
         entry.hidden |= id.is_client();
         entry.status = MemberStatus::Up;
         entry.since = now;
@@ -150,7 +172,7 @@ impl Members {
             entry.reported_addr.filter(|(_, at)| now.saturating_duration_since(*at) <= REPORTED_ADDR_TTL);
         match loss {
             Loss::Left => {
-                entry.status = MemberStatus::Left;
+                entry.leave(now);
                 let due = now + self.forget_after;
                 self.set_due(&id.name, Some(due));
                 return self.announce(&id.name, &id.name.clone(), now);
@@ -226,7 +248,10 @@ impl Members {
     }
 
     /// Whether this is the latest known incarnation of a member.
-    pub(crate) fn knows(&self, incarnation: Incarnation) -> bool {
-        self.entries.values().any(|entry| entry.id.incarnation == incarnation)
+    pub(crate) fn knows(&self, name: &str, incarnation: Incarnation) -> bool {
+        self.entries.get(name).is_some_and(|entry| {
+            entry.id.incarnation == incarnation
+                || entry.newer_start.as_ref().is_some_and(|(newer, _)| *newer == incarnation)
+        })
     }
 }

@@ -67,7 +67,7 @@ fn status(members: &Members, name: &str) -> Option<MemberStatus> {
 }
 
 #[test]
-fn a_discovered_member_is_dialled_and_announced_once() {
+fn a_discovered_member_is_dialled_and_announced_once_it_is_verified() {
     let (mut members, mut now) = (members(), start());
     members.connection_up(&node("a", 1), 1, addr(1), now);
     members.handle_gossip(
@@ -79,15 +79,16 @@ fn a_discovered_member_is_dialled_and_announced_once() {
     now += ANNOUNCE_DELAY;
     let told: Vec<(String, String)> =
         members.take_updates(now).into_iter().map(|(from, member)| (from.to_string(), member.node)).collect();
-    assert_eq!(
-        told,
-        [("a".into(), "a".into()), ("a".into(), "c".into())],
-        "each with the peer that reported it"
-    );
+    assert_eq!(told, [("a".into(), "a".into())]);
     let end = now + Duration::from_millis(400);
     let dials = dials(&mut members, &mut now, end);
     assert_eq!(dials.iter().map(|(_, name, at)| (name.as_str(), *at)).collect::<Vec<_>>(), [("c", addr(3))]);
     assert_eq!(status(&members, "c"), Some(MemberStatus::Discovered), "gossip does not connect a member");
+    assert_eq!(members.voters(now, DAY), 2);
+    members.connection_up(&node("c", 1), 2, addr(3), now);
+    members.handle_gossip(&node("c", 1), &says(vec![member("c", 1, 3)]), now);
+    assert_eq!(members.take_updates(now + ANNOUNCE_DELAY), [(node("c", 1).name, member("c", 1, 3))]);
+    assert_eq!(members.voters(now, DAY), 3);
 }
 
 #[test]
@@ -419,6 +420,7 @@ fn any_introduction_fits_into_control_frames() {
         incarnation: u64::MAX,
         version: u64::MAX,
         addrs: vec![vec![0xff; 18]; ADDRS_MAX],
+        sparse: true,
         ..member(&format!("{n:0>63}"), 1, 1)
     });
     members.handle_gossip(&node("a", 1), &says(many.collect()), now);
@@ -431,7 +433,8 @@ fn any_introduction_fits_into_control_frames() {
 fn gossip_alone_does_not_keep_a_member_known() {
     let (mut members, mut now) = (members(), start());
     now += DAY;
-    let told = |disconnected_s| says(vec![control::Member { disconnected_s, ..member("c", 1, 3) }]);
+    let told =
+        |disconnected_s| says(vec![control::Member { disconnected_s, sparse: true, ..member("c", 1, 3) }]);
     members.connection_up(&node("a", 1), 1, addr(1), now);
     let begun = now;
     members.handle_gossip(&node("a", 1), &told(3_600), now);
@@ -548,4 +551,37 @@ fn a_node_is_dialled_only_at_supported_addresses() {
         expected.sort();
         assert_eq!(dialled, expected);
     }
+}
+
+#[test]
+fn gossip_neither_takes_a_vote_nor_gives_one_back() {
+    let (mut members, now) = (members(), start());
+    let lie = control::Member { version: u64::MAX, sparse: true, ..member("c", 1, 3) };
+    members.handle_gossip(&node("a", 1), &says(vec![lie]), now);
+    members.connection_up(&node("c", 1), 1, addr(3), now);
+    members.handle_gossip(&node("c", 1), &says(vec![member("c", 1, 3)]), now);
+    assert_eq!(members.voters(now, DAY), 2);
+    members.connection_down(&node("c", 1), 1, Loss::Left, false, now);
+    members.handle_gossip(&node("a", 1), &says(vec![member("c", 2, 3)]), now);
+    assert_eq!(members.voters(now + DAY, DAY), 1);
+}
+
+#[test]
+fn true_reports_do_not_wait_for_the_budget_or_behind_false_ones() {
+    let (mut members, now) =
+        (Members::new(node("b", 1), MembershipConfig::default(), ANY, 5_000, DAY), start());
+    let many =
+        |prefix: &str, count| says((0..count).map(|n| member(&format!("{prefix}{n}"), 1, 1)).collect());
+    members.handle_gossip(&node("x", 1), &many("false", 800), now);
+    members.handle_gossip(&node("x", 1), &many("true", 200), now);
+    members.handle_gossip(&node("a", 1), &many("true", 200), now);
+    let now = now + Duration::from_millis(50);
+    for _round_trip in 0..7 {
+        let dials: Vec<_> = std::iter::from_fn(|| members.next_dial(now)).collect();
+        for (name, addr) in dials.into_iter().filter(|(name, _)| name.as_str().starts_with("true")) {
+            members.connection_up(&node(name.as_str(), 1), 1, addr, now);
+            members.dial_ended(&name, false, now);
+        }
+    }
+    assert_eq!(members.voters(now, DAY), 201);
 }

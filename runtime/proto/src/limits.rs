@@ -56,6 +56,11 @@ pub const CUTS_MAX: usize = 16_384;
 /// Entries of all lists of connections that this node has from other nodes than their owners.
 pub const RELAYED_CONNECTIONS_MAX: usize = 1 << 18;
 
+/// How long a handshake keeps its place when [`Limits::half_open_max`] is reached.
+pub const HALF_OPEN_GRACE: Duration = Duration::from_millis(250);
+/// Queued datagrams that belong to no connection, such as refusals. More are dropped.
+pub const STATELESS_DATAGRAMS_MAX: usize = 1_024;
+
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
 #[derive(Debug, Clone)]
 pub struct Limits {
@@ -114,7 +119,8 @@ pub struct Limits {
     pub call_timeout: Duration,
     /// Half-open connections above which a dialer must prove its address (QUIC Retry). Default 64.
     pub half_open_retry: usize,
-    /// Half-open connections above which new ones are refused. Default 512.
+    /// Half-open connections above which a new one replaces one that is older than [`HALF_OPEN_GRACE`], or is
+    /// refused. Default 512.
     pub half_open_max: usize,
     /// Half-open connections from one address above which that address must be proven. Default 16.
     pub half_open_retry_per_address: usize,
@@ -125,6 +131,8 @@ pub struct Limits {
     pub watches_per_connection_max: usize,
     /// Known other nodes, connected or not. Default 4,096.
     pub members_max: usize,
+    /// Connected clients. One certificate is enough for any number of them. Default 1,024.
+    pub clients_max: usize,
     /// Global names and group memberships of one peer, together; each join counts. Default 262,144.
     pub names_per_peer_max: usize,
     /// How long a confirmed name stays valid after the last successful request to the voters; it is renewed
@@ -167,6 +175,7 @@ impl Default for Limits {
             half_open_max_per_address: 128,
             watches_per_connection_max: 1 << 18,
             members_max: 4_096,
+            clients_max: 1_024,
             names_per_peer_max: 1 << 18,
             lease: Duration::from_secs(3),
             confirmed_names_max: 1 << 16,

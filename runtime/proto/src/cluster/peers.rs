@@ -60,6 +60,11 @@ impl PeerTable {
         self.peers.get(name).and_then(|peer| peer.live)
     }
 
+    /// The peers with a live connection or an answered hello.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &NodeId> + Clone {
+        self.peers.values().map(|peer| &peer.id)
+    }
+
     /// All live connections, by the peer's name.
     pub(crate) fn live_connections(&self) -> impl Iterator<Item = ConnectionIndex> {
         self.peers.values().filter_map(|peer| peer.live)

@@ -5,7 +5,7 @@
 //! certificate of the cluster will do.
 
 use crate::connection::close::{CloseCode, CloseReason};
-use crate::id::{ClusterName, Incarnation, NodeId, NodeName};
+use crate::id::{ClusterName, Incarnation, LABEL_BYTES_MAX, NodeId, NodeName};
 use crate::wire::control::Hello;
 
 /// The protocol version that this engine speaks.
@@ -52,7 +52,7 @@ pub(crate) fn verify(
         );
     }
     if hello.cluster != cluster.as_str() {
-        let theirs = hello.cluster.escape_debug();
+        let theirs = hello.cluster[..hello.cluster.floor_char_boundary(LABEL_BYTES_MAX)].escape_debug();
         return refuse(
             CloseCode::BadHello,
             format!("the peer belongs to cluster \"{theirs}\", not \"{cluster}\""),

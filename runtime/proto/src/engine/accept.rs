@@ -1,15 +1,18 @@
 //! Incoming connections: accepted, asked to validate their address, or refused.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quinn_proto::Incoming;
+use quinn_proto::{ConnectionHandle, EndpointEvent, Incoming};
 
 use super::connection::{Phase, Side};
 use super::state::Engine;
 use crate::connection::transport;
 use crate::host::{Event, Host};
+use crate::limits::HALF_OPEN_GRACE;
 
 impl Engine {
     /// Accepts an incoming connection, sends a Retry to validate its address, or refuses it.
@@ -33,7 +36,9 @@ impl Engine {
             }
             return;
         }
-        if all >= limits.half_open_max || same_address >= limits.half_open_max_per_address {
+        if same_address >= limits.half_open_max_per_address
+            || all >= limits.half_open_max && !self.evict_half_open(now, host)
+        {
             let transmit = self.endpoint.refuse(incoming, &mut response);
             self.stateless.push_back((transmit, response));
             return self.rejected(addr, "too many half-open connections".to_owned(), None, host);
@@ -50,6 +55,32 @@ impl Engine {
                 self.rejected(addr, error.cause.to_string(), None, host);
             }
         }
+    }
+
+    /// Drops the oldest slow handshake of the address that has the most. Returns whether there was one.
+    fn evict_half_open(&mut self, now: Instant, host: &mut impl Host) -> bool {
+        let unproven =
+            self.connections.iter().flatten().filter(|connection| {
+                connection.side == Side::Acceptor && connection.phase == Phase::Handshaking
+            });
+        let mut counts = BTreeMap::new();
+        for connection in unproven.clone() {
+            *counts.entry(connection.addr.ip()).or_insert(0) += 1;
+        }
+        let deadline = now + self.limits.handshake_timeout;
+        let slow = unproven
+            .filter(|connection| connection.open_by.is_some_and(|by| by + HALF_OPEN_GRACE <= deadline));
+        let worst =
+            slow.max_by_key(|connection| (counts[&connection.addr.ip()], Reverse(connection.open_by)));
+        let Some((index, addr)) = worst.map(|connection| (connection.id.index as usize, connection.addr))
+        else {
+            return false;
+        };
+        // Without a close frame: a closing connection would keep its memory for seconds.
+        self.connections[index] = None;
+        self.endpoint.handle_event(ConnectionHandle(index), EndpointEvent::drained());
+        self.rejected(addr, "its handshake was slow, and there are too many".to_owned(), None, host);
+        true
     }
 
     pub(super) fn rejected(

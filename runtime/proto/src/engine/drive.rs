@@ -11,7 +11,7 @@ use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
 use crate::host::{CallError, ConnectError, Event, Host};
-use crate::limits::MTU_MAX;
+use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX};
 
 /// Maximum size of one transmit. With segmentation offload, systems refuse larger ones, and quinn-udp does
 /// not report that.
@@ -49,6 +49,7 @@ impl Engine {
             Some(DatagramEvent::Response(transmit)) => self.stateless.push_back((transmit, response)),
             None => {}
         }
+        self.stateless.truncate(STATELESS_DATAGRAMS_MAX);
     }
 
     /// Handles expired timers: of connections, openings and calls.
@@ -134,10 +135,8 @@ impl Engine {
         max_datagrams: usize,
         buffer: &mut Vec<u8>,
     ) -> Option<Transmit> {
-        if let Some((transmit, bytes)) = self.stateless.pop_front() {
-            buffer.extend_from_slice(&bytes);
-            self.stats.datagrams_sent += 1;
-            return Some(transmit);
+        if !self.stateless.is_empty() && !std::mem::take(&mut self.sent_stateless) {
+            return self.transmit_stateless(buffer);
         }
         while let Some(index) = self.sending.front().copied() {
             let Some(Some(connection)) = self.connections.get_mut(index as usize) else {
@@ -158,7 +157,15 @@ impl Engine {
             self.sending.pop_front();
             self.finish_sending(now, index);
         }
-        None
+        self.transmit_stateless(buffer)
+    }
+
+    fn transmit_stateless(&mut self, buffer: &mut Vec<u8>) -> Option<Transmit> {
+        let (transmit, bytes) = self.stateless.pop_front()?;
+        buffer.extend_from_slice(&bytes);
+        self.stats.datagrams_sent += 1;
+        self.sent_stateless = true;
+        Some(transmit)
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout).

@@ -300,7 +300,30 @@ impl Engine {
             .credentials
             .peer(identity)
             .map_err(|detail| CloseReason::new(CloseCode::IdentityMismatch, detail))?;
-        handshake::verify(hello, &proven, &self.me, &self.cluster)
+        let verified = handshake::verify(hello, &proven, &self.me, &self.cluster)?;
+        self.check_among_peers(&verified.id)?;
+        Ok(verified)
+    }
+
+    /// Checks a new peer against those that are connected, or about to be.
+    fn check_among_peers(&self, id: &NodeId) -> Result<(), CloseReason> {
+        let others = self.peers.ids().filter(|other| other.name != id.name);
+        // Pids are routed by their incarnation alone.
+        if let Some(other) = others.clone().find(|other| other.incarnation == id.incarnation) {
+            let detail = format!("\"{}\" announced the incarnation of {other}", id.name);
+            return Err(CloseReason::new(CloseCode::IdentityMismatch, detail));
+        }
+        if id.is_client() {
+            let (clients, max) =
+                (1 + others.filter(|other| other.is_client()).count(), self.limits.clients_max);
+            if clients > max {
+                return Err(CloseReason::new(
+                    CloseCode::Limit,
+                    format_args!("{clients} clients exceed the limit of {max}"),
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn hello(&self) -> Hello {
@@ -322,6 +345,7 @@ pub(super) fn read_frames(
     stream: StreamId,
 ) -> Result<Vec<Bytes>, CloseReason> {
     let mut frames = Vec::new();
+    let too_long = if connection.phase == Phase::Opening { CloseCode::BadHello } else { CloseCode::Limit };
     let mut receive = connection.quic.recv_stream(stream);
     let Ok(mut chunks) = receive.read(true) else { return Ok(frames) };
     let ended = loop {
@@ -331,7 +355,7 @@ pub(super) fn read_frames(
                 while let Some(frame) = connection
                     .control
                     .next(CONTROL_FRAME_BYTES_MAX)
-                    .map_err(|error| CloseReason::new(CloseCode::Limit, error))?
+                    .map_err(|error| CloseReason::new(too_long, error))?
                 {
                     frames.push(frame);
                 }

@@ -39,6 +39,8 @@ pub struct Engine {
     pub(super) sending: VecDeque<ConnectionIndex>,
     /// Datagrams that belong to no connection: refusals, retries, version negotiation and resets.
     pub(super) stateless: VecDeque<(Transmit, Vec<u8>)>,
+    /// Whether the last transmit was one of those. They take turns with the connections.
+    pub(super) sent_stateless: bool,
     /// Where in memory the last received datagram lies.
     pub(super) packet: Range<usize>,
     /// The sum of [`PeerConnection::held_bytes`].
@@ -151,6 +153,7 @@ impl Engine {
             dirty: VecDeque::new(),
             sending: VecDeque::new(),
             stateless: VecDeque::new(),
+            sent_stateless: false,
             packet: 0..0,
             held_bytes: 0,
             calls: PendingCalls::default(),

@@ -2,8 +2,10 @@
 
 mod allocator;
 mod cluster;
+mod dialer;
 mod frames;
 mod gossip;
+mod handshakes;
 mod memory;
 mod names;
 mod replies;

@@ -25,6 +25,8 @@ pub(crate) mod cluster;
 pub mod connection;
 pub mod engine;
 pub mod host;
+#[cfg(feature = "testing")]
+pub mod hostile;
 pub mod id;
 mod id_serde;
 pub mod limits;

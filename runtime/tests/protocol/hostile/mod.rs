@@ -8,5 +8,6 @@ mod gossip;
 mod handshakes;
 mod memory;
 mod names;
+mod random;
 mod replies;
 mod socket;

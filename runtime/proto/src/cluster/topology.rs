@@ -300,7 +300,8 @@ impl Topology {
         ClusterView { members, cuts: cuts.into_iter().collect() }
     }
 
-    /// Pairs of nodes that should be connected but are not, with the lower incarnation first.
+    /// Each node with those that it should be connected to, but does not announce. Both directions count for the
+    /// digest: otherwise an outdated row could hide behind the other end's, and never be replaced.
     fn cut_pairs(&self, component: &BTreeSet<Incarnation>) -> BTreeSet<(Incarnation, Incarnation)> {
         let full: BTreeSet<Incarnation> = component
             .iter()
@@ -310,7 +311,7 @@ impl Topology {
         let mut cuts = BTreeSet::new();
         for node in &full {
             for other in full.difference(&self.rows[node].connected).filter(|other| *other != node) {
-                cuts.insert((*node.min(other), *node.max(other)));
+                cuts.insert((*node, *other));
                 if cuts.len() == CUTS_MAX {
                     return cuts;
                 }

@@ -74,7 +74,8 @@ async fn invented_members_do_not_vote_are_not_passed_on_and_are_rarely_dialled()
         invent_connections(raw, ATTACKER, 1_000, false);
     });
     cluster.assert_unharmed(None).await;
-    assert_eq!((cluster.a.members().len(), cluster.a.view().cuts.len()), (1_002, CUTS_MAX));
+    assert_eq!(cluster.a.members().len(), 1_002);
+    assert!((CUTS_MAX / 2..=CUTS_MAX).contains(&cluster.a.view().cuts.len()));
     assert_eq!((cluster.b.members().len(), cluster.b.view().members.len()), (2, 3));
 
     // The first dials have used up the budget.

@@ -71,8 +71,9 @@ pub struct Limits {
     pub reassembly_bytes_max: usize,
     /// How long a peer with unfinished large bodies may send no signal data at all. Default 30 s.
     pub reassembly_timeout: Duration,
-    /// Memory for all peers together: reassembly, links and monitors, control streams, and queues above their
-    /// high-water marks. Above it, the connection that holds the most is closed. Default 1 GiB.
+    /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, and
+    /// queues above their high-water marks. Above it, the connection that holds the most is closed.
+    /// Default 1 GiB.
     pub held_bytes_max: usize,
     /// High-water mark of a connection's queue: above it, senders wait. Default 4 MiB.
     pub queue_bytes_high: usize,

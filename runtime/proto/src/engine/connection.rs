@@ -104,6 +104,8 @@ pub(crate) struct PeerConnection {
     pub(crate) replies_forged: u32,
     /// What the connection counts towards [`Limits::held_bytes_max`].
     pub(crate) held_bytes: usize,
+    /// The peer's names and memberships, if it is a client.
+    pub(crate) client_claims: usize,
     /// Time since the last signal data. Counted in heartbeats, so that a stall of this node does not add to it.
     pub(crate) streams_idle: Duration,
     /// The peer's copy of the local names when it opened the connection.
@@ -167,6 +169,7 @@ impl PeerConnection {
             watches: Watches::default(),
             replies_forged: 0,
             held_bytes: 0,
+            client_claims: 0,
             streams_idle: Duration::ZERO,
             held: control::NamesVersion::default(),
             is_introduced: false,

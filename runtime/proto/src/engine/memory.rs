@@ -9,6 +9,8 @@ use crate::host::Host;
 
 /// Memory for a link or monitor, in the engine and in the process.
 const WATCH_BYTES: usize = 100;
+/// Memory for a name or membership. Those of clients count, because one certificate makes many clients.
+const CLAIM_BYTES: usize = 1_024;
 
 impl Engine {
     /// Counts what a live connection holds now.
@@ -19,6 +21,7 @@ impl Engine {
         let (limits, sender) = (&self.limits, &connection.sender);
         let held = connection.receiver.held_bytes()
             + connection.watches.len() * WATCH_BYTES
+            + connection.client_claims * CLAIM_BYTES
             + sender.control_waiting_bytes()
             + sender.budget.queued_bytes().saturating_sub(limits.queue_bytes_high);
         self.held_bytes = self.held_bytes + held - std::mem::replace(&mut connection.held_bytes, held);

@@ -265,6 +265,9 @@ impl Engine {
         }
         let is_complete = is_last && self.names.copy_version(peer).version == version;
         self.report(changes, host);
+        if peer.is_client() {
+            connection.client_claims = self.names.copy_count(peer);
+        }
         if is_complete && !std::mem::replace(&mut connection.is_introduced, true) {
             host.event(Event::Introduced);
         }

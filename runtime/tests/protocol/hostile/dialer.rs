@@ -1,6 +1,7 @@
 //! A bare QUIC client that dials the first node of a mesh.
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,8 @@ pub(super) struct Dialer {
     now: Instant,
     /// All datagrams so far.
     pub(super) sent: Vec<BytesMut>,
+    /// Where in memory the node got the last one.
+    pub(super) last_packet: Range<*const u8>,
 }
 
 impl Dialer {
@@ -27,7 +30,7 @@ impl Dialer {
             (Endpoint::new(Arc::new(EndpointConfig::default()), None, false, None), Instant::now());
         let (_, quic) =
             endpoint.connect(now, config, mesh.nodes[0].addr, "member.main.internal").expect("it dials");
-        Self { endpoint, quic, addr, now, sent: Vec::new() }
+        Self { endpoint, quic, addr, now, sent: Vec::new(), last_packet: Range::default() }
     }
 
     /// Sends what is queued, and returns the node's datagrams without reading them.
@@ -37,6 +40,7 @@ impl Dialer {
         while let Some(transmit) = self.quic.poll_transmit(self.now, 1, &mut buffer) {
             let data = BytesMut::from(&buffer[..transmit.size]);
             self.sent.push(data.clone());
+            self.last_packet = data.as_ptr_range();
             mesh.act(0, |now, engine, host| engine.handle_datagram(now, self.addr, None, None, data, host));
             buffer.clear();
         }

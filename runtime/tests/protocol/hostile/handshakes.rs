@@ -193,3 +193,16 @@ fn replayed_packets_have_no_effect_and_a_cut_frame_closes_the_connection() {
     dialer.quic.send_stream(lane).finish().expect("it is open");
     assert_eq!(dialer.run_for(&mut mesh, MOMENT), Some(0x14));
 }
+
+#[test]
+fn a_message_that_arrives_in_order_stays_a_slice_of_its_packet() {
+    let (mut mesh, config) = world(&Limits::default());
+    let (mut dialer, _) = open(&mut mesh, &config, hello("x", 9));
+    let lane = dialer.quic.streams().open(Dir::Uni).expect("it is live");
+    for bytes in [vec![1, 0], frame(MESSAGE, &[1, 1], b"body")] {
+        dialer.quic.send_stream(lane).write(&bytes).expect("it is open");
+        dialer.send(&mut mesh);
+    }
+    let body = mesh.nodes[0].messages().next().expect("it has arrived");
+    assert!(dialer.last_packet.contains(&body.as_ptr()));
+}

@@ -1,12 +1,13 @@
 //! False claims, memberships and votes.
 
+use regatta::Limits;
 use regatta_proto::limits::GROUP_JOINS_MAX;
 use regatta_proto::wire::control::{
     Ballot, Ballots, Claim, ControlBody, GroupMembership, Names, Verdict, Vote, Votes,
 };
 
 use super::cluster::{Cluster, STEP};
-use crate::protocol::world::SOON;
+use crate::protocol::world::{SOON, certified, connect, ends};
 
 fn memberships(processes: u64, count: u32) -> ControlBody {
     let memberships =
@@ -95,4 +96,18 @@ async fn a_serial_that_no_frame_can_carry_does_not_crash_the_sender() {
     cluster.run_for(STEP).await;
     let trap = cluster.a.whereis_global_pid("trap").expect("the name was free");
     assert_eq!(cluster.a.runtime().send(trap, "hello").await, Ok(()));
+}
+
+#[test]
+fn the_memberships_of_clients_count_towards_the_total_limit() {
+    let mut mesh =
+        certified(1, &["a", "b", "client-3"], &Limits { held_bytes_max: 1 << 20, ..Limits::default() });
+    for (node, closed) in [(1, 0), (2, 1)] {
+        connect(&mut mesh, node, 0);
+        mesh.act(node, |_, engine, _| {
+            engine.raw("a").expect("they are connected").control(memberships(2_000, 1))
+        });
+        mesh.run_for(STEP);
+        assert_eq!(ends(&mesh.nodes[0]).len(), closed);
+    }
 }

@@ -29,6 +29,11 @@ impl Names {
         })
     }
 
+    /// Number of names and memberships in the copy of a peer's claims.
+    pub(crate) fn copy_count(&self, peer: &NodeId) -> usize {
+        self.number(peer).map_or(0, |number| self.owner_state(number).claims)
+    }
+
     /// Applies an update, or a page of a full transfer, from the owner.
     pub(crate) fn handle_update(
         &mut self,

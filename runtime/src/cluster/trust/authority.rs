@@ -4,18 +4,24 @@ use std::fmt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use rcgen::{CertificateParams, Issuer, KeyPair, PKCS_ED25519};
+use rcgen::{
+    CertificateParams, CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, PKCS_ED25519,
+    RevokedCertParams,
+};
 use regatta_proto::id::{ClusterName, NodeName};
 use ring::digest;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use time::OffsetDateTime;
 
+use super::calendar::unix_seconds;
 use super::certificate::CertificateError;
-use super::files::{self, PUBLIC, SECRET};
-use super::identity::{Identity, IdentityError, Inner};
+use super::error::IdentityError;
+use super::files::{self, PUBLIC, PemFile, SECRET};
+use super::identity::{Identity, Inner};
+use super::roots::Roots;
 use super::template::{self, SERIAL_BYTES, Stamp};
-use super::x509::{Der, Malformed, OBJECT_ID, SEQUENCE, X509};
+use super::x509::{COMMON_NAME, Der, Malformed, OBJECT_ID, SEQUENCE, SET, X509};
 
 /// The cluster of a CA or an identity that was generated without naming one.
 pub const DEFAULT_CLUSTER: &str = "main";
@@ -36,8 +42,6 @@ pub struct ClusterCa {
     cluster: ClusterName,
     certificate: CertificateDer<'static>,
     certificate_pem: String,
-    /// The last second at which the certificate is valid, since 1970.
-    not_after: i64,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -94,7 +98,6 @@ impl ClusterCa {
             cluster,
             certificate: signed.der().clone(),
             certificate_pem: signed.pem(),
-            not_after: stamp.not_after.unix_timestamp(),
             issuer: Issuer::new(params, key),
         })
     }
@@ -115,7 +118,7 @@ impl ClusterCa {
     /// of validity is invalid, [`IdentityError::Crypto`] if the system provides no randomness.
     pub fn issue_with(&self, name: &str, options: &IssueOptions) -> Result<Identity, IdentityError> {
         let name = NodeName::new(name)?;
-        let stamp = stamp(options, Some(self.not_after))?;
+        let stamp = stamp(options, Some(self.x509().not_after))?;
         let params = template::node(&self.cluster, &name, &stamp).map_err(crypto(SIGN_NODE))?;
         self.sign(&params, name, &new_key(options)?)
     }
@@ -133,11 +136,51 @@ impl ClusterCa {
             name: Some(name),
             chain: vec![signed.der().clone()],
             chain_pem: signed.pem(),
-            roots: vec![self.certificate.clone()],
-            roots_pem: self.certificate_pem.clone(),
+            roots: Roots::single(self.certificate.clone(), self.certificate_pem.clone()),
             key: PrivatePkcs8KeyDer::from(key.serialize_der()),
             key_pem: key.serialize_pem(),
         }))
+    }
+
+    /// Signs a revocation list in PEM, for `crl.pem` or [`Identity::with_roots`]. `revoked` has the
+    /// [serial number](super::PeerCertificate::serial) of each certificate and the time of its revocation.
+    ///
+    /// The list is valid as long as the CA. The same entries give the same text.
+    ///
+    /// # Errors
+    /// [`IdentityError::Crypto`] if a serial number is invalid, [`IdentityError::Validity`] if a time is outside
+    /// the calendar.
+    pub fn revocation_list(&self, revoked: &[(&str, SystemTime)]) -> Result<String, IdentityError> {
+        self.revocation_list_until(revoked, self.x509().not_after)
+    }
+
+    pub(super) fn revocation_list_until(
+        &self,
+        revoked: &[(&str, SystemTime)],
+        next_update: i64,
+    ) -> Result<String, IdentityError> {
+        let entries = revoked.iter().map(|(serial, at)| {
+            let serial = u128::from_str_radix(serial, 16).map_err(|_| IdentityError::Crypto {
+                attempt: SIGN_LIST,
+                detail: format!("{serial:?} is not a serial number of {SERIAL_BYTES} bytes in hexadecimal"),
+            })?;
+            Ok(RevokedCertParams {
+                serial_number: serial.to_be_bytes().to_vec().into(),
+                revocation_time: moment(unix_seconds(*at))?,
+                reason_code: None,
+                invalidity_date: None,
+            })
+        });
+        let changed = revoked.iter().map(|(_, at)| unix_seconds(*at)).fold(self.x509().not_before, i64::max);
+        let params = CertificateRevocationListParams {
+            this_update: moment(changed.min(next_update - 1))?,
+            next_update: moment(next_update)?,
+            crl_number: (1 + revoked.len() as u64).into(),
+            issuing_distribution_point: None,
+            revoked_certs: entries.collect::<Result<_, IdentityError>>()?,
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        params.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(crypto(SIGN_LIST))
     }
 
     /// The cluster that the CA issues identities for.
@@ -167,21 +210,24 @@ impl ClusterCa {
     ///
     /// # Errors
     /// A file is missing or is not PEM, the certificate is not a cluster CA's, or the key does not belong to
-    /// it. The error names the file.
+    /// it or is accessible to all users. The error names the file.
     pub fn load(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
         let dir = dir.as_ref();
         let path = dir.join(CA_FILE);
-        let (certificate_pem, mut certificates) = files::read_certificates(&path)?;
-        let certificate = certificates.swap_remove(0);
+        let file = PemFile::read(path.clone())?;
+        let certificate = file.certificates()?.swap_remove(0);
         let in_file = |source| IdentityError::Certificate { path: path.clone(), source };
         let x509 = X509::parse(&certificate).map_err(|error| in_file(error.into()))?;
         let (cluster, name) = read_authority(&x509).map_err(in_file)?;
-        let (_, key) = files::read_key(&dir.join(CA_KEY_FILE), x509.public_key)?;
+        let key = PemFile::read_secret(dir.join(CA_KEY_FILE))?.key(x509.public_key)?;
         let key = KeyPair::try_from(&key).map_err(crypto("use the CA's key"))?;
         let mut params = CertificateParams::default();
         params.distinguished_name = template::subject(name, &cluster);
-        let (not_after, issuer) = (x509.not_after, Issuer::new(params, key));
-        Ok(Self { cluster, certificate_pem, not_after, issuer, certificate })
+        Ok(Self { cluster, certificate_pem: file.text(), issuer: Issuer::new(params, key), certificate })
+    }
+
+    pub(super) fn x509(&self) -> X509<'_> {
+        X509::parse(&self.certificate).expect("parsed when the CA was created")
     }
 }
 
@@ -191,6 +237,7 @@ fn read_authority<'a>(x509: &X509<'a>) -> Result<(ClusterName, &'a str), Certifi
     if !x509.is_ca {
         return Err(CertificateError::IsNoCa);
     }
+    x509.ed25519_key().ok_or(CertificateError::KeyAlgorithm)?;
     let mut subject = Der(x509.subject);
     let mut attribute = |id: &[u8]| {
         let mut attribute = Der(Der(subject.read(SET)?).only(SEQUENCE)?);
@@ -242,8 +289,7 @@ impl Identity {
         Ok(Self::new(Inner {
             cluster,
             name: None,
-            roots: chain.clone(),
-            roots_pem: chain_pem.clone(),
+            roots: Roots::single(chain[0].clone(), chain_pem.clone()),
             chain,
             chain_pem,
             key: PrivatePkcs8KeyDer::from(key.serialize_der()),
@@ -263,7 +309,6 @@ fn new_key(options: &IssueOptions) -> Result<KeyPair, IdentityError> {
 
 /// A new serial number, and the period of validity, which ends at `authority_end` at the latest.
 fn stamp(options: &IssueOptions, authority_end: Option<i64>) -> Result<Stamp, IdentityError> {
-    const BEYOND: IdentityError = IdentityError::Validity("it is outside the calendar");
     let seconds = |duration: Duration| i64::try_from(duration.as_secs()).ok();
     let at = options.at.duration_since(SystemTime::UNIX_EPOCH).ok().and_then(seconds).ok_or(BEYOND)?;
     let first = seconds(options.backdate).and_then(|backdate| at.checked_sub(backdate)).ok_or(BEYOND)?;
@@ -272,7 +317,6 @@ fn stamp(options: &IssueOptions, authority_end: Option<i64>) -> Result<Stamp, Id
     if last < first {
         return Err(IdentityError::Validity("it begins after the CA's certificate has expired"));
     }
-    let moment = |seconds| OffsetDateTime::from_unix_timestamp(seconds).map_err(|_| BEYOND);
     let (not_before, not_after) = (moment(first)?, moment(last)?);
 
     let mut serial = [0; SERIAL_BYTES];
@@ -290,6 +334,10 @@ fn stamp(options: &IssueOptions, authority_end: Option<i64>) -> Result<Stamp, Id
     Ok(Stamp { not_before, not_after, serial })
 }
 
+fn moment(seconds: i64) -> Result<OffsetDateTime, IdentityError> {
+    OffsetDateTime::from_unix_timestamp(seconds).map_err(|_| BEYOND)
+}
+
 fn crypto(attempt: &'static str) -> impl Fn(rcgen::Error) -> IdentityError {
     move |error| IdentityError::Crypto { attempt, detail: error.to_string() }
 }
@@ -298,11 +346,11 @@ pub(super) const CA_FILE: &str = "ca.pem";
 pub(super) const CA_KEY_FILE: &str = "ca-key.pem";
 /// What precedes the 32 bytes of an Ed25519 key in PKCS #8, version 1 (RFC 8410, section 7).
 const ED25519_PKCS8: &[u8] = &[0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
-/// Object identifiers 2.5.4.x.
+/// The object identifier 2.5.4.10.
 const ORGANIZATION: &[u8] = &[0x55, 4, 10];
-const COMMON_NAME: &[u8] = &[0x55, 4, 3];
-/// DER tags.
+/// A DER tag.
 const UTF8_STRING: u8 = 0x0c;
-const SET: u8 = 0x31;
+const BEYOND: IdentityError = IdentityError::Validity("it is outside the calendar");
+const SIGN_LIST: &str = "sign the revocation list";
 const SIGN_NODE: &str = "sign the node's certificate";
 const SIGN_SHARED: &str = "sign the shared certificate";

@@ -8,12 +8,13 @@
 //! Only the profile is checked here. The verifier in `tls` also checks the signature, the period of validity
 //! and the proof of the key; trust a name only if both accept the certificate.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use regatta_proto::id::{ClusterName, NodeName, ParseIdError, RESERVED_LABEL};
 use thiserror::Error;
 
-use super::x509::{AltName, Malformed, X509};
+use super::calendar::{system_time, utc};
+use super::x509::{AltName, Malformed, X509, common_name};
 
 /// The SPIFFE trust domain of all clusters. It is never resolved.
 pub const TRUST_DOMAIN: &str = "regatta.internal";
@@ -28,11 +29,15 @@ pub struct PeerCertificate {
     pub cluster: ClusterName,
     /// The serial number in lower-case hexadecimal.
     pub serial: String,
+    /// The name of the CA that signed it.
+    pub issuer: String,
+    /// The first second at which it is valid.
+    pub not_before: SystemTime,
     /// The last second at which it is valid.
     pub not_after: SystemTime,
 }
 
-/// Why a certificate does not fit the profile. Peers with such certificates are refused in the handshake.
+/// Why a certificate is not accepted. Peers with such certificates are refused in the handshake.
 ///
 /// Text from the certificate is escaped and truncated, so that messages are safe to log.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -105,6 +110,49 @@ pub enum CertificateError {
     /// This node has a shared identity, and the peer has another one.
     #[error("the certificate is not the shared identity of this cluster; all nodes must use the same one")]
     NotShared,
+    /// The key is of another algorithm than Ed25519.
+    #[error("the certificate's key must be an Ed25519 key")]
+    KeyAlgorithm,
+    /// No trusted CA has signed it.
+    #[error("the certificate's issuer is {issuer}; the trusted CAs are {}", trusted.join(", "))]
+    Issuer {
+        /// The CA that the certificate names.
+        issuer: String,
+        /// The CAs in `roots.pem`.
+        trusted: Vec<String>,
+    },
+    /// Its CA has revoked it.
+    #[error("the certificate {serial} was revoked at {}", utc(at))]
+    Revoked {
+        /// Its serial number.
+        serial: String,
+        /// When it was revoked.
+        at: SystemTime,
+    },
+    /// Its period of validity has ended, or that of its CA.
+    #[error("the certificate was valid until {}; the clock shows {}", utc(not_after), utc(now))]
+    Expired {
+        /// The last second at which it was valid.
+        not_after: SystemTime,
+        /// The time of the node that checks it.
+        now: SystemTime,
+    },
+    /// Its period of validity has not begun.
+    #[error("the certificate is valid from {}; the clock shows {}", utc(not_before), utc(now))]
+    NotYetValid {
+        /// The first second at which it is valid.
+        not_before: SystemTime,
+        /// The time of the node that checks it.
+        now: SystemTime,
+    },
+    /// The revocation list of its CA is out of date, so the certificate may have been revoked.
+    #[error("the CA's revocation list was valid until {}; the clock shows {}", utc(next_update), utc(now))]
+    RevocationListExpired {
+        /// When the next list was due.
+        next_update: SystemTime,
+        /// The time of the node that checks it.
+        now: SystemTime,
+    },
 }
 
 impl From<Malformed> for CertificateError {
@@ -118,6 +166,7 @@ pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError>
     if x509.is_ca {
         return Err(CertificateError::IsCa);
     }
+    x509.ed25519_key().ok_or(CertificateError::KeyAlgorithm)?;
     if !x509.only_signs {
         return Err(CertificateError::KeyUsage);
     }
@@ -133,9 +182,19 @@ pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError>
     if !has(&own) || !has(&member) || x509.names.len() != expected {
         return Err(CertificateError::DnsNames { own, member });
     }
-    let not_after = u64::try_from(x509.not_after).map_err(|_| Malformed("it expired before 1970"))?;
-    let not_after = SystemTime::UNIX_EPOCH + Duration::from_secs(not_after);
-    Ok(PeerCertificate { name, cluster, serial: hex(x509.serial), not_after })
+    Ok(PeerCertificate {
+        name,
+        cluster,
+        serial: hex(x509.serial),
+        issuer: authority_name(x509.issuer),
+        not_before: system_time(x509.not_before),
+        not_after: system_time(x509.not_after),
+    })
+}
+
+/// The name of a CA for messages, from its encoded attributes.
+pub(super) fn authority_name(attributes: &[u8]) -> String {
+    truncate(common_name(attributes).unwrap_or("unnamed")).escape_debug().to_string()
 }
 
 /// The cluster, and the node unless the certificate is a shared one.

@@ -46,7 +46,7 @@ fn a_certificate_of_the_profile_says_who_where_which_and_until_when() {
     assert_eq!(peer.name.as_ref().map(NodeName::as_str), Some("london"));
     assert_eq!(peer.cluster, cluster());
     assert_eq!(peer.serial, "41".repeat(16));
-    assert_eq!(peer.not_after, SystemTime::UNIX_EPOCH + Duration::from_secs(1_700_086_400));
+    assert_eq!(peer.not_after, system_time(1_700_086_400));
 }
 
 #[test]

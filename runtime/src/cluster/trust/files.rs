@@ -2,61 +2,111 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
-use super::identity::IdentityError;
+use super::error::IdentityError;
 
 pub(super) const NODE_FILE: &str = "node.pem";
 pub(super) const NODE_KEY_FILE: &str = "node-key.pem";
 pub(super) const ROOTS_FILE: &str = "roots.pem";
+pub(super) const CRL_FILE: &str = "crl.pem";
 /// File modes.
 pub(super) const PUBLIC: u32 = 0o644;
 pub(super) const SECRET: u32 = 0o600;
 
-/// Reads a file with at least one certificate. Also returns its text.
-pub(super) fn read_certificates(
-    path: &Path,
-) -> Result<(String, Vec<CertificateDer<'static>>), IdentityError> {
-    let file = read(path)?;
-    let certificates = sections(path, &file);
-    if certificates.is_empty() {
-        return Err(IdentityError::Pem { path: path.to_owned(), expected: "CERTIFICATE" });
-    }
-    Ok((text(&file), certificates))
+/// The files of an identity, as they were read.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct IdentityFiles {
+    pub(super) certificate: PemFile,
+    pub(super) key: PemFile,
+    pub(super) roots: PemFile,
+    pub(super) lists: Option<PemFile>,
 }
 
-/// Reads the private key that belongs to `public_key`, a SubjectPublicKeyInfo. Also returns the file's text.
-pub(super) fn read_key(
-    path: &Path,
-    public_key: &[u8],
-) -> Result<(String, PrivatePkcs8KeyDer<'static>), IdentityError> {
-    let file = read(path)?;
-    let key: Option<PrivatePkcs8KeyDer<'static>> = sections(path, &file).into_iter().next();
-    let signing = key.as_ref().and_then(|key| any_supported_type(&key.clone_key().into()).ok());
-    let (Some(key), Some(signing)) = (key, signing) else {
-        return Err(IdentityError::Pem { path: path.to_owned(), expected: "PRIVATE KEY (PKCS #8)" });
-    };
-    if signing.public_key().is_none_or(|found| found.as_ref() != public_key) {
-        return Err(IdentityError::KeyMismatch { path: path.to_owned() });
+impl IdentityFiles {
+    pub(super) fn read(dir: &Path) -> Result<Self, IdentityError> {
+        let read = |name| PemFile::read(dir.join(name));
+        Ok(Self {
+            certificate: read(NODE_FILE)?,
+            key: PemFile::read_secret(dir.join(NODE_KEY_FILE))?,
+            roots: read(ROOTS_FILE)?,
+            lists: match read(CRL_FILE) {
+                Err(IdentityError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => None,
+                lists => Some(lists?),
+            },
+        })
     }
-    Ok((text(&file), key))
 }
 
-/// The file, without the byte order mark that some editors write.
-fn read(path: &Path) -> Result<Vec<u8>, IdentityError> {
-    let mut file = fs::read(path).map_err(|source| IdentityError::Io { path: path.to_owned(), source })?;
-    if file.starts_with("\u{feff}".as_bytes()) {
-        file.drain(.."\u{feff}".len());
-    }
-    Ok(file)
+/// The contents of a file, and its path for errors.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct PemFile {
+    pub(super) path: PathBuf,
+    bytes: Vec<u8>,
 }
 
-fn text(file: &[u8]) -> String {
-    String::from_utf8_lossy(file).into_owned()
+impl PemFile {
+    /// Drops the byte order mark that some editors write.
+    pub(super) fn new(path: impl Into<PathBuf>, bytes: &[u8]) -> Self {
+        Self { path: path.into(), bytes: bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).to_vec() }
+    }
+
+    pub(super) fn read(path: PathBuf) -> Result<Self, IdentityError> {
+        let bytes = fs::read(&path).map_err(IdentityError::io(&path))?;
+        Ok(Self::new(path, &bytes))
+    }
+
+    /// Reads a file that only its owner and its group may access. Containers often get secrets through a group.
+    pub(super) fn read_secret(path: PathBuf) -> Result<Self, IdentityError> {
+        #[cfg(unix)]
+        {
+            let metadata = fs::metadata(&path).map_err(IdentityError::io(&path))?;
+            let mode = std::os::unix::fs::MetadataExt::mode(&metadata) & 0o777;
+            if mode & 0o006 != 0 {
+                return Err(IdentityError::KeyExposed { path, mode });
+            }
+        }
+        Self::read(path)
+    }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.bytes).into_owned()
+    }
+
+    /// At least one certificate.
+    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
+        let certificates = self.sections();
+        if certificates.is_empty() {
+            return Err(IdentityError::Pem { path: self.path.clone(), expected: "CERTIFICATE" });
+        }
+        Ok(certificates)
+    }
+
+    /// The private key that belongs to `public_key`, a SubjectPublicKeyInfo.
+    pub(super) fn key(&self, public_key: &[u8]) -> Result<PrivatePkcs8KeyDer<'static>, IdentityError> {
+        let key: Option<PrivatePkcs8KeyDer<'static>> = self.sections().into_iter().next();
+        let signing = key.as_ref().and_then(|key| any_supported_type(&key.clone_key().into()).ok());
+        let (Some(key), Some(signing)) = (key, signing) else {
+            return Err(IdentityError::Pem { path: self.path.clone(), expected: "PRIVATE KEY (PKCS #8)" });
+        };
+        if signing.public_key().is_none_or(|found| found.as_ref() != public_key) {
+            return Err(IdentityError::KeyMismatch { path: self.path.clone() });
+        }
+        Ok(key)
+    }
+
+    pub(super) fn sections<T: PemObject>(&self) -> Vec<T> {
+        sections(&self.path, &self.bytes)
+    }
+
+    /// The number of sections, including damaged ones.
+    pub(super) fn sections_begun(&self) -> usize {
+        self.text().lines().filter(|line| line.trim_start().starts_with("-----BEGIN ")).count()
+    }
 }
 
 /// All readable sections of one type. Text outside of sections is a comment, in any encoding. Lines within one
@@ -103,7 +153,7 @@ fn sections<T: PemObject>(path: &Path, file: &[u8]) -> Vec<T> {
 /// Writes files with their names, texts and modes into `dir`: all of them or none. Existing files are not
 /// overwritten, because a lost key cannot be restored.
 pub(super) fn write_all(dir: &Path, files: &[(&str, &str, u32)]) -> Result<(), IdentityError> {
-    make_dir(dir).map_err(|source| IdentityError::Io { path: dir.to_owned(), source })?;
+    make_dir(dir).map_err(IdentityError::io(dir))?;
     let paths: Vec<_> = files.iter().map(|(name, ..)| dir.join(name)).collect();
     if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
         return Err(IdentityError::Exists { path: path.clone() });

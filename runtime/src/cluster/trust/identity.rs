@@ -1,74 +1,19 @@
 //! What a node shows its peers, and what it accepts from them.
 
-use std::path::{Path, PathBuf};
+use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
-use std::{fmt, io};
 
-use regatta_proto::id::{ClusterName, NodeName, ParseIdError};
-use rustls::RootCertStore;
+use regatta_proto::id::{ClusterName, NodeName};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
-use thiserror::Error;
 
 use super::certificate::{self, CertificateError, PeerCertificate};
-use super::files::{self, NODE_FILE, NODE_KEY_FILE, PUBLIC, ROOTS_FILE, SECRET};
+use super::error::IdentityError;
+use super::files::{
+    self, CRL_FILE, IdentityFiles, NODE_FILE, NODE_KEY_FILE, PUBLIC, PemFile, ROOTS_FILE, SECRET,
+};
+use super::roots::Roots;
 use super::x509::X509;
-
-/// Why an identity or a CA could not be created, saved or loaded.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum IdentityError {
-    /// The text is not a valid node name.
-    #[error(transparent)]
-    Name(#[from] ParseIdError),
-    /// The period of validity ends before it begins, begins after the CA's has ended, or is outside the
-    /// calendar.
-    #[error("invalid period of validity: {0}")]
-    Validity(&'static str),
-    /// A key or a certificate could not be created.
-    #[error("cannot {attempt}: {detail}")]
-    Crypto {
-        /// What was attempted.
-        attempt: &'static str,
-        /// The library's error.
-        detail: String,
-    },
-    /// The certificate does not fit the profile.
-    #[error("{}: {source}", path.display())]
-    Certificate {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        source: CertificateError,
-    },
-    /// The file is not PEM, or lacks the expected section.
-    #[error("{} contains no {expected} in PEM", path.display())]
-    Pem {
-        /// The file.
-        path: PathBuf,
-        /// The expected section.
-        expected: &'static str,
-    },
-    /// The key does not belong to the certificate.
-    #[error("the key in {} does not belong to the certificate beside it; restore the pair, or issue a new one", path.display())]
-    KeyMismatch {
-        /// The key's file.
-        path: PathBuf,
-    },
-    /// The file exists already. Nothing was written.
-    #[error("{} already exists and is not overwritten; choose another folder, or move the file away", path.display())]
-    Exists {
-        /// The file.
-        path: PathBuf,
-    },
-    /// A file could not be read or written. Files written by the same call were removed again.
-    #[error("{}: {source}", path.display())]
-    Io {
-        /// The file or folder.
-        path: PathBuf,
-        /// The operating system's error.
-        source: io::Error,
-    },
-}
 
 /// A node's certificate and private key, and the roots that it trusts.
 ///
@@ -84,11 +29,10 @@ pub(super) struct Inner {
     pub(super) cluster: ClusterName,
     /// `None` for a shared identity.
     pub(super) name: Option<NodeName>,
-    /// The node's certificate, followed by those that lead to a root.
+    /// The node's certificate comes first. Peers ignore the others.
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) chain_pem: String,
-    pub(super) roots: Vec<CertificateDer<'static>>,
-    pub(super) roots_pem: String,
+    pub(super) roots: Roots,
     pub(super) key: PrivatePkcs8KeyDer<'static>,
     pub(super) key_pem: String,
 }
@@ -118,9 +62,18 @@ impl Identity {
 
     /// The first and the last second in which the certificate is valid, since 1970.
     pub(in crate::cluster) fn validity(&self) -> (i64, i64) {
-        // It was parsed when the identity was created.
-        let x509 = X509::parse(&self.0.chain[0]);
-        x509.map_or((i64::MIN, i64::MAX), |x509| (x509.not_before, x509.not_after))
+        let x509 = self.x509();
+        (x509.not_before, x509.not_after)
+    }
+
+    /// What the identity's certificate says.
+    #[must_use]
+    pub fn certificate(&self) -> PeerCertificate {
+        certificate::read(&self.x509()).expect("checked when the identity was created")
+    }
+
+    pub(super) fn x509(&self) -> X509<'_> {
+        X509::parse(&self.0.chain[0]).expect("parsed when the identity was created")
     }
 
     /// Reads a peer's certificate, the first one in `chain`, and checks that it fits the profile of this
@@ -134,52 +87,64 @@ impl Identity {
         self.judge(chain.first().ok_or(CertificateError::Missing)?)
     }
 
-    /// Writes `node.pem`, `node-key.pem` (mode 0600) and `roots.pem` into `dir`, which is created if
-    /// necessary.
+    /// Writes `node.pem`, `node-key.pem` (mode 0600), `roots.pem` and, if there are revocation lists,
+    /// `crl.pem` into `dir`, which is created if necessary.
     ///
     /// # Errors
     /// [`IdentityError::Exists`] if one of the files exists, [`IdentityError::Io`] if one cannot be written.
     /// Either way, none of the files is left behind.
     pub fn save(&self, dir: impl AsRef<Path>) -> Result<(), IdentityError> {
-        let Inner { chain_pem, key_pem, roots_pem, .. } = &*self.0;
-        let files = [
+        files::write_all(dir.as_ref(), &self.files())
+    }
+
+    /// The name, text and mode of each file.
+    pub(super) fn files(&self) -> Vec<(&str, &str, u32)> {
+        let Inner { chain_pem, key_pem, roots, .. } = &*self.0;
+        let mut files = vec![
             (NODE_FILE, &**chain_pem, PUBLIC),
             (NODE_KEY_FILE, key_pem, SECRET),
-            (ROOTS_FILE, roots_pem, PUBLIC),
+            (ROOTS_FILE, &roots.pem, PUBLIC),
         ];
-        files::write_all(dir.as_ref(), &files)
+        files.extend(roots.lists_pem.as_deref().map(|lists| (CRL_FILE, lists, PUBLIC)));
+        files
     }
 
     /// Loads an identity that was written by [`Identity::save`].
     ///
     /// `roots.pem` may contain the certificates of several CAs. The node then accepts peers of all of them,
-    /// so that a cluster can move from one CA to the next.
+    /// so that a cluster can move from one CA to the next. The optional `crl.pem` contains their revocation
+    /// lists.
     ///
     /// # Errors
-    /// A file is missing or is not PEM, the certificate does not fit the profile, or the key does not belong
-    /// to it. The error names the file.
+    /// A file is missing or is not PEM, the certificate does not fit the profile, the key does not belong to it
+    /// or is accessible to all users, or a revocation list cannot be used. The error names the file.
     pub fn load(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
-        let dir = dir.as_ref();
-        let path = dir.join(NODE_FILE);
-        let (chain_pem, chain) = files::read_certificates(&path)?;
-        let roots_path = dir.join(ROOTS_FILE);
-        let (roots_pem, mut roots) = files::read_certificates(&roots_path)?;
-        // One damaged root must not keep the node from using the others.
-        roots.retain(|root| {
-            let usable = RootCertStore::empty().add(root.clone());
-            if let Err(error) = &usable {
-                tracing::warn!(file = %roots_path.display(), %error, "skipped a damaged root certificate");
-            }
-            usable.is_ok()
-        });
-        if roots.is_empty() {
-            return Err(IdentityError::Pem { path: roots_path, expected: "usable CERTIFICATE" });
-        }
-        let in_file = |source| IdentityError::Certificate { path: path.clone(), source };
+        Self::parse(&IdentityFiles::read(dir.as_ref())?)
+    }
+
+    pub(super) fn parse(files: &IdentityFiles) -> Result<Self, IdentityError> {
+        let chain = files.certificate.certificates()?;
+        let in_file = |source| IdentityError::Certificate { path: files.certificate.path.clone(), source };
         let x509 = X509::parse(&chain[0]).map_err(|error| in_file(error.into()))?;
         let PeerCertificate { cluster, name, .. } = certificate::read(&x509).map_err(in_file)?;
-        let (key_pem, key) = files::read_key(&dir.join(NODE_KEY_FILE), x509.public_key)?;
-        Ok(Self::new(Inner { cluster, name, chain, chain_pem, roots, roots_pem, key, key_pem }))
+        let key = files.key.key(x509.public_key)?;
+        let roots = Roots::read(&files.roots, files.lists.as_ref())?;
+        let (chain_pem, key_pem) = (files.certificate.text(), files.key.text());
+        Ok(Self::new(Inner { cluster, name, chain, chain_pem, roots, key, key_pem }))
+    }
+
+    /// The same certificate and key with other roots and revocation lists: the texts of `roots.pem` and
+    /// `crl.pem`.
+    ///
+    /// # Errors
+    /// There is no usable root, or a revocation list cannot be used.
+    pub fn with_roots(&self, roots: &str, revocation_lists: Option<&str>) -> Result<Self, IdentityError> {
+        Self::parse(&IdentityFiles {
+            certificate: PemFile::new(NODE_FILE, self.0.chain_pem.as_bytes()),
+            key: PemFile::new(NODE_KEY_FILE, self.0.key_pem.as_bytes()),
+            roots: PemFile::new(ROOTS_FILE, roots.as_bytes()),
+            lists: revocation_lists.map(|lists| PemFile::new(CRL_FILE, lists.as_bytes())),
+        })
     }
 
     /// [`Identity::peer`] for a single certificate.
@@ -203,8 +168,7 @@ impl Identity {
         self.0.chain.clone()
     }
 
-    /// The certificates to trust.
-    pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
+    pub(super) fn roots(&self) -> &Roots {
         &self.0.roots
     }
 

@@ -1,6 +1,7 @@
 //! Issuing, and the way through files and back.
 
 use std::fs;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use ring::rand::{SecureRandom, SystemRandom};
@@ -67,7 +68,10 @@ fn a_certificate_begins_before_its_issue_and_ends_with_its_ca() {
 
     let options = IssueOptions { valid_for: CA_VALID_FOR * 2, ..IssueOptions::default() };
     let chain = ca.issue_with("london", &options).expect("an identity").chain();
-    assert_eq!(read(&chain[0]).1.1, read(&ca.issue("tokyo").expect("an identity").roots()[0]).1.1);
+    assert_eq!(
+        read(&chain[0]).1.1,
+        read(&ca.issue("tokyo").expect("an identity").roots().certificates[0]).1.1
+    );
 }
 
 #[test]
@@ -98,7 +102,7 @@ fn files_read_back_as_what_was_saved() {
     tokyo.save(dir.join("tokyo")).expect("saved");
     let loaded = Identity::load(dir.join("tokyo")).expect("loaded");
     assert_eq!((loaded.node_name(), loaded.cluster()), (tokyo.node_name(), tokyo.cluster()));
-    assert_eq!((loaded.chain(), loaded.roots()), (tokyo.chain(), tokyo.roots()));
+    assert_eq!((loaded.chain(), &loaded.roots().certificates), (tokyo.chain(), &tokyo.roots().certificates));
     assert_eq!(loaded.key(), tokyo.key());
 
     let shared = Identity::generate().expect("an identity");
@@ -118,6 +122,16 @@ fn keys_are_for_their_owner_alone() {
     for key in [CA_KEY_FILE, NODE_KEY_FILE] {
         let mode = fs::metadata(dir.join(key)).expect("a file").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{key}");
+    }
+    let load_with = |mode| {
+        for key in [CA_KEY_FILE, NODE_KEY_FILE] {
+            fs::set_permissions(dir.join(key), fs::Permissions::from_mode(mode)).expect("changed");
+        }
+        [ClusterCa::load(&dir).err(), Identity::load(&dir).err()]
+    };
+    assert!(load_with(0o440).iter().all(Option::is_none));
+    for error in load_with(0o644) {
+        assert!(matches!(error, Some(IdentityError::KeyExposed { mode: 0o644, .. })), "{error:?}");
     }
     fs::remove_dir_all(dir).expect("removed");
 }
@@ -156,14 +170,14 @@ fn files_with_comments_in_any_encoding_and_damaged_parts_are_loaded() {
         ca.issue(name).expect("an identity")
     });
     london.save(&dir).expect("saved");
-    let (certificate, root) = (london.0.chain_pem.clone(), london.0.roots_pem.clone());
+    let (certificate, root) = (london.0.chain_pem.clone(), london.0.roots.pem.clone());
     let node = ["\u{feff}".as_bytes(), certificate.as_bytes()].concat();
     fs::write(dir.join(NODE_FILE), node).expect("written");
     let with_comment = london.0.key_pem.replacen('\n', "\n; d\u{e9}pos\u{e9}\n", 1);
     let latin_1: Vec<u8> = with_comment.chars().map(|char| u32::from(char) as u8).collect();
     fs::write(dir.join(NODE_KEY_FILE), latin_1).expect("written");
     // A root whose end is missing, one that lacks a line, one as it should be, and a comment in Latin-1.
-    let other = &tokyo.0.roots_pem;
+    let other = &tokyo.0.roots.pem;
     let endless = &other[..other.find("-----END").expect("an end")];
     let second_line = other.lines().nth(2).expect("several lines");
     let roots = [endless, &other.replacen(second_line, "", 1), &root].concat();
@@ -171,7 +185,7 @@ fn files_with_comments_in_any_encoding_and_damaged_parts_are_loaded() {
 
     let loaded = Identity::load(&dir).expect("loaded");
     assert_eq!((loaded.node_name(), loaded.key()), (london.node_name(), london.key()));
-    assert_eq!(loaded.roots(), london.roots());
+    assert_eq!(&loaded.roots().certificates, &london.roots().certificates);
     fs::remove_dir_all(dir).expect("removed");
 }
 
@@ -188,4 +202,33 @@ fn debug_shows_no_key() {
         assert!(!text.contains(key.lines().nth(1).expect("a line")));
     }
     assert!(text.len() < 200 && text.contains("london"), "{text}");
+}
+
+#[test]
+fn a_revocation_list_that_is_changed_cut_off_or_foreign_is_not_loaded() {
+    let [ca, other] = [(); 2].map(|()| ClusterCa::generate().expect("a CA"));
+    let london = ca.issue("london").expect("an identity");
+    let list = ca.revocation_list(&[("41", SystemTime::now())]).expect("a list");
+    london.with_roots(ca.certificate_pem(), Some(&list)).expect("the list is good");
+    let mut changed = list.clone();
+    let last_line = list[..list.find("\n-----END").expect("an end")].rfind('\n').expect("several lines");
+    // This character belongs to the signature.
+    let at = last_line - 5..last_line - 4;
+    changed.replace_range(at.clone(), if &list[at] == "A" { "B" } else { "A" });
+    let cut_off = format!("{list}{}", &list[..100]);
+    for bad in [changed, cut_off, String::new(), other.revocation_list(&[]).expect("a list")] {
+        let loaded = london.with_roots(ca.certificate_pem(), Some(&bad));
+        assert!(matches!(loaded, Err(IdentityError::RevocationList { .. })), "{loaded:?} with {bad}");
+    }
+}
+
+#[test]
+fn a_root_without_an_ed25519_key_is_not_trusted() {
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+    let mut params = rcgen::CertificateParams::default();
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Constrained(0));
+    let root = params.self_signed(&key).expect("a certificate");
+    let london = ClusterCa::generate().expect("a CA").issue("london").expect("an identity");
+    let error = london.with_roots(&root.pem(), None).expect_err("no root is left");
+    assert!(error.to_string().contains("Ed25519"), "{error}");
 }

@@ -6,6 +6,10 @@
 //! | `authority` | [`ClusterCa`] and shared identities: makes keys and certificates (feature `generate`) |
 //! | `template` | what is filled into those certificates |
 //! | `certificate` | reads a peer's certificate and checks that it fits the cluster's profile |
+//! | `roots` | the trusted CAs: whether a certificate is revoked or expired |
+//! | `revocation` | reads a revocation list |
+//! | `calendar` | dates and seconds since 1970 |
+//! | `error` | why an identity cannot be created, saved or loaded |
 //! | `x509` | reads the certificate's fields from its bytes |
 //! | `files` | PEM files: all are written, or none |
 //! | `tls` | TLS settings, and the verifier of peers |
@@ -13,10 +17,14 @@
 
 #[cfg(feature = "generate")]
 mod authority;
+mod calendar;
 mod certificate;
+mod error;
 mod files;
 mod identity;
 mod quic;
+mod revocation;
+mod roots;
 #[cfg(feature = "generate")]
 mod template;
 mod tls;
@@ -27,7 +35,8 @@ pub use authority::{
     BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
 pub use certificate::{CertificateError, PeerCertificate, TRUST_DOMAIN};
-pub use identity::{Identity, IdentityError};
+pub use error::IdentityError;
+pub use identity::Identity;
 pub(super) use quic::NodeCredentials;
 pub use quic::endpoint_config;
 pub(super) use tls::provider;

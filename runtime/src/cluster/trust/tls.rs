@@ -4,19 +4,22 @@
 //! resumed: a resumed session would rely on the certificate of its first connection, even after that has
 //! expired.
 //!
-//! A peer's chain is verified as usual, then its certificate must fit the cluster's profile. A peer that is
-//! refused sees one of these alerts:
+//! A root must have signed the peer's certificate directly: a CA's path length is 0, and `webpki` does not read
+//! that of a root. The certificate must also fit the cluster's profile. A peer that is refused sees
+//! one of these alerts:
 //!
 //! | Alert | The peer |
 //! |---|---|
 //! | `certificate_required` | showed no certificate |
-//! | `unknown_ca` | has a certificate of another CA, or another shared identity |
+//! | `unknown_ca` | has a certificate of another CA, or another shared identity; or its CA's revocation list has expired |
+//! | `certificate_revoked` | has a revoked certificate |
 //! | `certificate_expired` | has a certificate that is not valid yet, or no longer |
 //! | `certificate_unknown` | has a certificate outside the profile |
 //! | `no_application_protocol` | speaks another protocol |
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use quinn_proto::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -178,7 +181,7 @@ impl PeerVerifier {
             Trust::Shared
         } else {
             let mut roots = RootCertStore::empty();
-            for root in identity.roots() {
+            for root in &identity.roots().certificates {
                 roots.add(root.clone())?;
             }
             let roots = Arc::new(roots);
@@ -194,13 +197,18 @@ impl PeerVerifier {
 
     /// Checks the profile after the chain has been verified. If the verification failed for a reason that the
     /// profile explains better, returns the profile's error; errors about trust and time stand.
-    fn with_profile<T>(&self, leaf: &CertificateDer<'_>, verified: Result<T, Error>) -> Result<T, Error> {
+    fn with_profile<T>(
+        &self,
+        leaf: &CertificateDer<'_>,
+        now: UnixTime,
+        verified: Result<T, Error>,
+    ) -> Result<T, Error> {
         use TlsCertificateError::{
             InvalidPurpose, InvalidPurposeContext, NotValidForName, NotValidForNameContext, Other,
         };
-        let judged = self.identity.judge(leaf).map_err(refusal);
+        let judged = self.admit(leaf, now).map_err(refusal);
         match verified {
-            Ok(verified) => judged.map(|_| verified),
+            Ok(verified) => judged.map(|()| verified),
             Err(
                 error @ Error::InvalidCertificate(
                     NotValidForName
@@ -214,21 +222,10 @@ impl PeerVerifier {
         }
     }
 
-    fn verify_shared(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
-        match self.identity.judge(leaf) {
-            Err(CertificateError::NotShared) => return Err(TlsCertificateError::UnknownIssuer.into()),
-            Err(error) => return Err(refusal(error)),
-            Ok(_) => {}
-        }
-        let x509 = X509::parse(leaf).map_err(|error| refusal(error.into()))?;
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        if now < x509.not_before {
-            Err(TlsCertificateError::NotValidYet.into())
-        } else if now > x509.not_after {
-            Err(TlsCertificateError::Expired.into())
-        } else {
-            Ok(())
-        }
+    /// Checks the profile, the period of validity and the revocation lists.
+    fn admit(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), CertificateError> {
+        self.identity.judge(leaf)?;
+        self.identity.roots().admit(&X509::parse(leaf)?, now.as_secs().cast_signed())
     }
 }
 
@@ -236,16 +233,16 @@ impl ServerCertVerifier for PeerVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
+        _intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match &self.trust {
-            Trust::Shared => self.verify_shared(leaf, now).map(|()| ServerCertVerified::assertion()),
+            Trust::Shared => self.admit(leaf, now).map_err(refusal).map(|()| ServerCertVerified::assertion()),
             Trust::Authority { server, .. } => {
-                let verified = server.verify_server_cert(leaf, intermediates, server_name, ocsp, now);
-                self.with_profile(leaf, verified)
+                let verified = server.verify_server_cert(leaf, &[], server_name, ocsp, now);
+                self.with_profile(leaf, now, verified)
             }
         }
     }
@@ -282,14 +279,14 @@ impl ClientCertVerifier for PeerVerifier {
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
+        _intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match &self.trust {
-            Trust::Shared => self.verify_shared(leaf, now).map(|()| ClientCertVerified::assertion()),
+            Trust::Shared => self.admit(leaf, now).map_err(refusal).map(|()| ClientCertVerified::assertion()),
             Trust::Authority { client, .. } => {
-                let verified = client.verify_client_cert(leaf, intermediates, now);
-                self.with_profile(leaf, verified)
+                let verified = client.verify_client_cert(leaf, &[], now);
+                self.with_profile(leaf, now, verified)
             }
         }
     }
@@ -317,8 +314,28 @@ impl ClientCertVerifier for PeerVerifier {
     }
 }
 
+/// The error of `rustls`, which determines the alert.
 fn refusal(error: CertificateError) -> Error {
-    TlsCertificateError::Other(OtherError(Arc::new(Reason(error)))).into()
+    let unix = |time: SystemTime| {
+        UnixTime::since_unix_epoch(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
+    };
+    Error::InvalidCertificate(match error {
+        CertificateError::NotShared | CertificateError::Issuer { .. } => TlsCertificateError::UnknownIssuer,
+        CertificateError::Revoked { .. } => TlsCertificateError::Revoked,
+        CertificateError::Expired { not_after, now } => {
+            TlsCertificateError::ExpiredContext { time: unix(now), not_after: unix(not_after) }
+        }
+        CertificateError::NotYetValid { not_before, now } => {
+            TlsCertificateError::NotValidYetContext { time: unix(now), not_before: unix(not_before) }
+        }
+        CertificateError::RevocationListExpired { next_update, now } => {
+            TlsCertificateError::ExpiredRevocationListContext {
+                time: unix(now),
+                next_update: unix(next_update),
+            }
+        }
+        error => TlsCertificateError::Other(OtherError(Arc::new(Reason(error)))),
+    })
 }
 
 /// A [`CertificateError`] whose `Debug` is readable: that is what rustls puts into its messages.

@@ -15,10 +15,12 @@ use rustls::client::{ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSes
 use time::OffsetDateTime;
 
 use super::super::authority::{ClusterCa, IssueOptions};
+use super::super::files::{IdentityFiles, PemFile};
 use super::super::template::{self, Stamp};
 use super::*;
 
 const QUIC_V1: u32 = 1;
+const CERTIFICATE_REVOKED: u8 = 44;
 const CERTIFICATE_EXPIRED: u8 = 45;
 const CERTIFICATE_UNKNOWN: u8 = 46;
 const UNKNOWN_CA: u8 = 48;
@@ -272,16 +274,77 @@ fn ordinary(cluster: &str) -> CertificateParams {
     template::node(&cluster, &NodeName::new("tokyo").expect("a label"), &stamp).expect("parameters")
 }
 
+fn signed(ca: &ClusterCa, params: &CertificateParams, key: &KeyPair) -> Identity {
+    ca.sign(params, NodeName::new("tokyo").expect("a label"), key).expect("signed")
+}
+
+fn key() -> KeyPair {
+    KeyPair::generate_for(&PKCS_ED25519).expect("a key")
+}
+
 fn refuses_on_both_sides(london: &TlsConfigs, ca: &ClusterCa, params: &CertificateParams, reason: &str) {
-    let key = KeyPair::generate_for(&PKCS_ED25519).expect("a key");
-    let tokyo = ca.sign(params, NodeName::new("tokyo").expect("a label"), &key).expect("signed");
-    let as_client = Pair::new(&london.client, &configs(&tokyo).server, &london.server_name).run();
-    let as_server = Pair::new(&careless(&tokyo, true), &london.server, &london.server_name).run();
+    assert_refused(london, &signed(ca, params, &key()), CERTIFICATE_UNKNOWN, reason);
+}
+
+/// `london` refuses `tokyo` with this alert and reason, whichever of them dials.
+fn assert_refused(london: &TlsConfigs, tokyo: &Identity, expected: u8, reason: &str) {
+    let as_client = Pair::new(&london.client, &configs(tokyo).server, &london.server_name).run();
+    let as_server = Pair::new(&careless(tokyo, true), &london.server, &london.server_name).run();
     for (side, end) in [("client", as_client), ("server", as_server)] {
         let (who, (alert, why)) = end.expect_err("refused");
-        assert_eq!((who, alert), (side, CERTIFICATE_UNKNOWN), "{reason}: {why}");
+        assert_eq!((who, alert), (side, expected), "{reason}: {why}");
         assert!(why.contains(reason), "{side}: {why:?} does not say {reason:?}");
     }
+}
+
+#[test]
+fn a_key_of_another_algorithm_is_refused() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let london = configs(&ca.issue("london").expect("issued"));
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
+    assert_refused(&london, &signed(&ca, &ordinary("main"), &key), CERTIFICATE_UNKNOWN, "Ed25519");
+}
+
+#[test]
+fn a_certificate_of_an_intermediate_ca_is_refused() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let (intermediate_key, leaf_key) = (key(), key());
+    let intermediate = signed(&ca, &params, &intermediate_key);
+    let leaf = ordinary("main").signed_by(&leaf_key, &rcgen::Issuer::new(params, intermediate_key));
+    let file = |text: &str| PemFile::new("", text.as_bytes());
+    let tokyo = Identity::parse(&IdentityFiles {
+        certificate: file(&(leaf.expect("signed").pem() + intermediate.files()[0].1)),
+        key: file(&leaf_key.serialize_pem()),
+        roots: file(ca.certificate_pem()),
+        lists: None,
+    });
+    let london = configs(&ca.issue("london").expect("issued"));
+    assert_refused(&london, &tokyo.expect("it fits the profile"), UNKNOWN_CA, "UnknownIssuer");
+}
+
+#[test]
+fn a_certificate_that_outlives_its_ca_expires_with_it() {
+    let options = IssueOptions { valid_for: Duration::from_secs(60), ..IssueOptions::default() };
+    let ca = ClusterCa::generate_with("main".parse().expect("a label"), &options).expect("a CA");
+    let tokyo = signed(&ca, &ordinary("main"), &key());
+    assert_refused(&configs_at(&tokyo, now() + 120), &tokyo, CERTIFICATE_EXPIRED, "not valid after");
+}
+
+#[test]
+fn a_revoked_certificate_is_refused_and_all_are_once_the_list_has_expired() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let [london, tokyo, paris] = ["london", "tokyo", "paris"].map(|name| ca.issue(name).expect("issued"));
+    // More than 64 KiB.
+    let serials: Vec<_> =
+        (0..2_000).map(|number| format!("41{number:030x}")).chain([tokyo.certificate().serial]).collect();
+    let revoked: Vec<_> = serials.iter().map(|serial| (&**serial, SystemTime::now())).collect();
+    let list = ca.revocation_list_until(&revoked, now().cast_signed() + 600).expect("a list");
+    let london = london.with_roots(ca.certificate_pem(), Some(&list)).expect("the list is good");
+    assert_refused(&configs(&london), &tokyo, CERTIFICATE_REVOKED, "Revoked");
+    dial(&configs(&london), &configs(&paris)).expect("paris is not revoked");
+    assert_refused(&configs_at(&london, now() + 601), &paris, UNKNOWN_CA, "revocation list expired");
 }
 
 #[test]

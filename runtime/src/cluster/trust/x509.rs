@@ -5,6 +5,8 @@
 
 use thiserror::Error;
 
+use super::calendar::days_since_1970;
+
 /// Why bytes could not be read as a certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("{0}")]
@@ -19,6 +21,8 @@ pub(super) struct X509<'a> {
     pub(super) not_before: i64,
     /// The last second of the period of validity, since 1970.
     pub(super) not_after: i64,
+    /// The issuer's attributes, encoded.
+    pub(super) issuer: &'a [u8],
     /// The subject's attributes, encoded.
     pub(super) subject: &'a [u8],
     /// The public key with its algorithm: the whole SubjectPublicKeyInfo.
@@ -55,14 +59,12 @@ impl<'a> X509<'a> {
         }
         let serial = fields.read(INTEGER)?;
         let _signature_algorithm = fields.read(SEQUENCE)?;
-        let _issuer = fields.read(SEQUENCE)?;
+        let issuer = fields.read(SEQUENCE)?;
         let mut validity = Der(fields.read(SEQUENCE)?);
         let (not_before, not_after) = (validity.time()?, validity.time()?);
         validity.finish()?;
         let subject = fields.read(SEQUENCE)?;
-        let from_key = fields.0;
-        fields.read(SEQUENCE)?;
-        let public_key = &from_key[..from_key.len() - fields.0.len()];
+        let public_key = fields.encoded(SEQUENCE)?;
         let _issuer_id = fields.optional(ISSUER_ID)?;
         let _subject_id = fields.optional(SUBJECT_ID)?;
         let extensions = fields.optional(EXTENSIONS)?;
@@ -72,6 +74,7 @@ impl<'a> X509<'a> {
             serial,
             not_before,
             not_after,
+            issuer,
             subject,
             public_key,
             is_ca: false,
@@ -83,6 +86,11 @@ impl<'a> X509<'a> {
             x509.read_extensions(Der(Der(extensions).only(SEQUENCE)?))?;
         }
         Ok(x509)
+    }
+
+    /// The 32 bytes of the public key, if it is an Ed25519 key.
+    pub(super) fn ed25519_key(&self) -> Option<&'a [u8]> {
+        self.public_key.strip_prefix(ED25519_KEY_INFO)
     }
 
     fn read_extensions(&mut self, mut extensions: Der<'a>) -> Result<(), Malformed> {
@@ -124,6 +132,17 @@ impl<'a> X509<'a> {
     }
 }
 
+/// The common name among the attributes of a subject or an issuer.
+pub(super) fn common_name(attributes: &[u8]) -> Option<&str> {
+    let mut attributes = Der(attributes);
+    loop {
+        let mut attribute = Der(Der(attributes.read(SET).ok()?).read(SEQUENCE).ok()?);
+        if attribute.read(OBJECT_ID) == Ok(COMMON_NAME) {
+            return std::str::from_utf8(attribute.next().ok()?.1).ok();
+        }
+    }
+}
+
 /// DER values (X.690), one after another.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Der<'a>(pub(super) &'a [u8]);
@@ -141,12 +160,14 @@ impl<'a> Der<'a> {
     /// The tag and the contents of the next value.
     fn next(&mut self) -> Result<(u8, &'a [u8]), Malformed> {
         let (tag, length, rest) = match *self.0 {
-            // Lengths must be in their shortest form. TLS lets no certificate through that is longer than 64
-            // KiB.
+            // Lengths must be in their shortest form. Only revocation lists need three bytes.
             [tag, length @ 0..=0x7f, ref rest @ ..] => (tag, usize::from(length), rest),
             [tag, 0x81, length @ 0x80..=0xff, ref rest @ ..] => (tag, usize::from(length), rest),
             [tag, 0x82, high @ 1..=0xff, low, ref rest @ ..] => {
                 (tag, usize::from(u16::from_be_bytes([high, low])), rest)
+            }
+            [tag, 0x83, high @ 1..=0xff, middle, low, ref rest @ ..] => {
+                (tag, u32::from_be_bytes([0, high, middle, low]) as usize, rest)
             }
             _ => return Err(Malformed("a length is missing or invalid")),
         };
@@ -163,6 +184,13 @@ impl<'a> Der<'a> {
         }
     }
 
+    /// The next value with its tag and length.
+    pub(super) fn encoded(&mut self, tag: u8) -> Result<&'a [u8], Malformed> {
+        let before = self.0;
+        self.read(tag)?;
+        Ok(&before[..before.len() - self.0.len()])
+    }
+
     /// The contents of the single value that is left, which must have this tag.
     pub(super) fn only(mut self, tag: u8) -> Result<&'a [u8], Malformed> {
         let contents = self.read(tag)?;
@@ -171,7 +199,7 @@ impl<'a> Der<'a> {
     }
 
     /// The contents of the next value if it has this tag.
-    fn optional(&mut self, tag: u8) -> Result<Option<&'a [u8]>, Malformed> {
+    pub(super) fn optional(&mut self, tag: u8) -> Result<Option<&'a [u8]>, Malformed> {
         if self.0.first() == Some(&tag) { self.read(tag).map(Some) } else { Ok(None) }
     }
 
@@ -200,7 +228,7 @@ impl<'a> Der<'a> {
 
     /// A UTCTime or a GeneralizedTime, in seconds since 1970. Both are in UTC and without fractions (RFC
     /// 5280, section 4.1.2.5).
-    fn time(&mut self) -> Result<i64, Malformed> {
+    pub(super) fn time(&mut self) -> Result<i64, Malformed> {
         let (tag, text) = self.next()?;
         let digits = text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit));
         let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| 10 * sum + i64::from(digit - b'0'));
@@ -224,25 +252,15 @@ impl<'a> Der<'a> {
     }
 }
 
-/// Days from 1970-01-01 to a date of the Gregorian calendar.
-fn days_since_1970(year: i64, month: i64, day: i64) -> i64 {
-    // Counted from the first of March, so that the leap day is the last day of a year.
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    365 * year + leap_days + (153 * month + 2) / 5 + day - 1 - DAYS_TO_1970
-}
-
-/// From 0000-03-01 to 1970-01-01.
-const DAYS_TO_1970: i64 = 719_468;
-
 const BOOLEAN: u8 = 0x01;
-const INTEGER: u8 = 0x02;
-const BIT_STRING: u8 = 0x03;
+pub(super) const INTEGER: u8 = 0x02;
+pub(super) const BIT_STRING: u8 = 0x03;
 const OCTET_STRING: u8 = 0x04;
 pub(super) const OBJECT_ID: u8 = 0x06;
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
 pub(super) const SEQUENCE: u8 = 0x30;
+pub(super) const SET: u8 = 0x31;
 /// Context-specific tags of a certificate's optional fields.
 const VERSION: u8 = 0xa0;
 const ISSUER_ID: u8 = 0x81;
@@ -256,6 +274,10 @@ const URI_NAME: u8 = 0x86;
 const VERSION_3: &[u8] = &[INTEGER, 1, 2];
 /// Bit 0 alone: seven unused bits, then the bits.
 const DIGITAL_SIGNATURE: &[u8] = &[7, 0x80];
+/// What precedes the 32 bytes of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
+const ED25519_KEY_INFO: &[u8] = &[0x30, 0x2a, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 3, 0x21, 0];
+/// The object identifier 2.5.4.3.
+pub(super) const COMMON_NAME: &[u8] = &[0x55, 4, 3];
 /// Object identifiers 2.5.29.x.
 const KEY_USAGE: &[u8] = &[0x55, 0x1d, 15];
 const ALT_NAMES: &[u8] = &[0x55, 0x1d, 17];

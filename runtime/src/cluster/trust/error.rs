@@ -1,0 +1,88 @@
+//! Why an identity or a CA cannot be created, saved or loaded.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use regatta_proto::id::ParseIdError;
+use thiserror::Error;
+
+use super::certificate::CertificateError;
+
+/// Why an identity or a CA could not be created, saved or loaded.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum IdentityError {
+    /// The text is not a valid node name.
+    #[error(transparent)]
+    Name(#[from] ParseIdError),
+    /// The period of validity ends before it begins, begins after the CA's has ended, or is outside the
+    /// calendar.
+    #[error("invalid period of validity: {0}")]
+    Validity(&'static str),
+    /// A key or a certificate could not be created.
+    #[error("cannot {attempt}: {detail}")]
+    Crypto {
+        /// What was attempted.
+        attempt: &'static str,
+        /// The library's error.
+        detail: String,
+    },
+    /// The certificate does not fit the profile.
+    #[error("{}: {source}", path.display())]
+    Certificate {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        source: CertificateError,
+    },
+    /// The file is not PEM, or lacks the expected section.
+    #[error("{} contains no {expected} in PEM", path.display())]
+    Pem {
+        /// The file.
+        path: PathBuf,
+        /// The expected section.
+        expected: &'static str,
+    },
+    /// The key does not belong to the certificate.
+    #[error("the key in {} does not belong to the certificate beside it; restore the pair, or issue a new one", path.display())]
+    KeyMismatch {
+        /// The key's file.
+        path: PathBuf,
+    },
+    /// All users of the machine have access to a private key.
+    #[error("all users have access to the key {0}: its mode is {mode:o} instead of 600; run `chmod 600 {0}`", path.display())]
+    KeyExposed {
+        /// The key's file.
+        path: PathBuf,
+        /// Its permission bits.
+        mode: u32,
+    },
+    /// A revocation list is damaged, or no trusted root has signed it. Skipping it would admit revoked peers.
+    #[error("{}: a revocation list cannot be used: {detail}; copy this file and roots.pem from the CA again", path.display())]
+    RevocationList {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with the list.
+        detail: &'static str,
+    },
+    /// The file exists already. Nothing was written.
+    #[error("{} already exists and is not overwritten; choose another folder, or move the file away", path.display())]
+    Exists {
+        /// The file.
+        path: PathBuf,
+    },
+    /// A file could not be read or written. Files written by the same call were removed again.
+    #[error("{}: {source}", path.display())]
+    Io {
+        /// The file or folder.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+}
+
+impl IdentityError {
+    pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |source| Self::Io { path: path.to_owned(), source }
+    }
+}

@@ -8,6 +8,7 @@ mod cluster {
     mod addresses;
     mod attach;
     mod calls;
+    mod certificates;
     mod client;
     mod confirmed;
     mod conflict;

@@ -37,7 +37,7 @@ pub trait Host {
     /// Handles an event.
     fn event(&mut self, event: Event);
 
-    /// The wall clock, in milliseconds since 1970. Used only to date claims to names.
+    /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.
     fn wall_ms(&self) -> u64;
 }
 
@@ -85,8 +85,8 @@ impl ConnectError {
     pub const fn remedy(&self) -> Option<&'static str> {
         match self {
             Self::NotTrusted(_) => Some(
-                "give both nodes certificates of the same CA, or the same shared identity; check that they have not \
-                 expired, and both clocks",
+                "give both nodes certificates of the same CA, or the same shared identity; check that they are not \
+                 expired or revoked, and both clocks",
             ),
             Self::Identity(_) => Some(
                 "each running node needs a name of its own, the one in its certificate; if this node was started \

@@ -1,14 +1,15 @@
-//! Lists the processes of another node, page by page, however many there are.
+//! Asks another node about itself: its processes, page by page, and its identity.
 
 use regatta_proto::host::{CallError, CallOutcome};
 use regatta_proto::id::{Incarnation, Pid};
 use regatta_proto::wire::control::{
-    ListProcesses, ProcessPage, ProcessRow, Query, QueryKind, QueryReply, QueryReplyKind,
+    IdentityRequest, ListProcesses, ProcessPage, ProcessRow, Query, QueryKind, QueryReply, QueryReplyKind,
 };
 
 use super::core::Core;
 use super::error::AttachError;
 use super::node::ClusterNode;
+use super::trust::IdentitySummary;
 use crate::actor::ProcessInfo;
 
 /// Rows per request.
@@ -45,6 +46,18 @@ impl ClusterNode {
     /// [`AttachError`].
     pub async fn remote_processes(&self, to_node: &str) -> Result<Vec<RemoteProcess>, AttachError> {
         self.core().remote_processes(to_node).await
+    }
+
+    /// The identity that a peer uses now. Compare it with [`Identity::summary`](crate::Identity::summary) to
+    /// see whether the peer has loaded new files.
+    ///
+    /// # Errors
+    /// [`AttachError`].
+    pub async fn remote_identity(&self, to_node: &str) -> Result<IdentitySummary, AttachError> {
+        let query = Query { kind: Some(QueryKind::Identity(IdentityRequest {})) };
+        let (_, reply) = self.core().ask(to_node, query).await?;
+        let Some(QueryReplyKind::Identity(reply)) = reply.kind else { return Err(AttachError::BadReply) };
+        IdentitySummary::from_reply(reply).map_err(|_| AttachError::BadReply)
     }
 }
 
@@ -90,6 +103,7 @@ impl Core {
     pub(crate) fn answer_to(&self, query: &Query) -> QueryReply {
         let reply = match &query.kind {
             Some(QueryKind::ListProcesses(list)) => QueryReplyKind::Processes(self.page(list)),
+            Some(QueryKind::Identity(_)) => QueryReplyKind::Identity(self.identity().reply()),
             None => QueryReplyKind::Refused("this node does not know the request".to_owned()),
         };
         QueryReply { kind: Some(reply) }

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use regatta_proto::engine::{AddressFamilies, Engine, EngineConfig, MembershipConfig};
 use regatta_proto::id::{NodeId, NodeName};
@@ -18,10 +18,10 @@ use super::core::Core;
 use super::discovery::{self, Discovery};
 use super::driven::DrivenNode;
 use super::error::BindError;
-use super::expiry::Expiry;
 use super::node::ClusterNode;
+use super::reload;
 use super::remote::RemoteNodes;
-use super::trust::{self, Identity, NodeCredentials, TlsConfigs};
+use super::trust::{self, FolderWatch, Identity, NodeCredentials, TlsConfigs};
 use crate::actor::Runtime;
 use crate::clock::Clock;
 use crate::net::{Driver, Socket, UdpSocket};
@@ -227,7 +227,13 @@ impl ClusterNodeBuilder {
             return Err(BindError::MessageBytes { asked, max });
         }
         let tokio = Handle::try_current().map_err(|_| BindError::NoTokio)?;
+        let mut folder = FolderWatch::of(&self.identity);
+        if let Some(current) = folder.as_mut().and_then(FolderWatch::start) {
+            self.identity = current;
+        }
         let name = self.node_name()?;
+        self.identity
+            .check(SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us()))?;
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
         let addr = socket.local_addr().map_err(|source| BindError::Address { addr: unknown, source })?;
         self.complete_addresses(addr)?;
@@ -238,6 +244,7 @@ impl ClusterNodeBuilder {
         let tls = TlsConfigs::with(&identity, time, self.key_log, self.cryptography)
             .map_err(|error| BindError::Tls(error.to_string()))?;
         let id = NodeId { name, incarnation: runtime.incarnation() };
+        let credentials = NodeCredentials::new(tls, entropy);
         let engine = Engine::new(EngineConfig {
             id: id.clone(),
             cluster: identity.cluster().clone(),
@@ -245,11 +252,10 @@ impl ClusterNodeBuilder {
             families: AddressFamilies::of(addr),
             limits: self.limits,
             endpoint: trust::endpoint_config(&identity, &id.name, entropy),
-            credentials: Box::new(NodeCredentials::new(identity.clone(), tls, entropy)),
+            credentials: Box::new(credentials.clone()),
             may_discover_mtu: !socket.may_fragment(),
         });
-        let expiry = Expiry::new(identity.validity());
-        let core = Core::new(id, runtime.clone(), engine, addr, advertised, expiry);
+        let core = Core::new(id, runtime.clone(), engine, addr, advertised, credentials);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }
@@ -275,6 +281,9 @@ impl ClusterNodeBuilder {
             driver = driver.with_fallback().map_err(BindError::Thread)?;
         }
         runtime.run(driver.instrument(span.clone()));
+        if let Some(folder) = folder {
+            runtime.run(reload::watch(&core, folder).instrument(span.clone()));
+        }
         if let Some(Search(discovery)) = self.discovery {
             runtime.run(discovery::Search::new(&core, discovery).run().instrument(span));
         }

@@ -12,7 +12,7 @@ use super::builder::ClusterNodeBuilder;
 use super::error::{AttachError, BindError, SpawnError};
 use super::node::{ClusterNode, MemberInfo};
 use super::spawn::{RemoteChild, SpawnRemote};
-use super::trust::Identity;
+use super::trust::{Identity, IdentitySummary, SetIdentityError};
 use crate::actor::{Runtime, SendError};
 
 /// Why a client did not connect.
@@ -188,6 +188,22 @@ impl ClusterClient {
     /// [`AttachError`].
     pub async fn remote_processes(&self, of_node: &str) -> Result<Vec<RemoteProcess>, AttachError> {
         self.node.remote_processes(of_node).await
+    }
+
+    /// [`ClusterNode::remote_identity`].
+    ///
+    /// # Errors
+    /// [`AttachError`].
+    pub async fn remote_identity(&self, of_node: &str) -> Result<IdentitySummary, AttachError> {
+        self.node.remote_identity(of_node).await
+    }
+
+    /// [`ClusterNode::set_identity`].
+    ///
+    /// # Errors
+    /// [`SetIdentityError`]. Nothing was changed.
+    pub fn set_identity(&self, identity: &Identity) -> Result<(), SetIdentityError> {
+        self.node.set_identity(identity)
     }
 
     /// Waits until `holds` returns `true`, like [`ClusterNode::settled`].

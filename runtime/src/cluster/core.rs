@@ -35,6 +35,7 @@ use super::name_table::NameTable;
 use super::outbox::Outbox;
 use super::peers::Peers;
 use super::spawn::Factories;
+use super::trust::NodeCredentials;
 use crate::actor::{Runtime, SendError, current, foreign};
 
 /// Work that must run without the engine's lock.
@@ -85,7 +86,7 @@ pub(crate) struct Core {
     pub(crate) life: watch::Sender<Life>,
     /// Whether `life` is past `Running`, for the loop, which asks at every turn.
     pub(super) closing: AtomicBool,
-    /// Counts changes to connections, members, global names and the cluster view.
+    /// Counts changes to connections, members, global names, the cluster view and the identity.
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) events: Events,
     /// How many calls may be pending at the same time.
@@ -94,6 +95,8 @@ pub(crate) struct Core {
     pub(crate) call_timeout: Duration,
     /// Limits the log lines about refused connections.
     pub(crate) rejections: Mutex<LogLimit>,
+    /// The node's identity. Replaced only under the engine's lock.
+    pub(super) credentials: Mutex<NodeCredentials>,
     /// When the node's certificate expires.
     pub(super) expiry: Mutex<Expiry>,
     pub(super) engine: Mutex<Engine>,
@@ -131,7 +134,7 @@ impl Core {
         engine: Engine,
         addr: SocketAddr,
         advertised: Vec<SocketAddr>,
-        expiry: Expiry,
+        credentials: NodeCredentials,
     ) -> Arc<Self> {
         let is_sparse = engine.is_sparse();
         Arc::new(Self {
@@ -151,7 +154,8 @@ impl Core {
             calls_max: engine.limits().calls_max,
             call_timeout: engine.limits().call_timeout,
             rejections: Mutex::default(),
-            expiry: Mutex::new(expiry),
+            expiry: Mutex::new(Expiry::new(credentials.identity().validity())),
+            credentials: Mutex::new(credentials),
             engine: Mutex::new(engine),
             scheduled: Mutex::default(),
             is_sparse: AtomicBool::new(is_sparse),

@@ -10,6 +10,7 @@ use thiserror::Error;
 
 pub use regatta_proto::host::ConnectError;
 
+use super::trust::CertificateError;
 use crate::actor::SendError;
 use crate::supervisor::Restart;
 
@@ -28,6 +29,9 @@ pub enum BindError {
         /// The name in the certificate.
         issued: String,
     },
+    /// The node's certificate has expired or is revoked, or its CA is not among the node's roots.
+    #[error("{0}; start the node with a valid certificate")]
+    Certificate(#[from] CertificateError),
     /// TLS cannot use the identity.
     #[error("the identity cannot be used: {0}")]
     Tls(String),
@@ -163,7 +167,7 @@ impl From<CallError> for SpawnError {
     }
 }
 
-/// Why the processes of another node could not be listed.
+/// Why another node could not be asked for its processes or its identity.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AttachError {

@@ -1,6 +1,4 @@
 //! Warns before the node's own certificate expires, and when it is not valid.
-//!
-//! Peers check it in each handshake, so a node notices nothing as long as its connections last.
 
 use std::time::{Duration, Instant};
 
@@ -59,14 +57,14 @@ impl Core {
     pub(super) fn check_certificate(&self, now: Instant) {
         let unix_s = || i64::try_from(self.runtime.clock().unix_us() / 1_000_000).unwrap_or(i64::MAX);
         let problem = self.expiry.lock().check(now, unix_s);
-        let (node, remedy) = (&self.id.name, "issue a new certificate and restart the node with it");
+        let (node, remedy) = (&self.id.name, "issue a new certificate and let the node reload it");
         match problem {
             None => {}
             Some(Problem::ExpiresIn(time)) => {
-                tracing::warn!(%node, ?time, remedy, "this node's certificate expires soon; new connections will then fail");
+                tracing::warn!(%node, ?time, remedy, "this node's certificate expires soon; peers will then disconnect");
             }
             Some(Problem::Expired) => {
-                tracing::error!(%node, remedy, "this node's certificate has expired: peers refuse new connections");
+                tracing::error!(%node, remedy, "this node's certificate has expired: peers disconnect and refuse it");
             }
             Some(Problem::NotYetValid) => {
                 let remedy = "check this node's clock";

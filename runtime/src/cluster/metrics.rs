@@ -136,6 +136,23 @@ impl ClusterNode {
             gauge!(name, vec![label()]).set(value as f64);
         }
 
+        let identity = self.identity();
+        for (name, value, about) in [
+            (
+                "regatta_certificate_expiry_timestamp_seconds",
+                identity.validity().1,
+                "When the node's certificate expires, since 1970",
+            ),
+            (
+                "regatta_ca_expiry_timestamp_seconds",
+                identity.issuer_expiry(),
+                "When the CA of the node's certificate expires, since 1970",
+            ),
+        ] {
+            describe_gauge!(name, Unit::Seconds, about);
+            gauge!(name, vec![label()]).set(value as f64);
+        }
+
         describe_gauge!(
             "regatta_connection_rtt_seconds",
             Unit::Seconds,

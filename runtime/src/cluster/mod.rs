@@ -10,7 +10,8 @@
 //! | `names`, `conflict` | global names, and what happens when two nodes register the same one |
 //! | `confirmed`, `unique` | global names that a majority confirms, and cluster singletons |
 //! | `spawn`, `remote_child` | processes on other nodes, also as children of a supervisor |
-//! | `attach` | lists the processes of other nodes |
+//! | `attach` | asks other nodes for their processes and identities |
+//! | `reload` | replaces the identity of a running node |
 //! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
 //! | `discovery`, `events` | finds the first nodes to connect to; reports which come and go |
 //! | `metrics` | counters and gauges for exporters |
@@ -53,6 +54,7 @@ mod names;
 mod node;
 mod outbox;
 mod peers;
+mod reload;
 mod remote;
 mod remote_child;
 mod spawn;
@@ -74,9 +76,11 @@ pub use events::{
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
+#[doc(hidden)]
+pub use trust::NodeCredentials;
 pub use trust::{
-    ALPN, CertificateError, Identity, IdentityError, PeerCertificate, TRUST_DOMAIN, TlsConfigs, TlsError,
-    endpoint_config,
+    ALPN, CertificateError, Identity, IdentityError, IdentitySummary, PeerCertificate, SetIdentityError,
+    TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
 };
 #[cfg(feature = "generate")]
 pub use trust::{

@@ -218,8 +218,8 @@ impl ClusterNode {
         stats
     }
 
-    /// A counter that changes with every connection, member, global name and view. Wait for it instead of
-    /// polling.
+    /// A counter that changes with every connection, member, global name, view and identity. Wait for it
+    /// instead of polling.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.core().changes.subscribe()

@@ -82,19 +82,38 @@ fn both_nodes_log_a_certificate_that_one_rejects() {
 }
 
 #[test]
-fn a_node_logs_that_its_certificate_has_expired_or_will_soon() {
+fn a_node_logs_that_its_certificate_expires_soon() {
     logged(|log| async move {
         let ca = ClusterCa::generate().expect("a CA");
         let issued = |name: &str, hours_ago: u64| {
             let at = SystemTime::now() - Duration::from_secs(3_600 * hours_ago);
             ca.issue_with(name, &IssueOptions { at, ..IssueOptions::default() }).expect("an identity")
         };
-        let _nodes =
-            [("fresh", 0), ("old", 20), ("expired", 25)].map(|(name, age)| bind(name, &issued(name, age)));
+        let _nodes = [("fresh", 0), ("old", 20)].map(|(name, age)| bind(name, &issued(name, age)));
         log.has(&["WARN", "node=old", "expires soon", "issue a new certificate"]).await;
-        log.has(&["ERROR", "node=expired", "has expired", "issue a new certificate"]).await;
         log.has(&["node=fresh", "node started"]).await;
         assert!(!log.0.borrow().lines().any(|line| line.contains("node=fresh") && line.contains("expire")));
+    });
+}
+
+#[test]
+fn a_node_logs_files_that_it_cannot_reload_and_takes_them_once_they_are_complete() {
+    logged(|log| async move {
+        let (ca, folder) = (ClusterCa::generate().expect("a CA"), tempfile::tempdir().expect("a folder"));
+        let [(first, dir), (second, source)] = ["first", "second"].map(|name| {
+            let (identity, dir) = (ca.issue("a").expect("an identity"), folder.path().join(name));
+            identity.save(&dir).expect("saved");
+            (identity, dir)
+        });
+        let watched = Identity::watch(&dir).expect("loaded");
+        let a = bind("a", &watched);
+        let copy = |name: &str| std::fs::copy(source.join(name), dir.join(name)).expect("copied");
+        copy("node.pem");
+        log.has(&["WARN", "node=a", "not reloaded", "node-key.pem does not belong", "remedy="]).await;
+        assert_eq!(a.identity().summary(), first.summary());
+        copy("node-key.pem");
+        a.settled(|a| a.identity().summary() == second.summary()).await;
+        assert_eq!(bind("a", &watched).identity().summary(), second.summary(), "a start reads the files");
     });
 }
 

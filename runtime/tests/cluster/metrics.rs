@@ -20,7 +20,10 @@ fn counters_and_gauges_are_exported_with_the_name_of_their_node() {
             recorder.handle().render()
         };
         let shown = record();
+        let expiry = a.identity().certificate().not_after.duration_since(std::time::UNIX_EPOCH);
+        let expiry = expiry.expect("after 1970").as_secs();
         for line in [
+            &format!("regatta_certificate_expiry_timestamp_seconds{{node=\"a\"}} {expiry}"),
             "# TYPE regatta_connections_up_total counter",
             "# HELP regatta_nodes_down_total Nodes that were found to be down",
             "regatta_connections_up_total{node=\"a\"} 1",
@@ -36,7 +39,7 @@ fn counters_and_gauges_are_exported_with_the_name_of_their_node() {
         ] {
             assert!(shown.lines().any(|shown| shown == line), "{line:?} in:\n{shown}");
         }
-        assert_eq!(shown.lines().filter(|line| line.starts_with("# TYPE")).count(), 38, "{shown}");
+        assert_eq!(shown.lines().filter(|line| line.starts_with("# TYPE")).count(), 40, "{shown}");
         // Recording again does not add to the counters.
         assert!(record().contains("regatta_connections_up_total{node=\"a\"} 1\n"));
     });

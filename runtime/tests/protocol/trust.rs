@@ -1,11 +1,14 @@
 //! Which nodes may connect: those with certificates of the same CA under their own name, or with the same
 //! shared identity.
 
-use regatta::{ClusterCa, Identity, Limits};
-use regatta_proto::connection::close::DisconnectReason;
-use regatta_proto::host::ConnectError;
+use std::time::{Duration, SystemTime};
 
-use super::world::{SOON, ca, claim, connect, dial, ends, engine, issue, mesh, owner, rejected};
+use regatta::{ClusterCa, Identity, Limits};
+use regatta_proto::connection::close::{CloseCode, DisconnectReason};
+use regatta_proto::host::ConnectError;
+use regatta_proto::testing::Mesh;
+
+use super::world::{SOON, ca, claim, connect, credentials, dial, ends, engine, issue, mesh, owner, rejected};
 
 #[test]
 fn a_certificate_for_another_name_is_refused_and_changes_nothing() {
@@ -94,4 +97,83 @@ fn two_nodes_of_one_name_do_not_connect() {
     let outcome = dial(&mut mesh, 0, 1);
     assert!(matches!(outcome, Err(ConnectError::Identity(_))), "{outcome:?}");
     assert!(mesh.nodes.iter().all(|node| node.connections().is_empty()));
+}
+
+fn set_identity(mesh: &mut Mesh, node: usize, identity: &Identity) {
+    let credentials = credentials(identity).replacement(identity).expect("the identity is valid");
+    mesh.act(node, |now, engine, host| engine.set_credentials(now, Box::new(credentials), host));
+}
+
+fn revoking(ca: &ClusterCa, own: &Identity, revoked: &Identity) -> Identity {
+    let list = ca.revocation_list(&[(&revoked.certificate().serial, SystemTime::now())]).expect("a list");
+    own.with_roots(ca.certificate_pem(), Some(&list)).expect("the list is good")
+}
+
+/// Runs `test` on nodes `a` and `b` at each stage of a handshake and after it, for dials in both directions.
+fn at_each_stage_of_a_handshake(a: &Identity, b: &Identity, test: impl Fn(&mut Mesh)) {
+    for (from, to) in [(0, 1), (1, 0)] {
+        for datagrams in 0.. {
+            let mut mesh = mesh(1);
+            mesh.add(engine("a", 1, a, Limits::default()));
+            mesh.add(engine("b", 2, b, Limits::default()));
+            mesh.connect(from, to);
+            let received = |mesh: &Mesh| {
+                mesh.nodes.iter().map(|node| node.engine.stats().datagrams_received).sum::<u64>()
+            };
+            assert!(mesh.run_until(SOON, |mesh| received(mesh) >= datagrams));
+            let is_over = mesh.nodes.iter().all(|node| node.connections().len() == 1);
+            test(&mut mesh);
+            if is_over {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_revoked_peer_is_disconnected_at_once_and_cannot_finish_a_handshake() {
+    let ca = ca();
+    let (a, b) = (issue(&ca, "a"), issue(&ca, "b"));
+    at_each_stage_of_a_handshake(&a, &b, |mesh| {
+        let before = mesh.nodes[0].engine.stats().connections_up;
+        set_identity(mesh, 0, &revoking(&ca, &a, &b));
+        assert_eq!(mesh.nodes[0].connections(), []);
+        mesh.run_for(Duration::from_secs(2));
+        assert_eq!(mesh.nodes[0].engine.stats().connections_up, before);
+        for end in ends(&mesh.nodes[0]) {
+            assert!(matches!(end, DisconnectReason::Closed { code: CloseCode::Revoked, .. }), "{end}");
+        }
+    });
+}
+
+#[test]
+fn a_renewed_certificate_replaces_that_of_the_handshake() {
+    let ca = ca();
+    let (a, b, renewed) = (issue(&ca, "a"), issue(&ca, "b"), issue(&ca, "b"));
+    at_each_stage_of_a_handshake(&a, &b, |mesh| {
+        set_identity(mesh, 1, &renewed);
+        mesh.run_for(Duration::from_secs(1));
+        set_identity(mesh, 0, &revoking(&ca, &a, &b));
+        assert_eq!((mesh.nodes[0].connections().len(), mesh.nodes[0].downs()), (1, 0));
+        set_identity(mesh, 0, &revoking(&ca, &a, &renewed));
+        assert_eq!(mesh.nodes[0].connections(), []);
+    });
+}
+
+#[test]
+fn a_renewal_from_an_unknown_ca_counts_once_that_ca_is_trusted() {
+    let (old, new, mut mesh) = (ca(), ca(), mesh(1));
+    for (incarnation, name) in (1..).zip(["a", "b", "c"]) {
+        mesh.add(engine(name, incarnation, &issue(&old, name), Limits::default()));
+    }
+    connect(&mut mesh, 1, 0);
+    connect(&mut mesh, 2, 0);
+    let both = [old.certificate_pem(), new.certificate_pem()].concat();
+    set_identity(&mut mesh, 1, &issue(&new, "b").with_roots(&both, None).expect("two roots"));
+    mesh.run_for(SOON);
+    let before = mesh.nodes[0].connections();
+    set_identity(&mut mesh, 0, &issue(&new, "a"));
+    mesh.run_for(SOON);
+    assert_eq!(mesh.nodes[0].connections(), before[..1], "b stays; c has a certificate of the old CA");
+    assert_eq!(mesh.nodes[0].downs(), 1);
 }

@@ -1,20 +1,17 @@
 //! Engines with real certificates, and helpers to inspect them.
 
-use std::any::Any;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use quinn_proto::{ClientConfig, ServerConfig};
-use regatta::cluster::{TlsConfigs, endpoint_config};
+use regatta::cluster::{NodeCredentials, TlsConfigs, endpoint_config};
 use regatta::{ClusterCa, Identity, Incarnation, Limits, NodeId, NodeName, Pid, Reference};
 use regatta_proto::connection::close::DisconnectReason;
-use regatta_proto::connection::handshake::PeerIdentity;
-use regatta_proto::engine::{AddressFamilies, Credentials, EngineConfig, MembershipConfig};
+use regatta_proto::engine::{AddressFamilies, EngineConfig, MembershipConfig};
 use regatta_proto::host::{ConnectError, Event};
 use regatta_proto::registry::{ClaimError, ConflictPolicy, Owner};
 use regatta_proto::signal::Signal;
 use regatta_proto::testing::{Mesh, Node};
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
 
 /// Longer than any dial takes on a path without loss.
@@ -32,30 +29,11 @@ impl TimeProvider for Stopped {
     }
 }
 
-struct TestCredentials {
-    identity: Identity,
-    tls: TlsConfigs,
-}
-
-impl Credentials for TestCredentials {
-    fn server(&self) -> ServerConfig {
-        ServerConfig::with_crypto(self.tls.server.clone())
-    }
-
-    fn client(&self) -> ClientConfig {
-        ClientConfig::new(self.tls.client.clone())
-    }
-
-    fn server_name(&self) -> String {
-        self.tls.server_name.clone()
-    }
-
-    fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String> {
-        let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-        let chain = chain.ok_or_else(|| "no certificate".to_owned())?;
-        let certificate = self.identity.peer(&chain).map_err(|error| error.to_string())?;
-        Ok(certificate.name.map_or(PeerIdentity::Shared, PeerIdentity::Certified))
-    }
+pub(crate) fn credentials(identity: &Identity) -> NodeCredentials {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
+    let time = Arc::new(Stopped(UnixTime::since_unix_epoch(now)));
+    let tls = TlsConfigs::new(identity, time).expect("TLS takes the identity");
+    NodeCredentials::new(tls, None)
 }
 
 pub(crate) fn issue(ca: &ClusterCa, name: &str) -> Identity {
@@ -68,9 +46,6 @@ pub(crate) fn ca() -> ClusterCa {
 
 /// An engine that announces itself as `name`, whatever its identity contains.
 pub(crate) fn engine(name: &str, incarnation: u64, identity: &Identity, limits: Limits) -> EngineConfig {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
-    let time = Arc::new(Stopped(UnixTime::since_unix_epoch(now)));
-    let tls = TlsConfigs::new(identity, time).expect("TLS takes the identity");
     let node = NodeName::new(name).expect("a node name");
     let mut endpoint = endpoint_config(identity, &node, None);
     endpoint.rng_seed(Some([u8::try_from(incarnation % 251).expect("below 251"); 32]));
@@ -81,7 +56,7 @@ pub(crate) fn engine(name: &str, incarnation: u64, identity: &Identity, limits: 
         families: AddressFamilies { v4: true, v6: true },
         limits,
         endpoint,
-        credentials: Box::new(TestCredentials { identity: identity.clone(), tls }),
+        credentials: Box::new(credentials(identity)),
         may_discover_mtu: true,
     }
 }

@@ -22,7 +22,7 @@ pub enum CloseCode {
     Limit = 0x15,
     /// The handshake did not finish in time.
     HandshakeTimeout = 0x16,
-    /// The peer's certificate was revoked.
+    /// The peer's certificate was revoked, or its CA is no longer trusted.
     Revoked = 0x17,
     /// The peer's certificate expired.
     Expired = 0x18,

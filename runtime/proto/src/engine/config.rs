@@ -4,13 +4,16 @@ use std::any::Any;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quinn_proto::{ClientConfig, EndpointConfig, ServerConfig};
+use quinn_proto::crypto::Session;
+use quinn_proto::{ClientConfig, EndpointConfig, ServerConfig, Side};
 
 use crate::cluster::members::{AddressFamilies, MembershipConfig};
+use crate::connection::close::CloseReason;
 use crate::connection::handshake::PeerIdentity;
 use crate::host::PeerConnectionId;
 use crate::id::{ClusterName, NodeId};
 use crate::limits::Limits;
+use crate::wire::control::Renewal;
 
 /// The node's TLS configuration, and its judgement of peers' certificates.
 pub trait Credentials: Send {
@@ -25,6 +28,15 @@ pub trait Credentials: Send {
     /// # Errors
     /// A message for operators if the certificate does not name a node of this cluster.
     fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String>;
+    /// Checks the certificate of the peer at `side` of an established session: `renewal`, or else that of the
+    /// handshake. Returns when it expires, in milliseconds since 1970.
+    ///
+    /// # Errors
+    /// The certificate is revoked, expired or not trusted, or the renewal is not the peer's.
+    fn check(&self, session: &dyn Session, side: Side, renewal: Option<&Renewal>)
+    -> Result<u64, CloseReason>;
+    /// The certificate of this node, which is at `side` of an established session, and the proof of its key.
+    fn renewal(&self, session: &dyn Session, side: Side) -> Renewal;
 }
 
 /// Configuration of an [`Engine`](crate::engine::Engine).

@@ -57,6 +57,20 @@ pub(crate) enum Side {
     Acceptor,
 }
 
+/// The state of both certificates of a connection.
+#[derive(Debug, Default)]
+pub(crate) struct Certificates {
+    /// Replaces the certificate that the peer showed in the handshake.
+    pub(super) accepted: Option<Box<control::Renewal>>,
+    /// The peer's latest renewal, until it is accepted: this node may learn of a new CA later than the peer.
+    /// It is verified once per heartbeat, however many the peer sends.
+    pub(super) offered: Option<Box<control::Renewal>>,
+    /// When to check the peer's certificate again, in milliseconds since 1970.
+    pub(super) check_at_ms: u64,
+    /// The peer has not seen this node's current certificate.
+    pub(super) owes_renewal: bool,
+}
+
 /// A query in progress on its bidirectional stream.
 #[derive(Debug)]
 pub(crate) enum Exchange {
@@ -90,6 +104,7 @@ pub(crate) struct PeerConnection {
     pub(crate) wanted: Option<NodeName>,
     /// The peer, once its hello or welcome is verified.
     pub(crate) peer: Option<VerifiedPeer>,
+    pub(crate) certificates: Certificates,
     pub(crate) sender: Sender,
     pub(crate) receiver: Receiver,
     pub(crate) control: Deframer,
@@ -159,6 +174,7 @@ impl PeerConnection {
             phase: Phase::Handshaking,
             wanted: None,
             peer: None,
+            certificates: Certificates::default(),
             sender: Sender::new(budget),
             receiver: Receiver::new(limits.message_bytes_max, limits.reassembly_bytes_max),
             control: Deframer::default(),

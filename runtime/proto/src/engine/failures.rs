@@ -62,6 +62,7 @@ impl Engine {
                     .reset_after_stall(due.checked_sub(self.limits.heartbeat_interval).unwrap_or(due), now);
                 self.members.reset_after_stall(now + self.timeouts().unanswered);
             }
+            self.check_certificates(now, host);
             self.send_heartbeats(now, due);
         }
         self.check_peers(now, host);

@@ -157,6 +157,10 @@ impl Engine {
             (_, Phase::Live, ControlBody::Connections(connections)) => {
                 self.handle_connections(now, connection, &connections)
             }
+            (_, Phase::Live, ControlBody::Renewal(renewal)) => {
+                connection.certificates.offered = Some(Box::new(renewal));
+                Ok(())
+            }
             (_, _, body) => {
                 let kind = match body {
                     ControlBody::Hello(_) => "hello",
@@ -169,6 +173,7 @@ impl Engine {
                     ControlBody::Yielded(_) => "yielded",
                     ControlBody::Ballots(_) => "ballots",
                     ControlBody::Votes(_) => "votes",
+                    ControlBody::Renewal(_) => "renewal",
                 };
                 Err(CloseReason::protocol(format_args!("unexpected control message: {kind}")).into())
             }
@@ -235,6 +240,8 @@ impl Engine {
         connection: &mut PeerConnection,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
+        // The credentials may have been replaced during the handshake.
+        connection.update_certificates(&*self.credentials, host.wall_ms())?;
         let peer = connection.peer.clone().expect("set before the connection goes live");
         connection.phase = Phase::Live;
         connection.open_by = None;

@@ -13,6 +13,7 @@
 //!   runs are reproducible.
 
 mod accept;
+mod certificates;
 mod config;
 mod confirmed;
 mod connection;

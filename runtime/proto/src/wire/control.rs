@@ -68,6 +68,17 @@ pub struct Confirm {
     pub held: Option<NamesVersion>,
 }
 
+/// Replaces the certificate that the sender has shown on this connection.
+#[derive(Clone, PartialEq, Message)]
+pub struct Renewal {
+    /// The certificate in DER.
+    #[prost(bytes = "vec", tag = "1")]
+    pub certificate: Vec<u8>,
+    /// Proves that the sender has the certificate's key. Valid for this end of this connection only.
+    #[prost(bytes = "vec", tag = "2")]
+    pub signature: Vec<u8>,
+}
+
 /// A claim to a global name by a process of the sender.
 #[derive(Clone, PartialEq, Message)]
 pub struct Claim {
@@ -340,7 +351,7 @@ pub struct Connections {
 #[derive(Clone, PartialEq, Message)]
 pub struct Control {
     /// The content; `None` if its kind is unknown.
-    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "ControlBody", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub body: Option<ControlBody>,
     /// Whether a peer that does not know this kind must close the connection.
     #[prost(bool, tag = "15")]
@@ -380,6 +391,9 @@ pub enum ControlBody {
     /// Replies of a voter.
     #[prost(message, tag = "10")]
     Votes(Votes),
+    /// The sender's new certificate.
+    #[prost(message, tag = "11")]
+    Renewal(Renewal),
 }
 
 /// Lists the processes of the node, one page at a time.
@@ -425,7 +439,7 @@ pub struct ProcessPage {
 #[derive(Clone, PartialEq, Message)]
 pub struct Query {
     /// The query; `None` if its kind is unknown.
-    #[prost(oneof = "QueryKind", tags = "1")]
+    #[prost(oneof = "QueryKind", tags = "1, 2")]
     pub kind: Option<QueryKind>,
 }
 
@@ -435,13 +449,31 @@ pub enum QueryKind {
     /// List processes.
     #[prost(message, tag = "1")]
     ListProcesses(ListProcesses),
+    /// Describe the node's identity.
+    #[prost(message, tag = "2")]
+    Identity(IdentityRequest),
+}
+
+/// Asks which identity a node uses.
+#[derive(Clone, PartialEq, Message)]
+pub struct IdentityRequest {}
+
+/// The identity that a node uses.
+#[derive(Clone, PartialEq, Message)]
+pub struct IdentityReply {
+    /// Its certificate in DER.
+    #[prost(bytes = "vec", tag = "1")]
+    pub certificate: Vec<u8>,
+    /// SHA-256 of its roots and revoked serial numbers.
+    #[prost(bytes = "vec", tag = "2")]
+    pub trust_digest: Vec<u8>,
 }
 
 /// The reply to a query.
 #[derive(Clone, PartialEq, Message)]
 pub struct QueryReply {
     /// The reply; `None` if its kind is unknown.
-    #[prost(oneof = "QueryReplyKind", tags = "1, 2")]
+    #[prost(oneof = "QueryReplyKind", tags = "1, 2, 3")]
     pub kind: Option<QueryReplyKind>,
 }
 
@@ -454,6 +486,9 @@ pub enum QueryReplyKind {
     /// The node does not support the query; with the reason.
     #[prost(string, tag = "2")]
     Refused(String),
+    /// The node's identity.
+    #[prost(message, tag = "3")]
+    Identity(IdentityReply),
 }
 
 /// Appends a message with its length in front.

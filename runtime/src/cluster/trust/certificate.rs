@@ -37,6 +37,23 @@ pub struct PeerCertificate {
     pub not_after: SystemTime,
 }
 
+impl PeerCertificate {
+    /// The SPIFFE ID of the holder, such as `spiffe://regatta.internal/main/node/london`.
+    #[must_use]
+    pub fn spiffe_id(&self) -> String {
+        match &self.name {
+            Some(name) => format!("spiffe://{TRUST_DOMAIN}/{}/{NODE}/{name}", self.cluster),
+            None => format!("spiffe://{TRUST_DOMAIN}/{}/{SHARED}", self.cluster),
+        }
+    }
+
+    /// Checks that this certificate has the same holder as `earlier`.
+    pub(super) fn renews(&self, earlier: &Self) -> Result<(), CertificateError> {
+        let (found, expected) = (self.spiffe_id(), earlier.spiffe_id());
+        if found == expected { Ok(()) } else { Err(CertificateError::Holder { found, expected }) }
+    }
+}
+
 /// Why a certificate is not accepted. Peers with such certificates are refused in the handshake.
 ///
 /// Text from the certificate is escaped and truncated, so that messages are safe to log.
@@ -120,6 +137,17 @@ pub enum CertificateError {
         issuer: String,
         /// The CAs in `roots.pem`.
         trusted: Vec<String>,
+    },
+    /// A signature is wrong, or TLS refuses the certificate for another reason.
+    #[error("the certificate cannot be verified: {0}")]
+    NotVerified(String),
+    /// It is meant to replace the certificate of another holder.
+    #[error("the certificate is for {found}; it cannot replace one for {expected}")]
+    Holder {
+        /// The SPIFFE ID in the new certificate.
+        found: String,
+        /// The SPIFFE ID in the current one.
+        expected: String,
     },
     /// Its CA has revoked it.
     #[error("the certificate {serial} was revoked at {}", utc(at))]

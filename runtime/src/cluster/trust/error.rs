@@ -1,4 +1,4 @@
-//! Why an identity or a CA cannot be created, saved or loaded.
+//! Why an identity or a CA cannot be created, saved, loaded or replaced.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -65,6 +65,12 @@ pub enum IdentityError {
         /// What is wrong with the list.
         detail: &'static str,
     },
+    /// The file ends within a PEM section.
+    #[error("{} is cut off; copy it again", path.display())]
+    CutOff {
+        /// The file.
+        path: PathBuf,
+    },
     /// The file exists already. Nothing was written.
     #[error("{} already exists and is not overwritten; choose another folder, or move the file away", path.display())]
     Exists {
@@ -85,4 +91,24 @@ impl IdentityError {
     pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self {
         move |source| Self::Io { path: path.to_owned(), source }
     }
+}
+
+/// Why a running node did not take a new identity. It keeps the one that it has.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum SetIdentityError {
+    /// The certificate is for another holder, or peers with the same roots would refuse it.
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    /// A CA is still trusted, but its revocation list is gone. Revoked peers could return.
+    #[error(
+        "the revocation list of {issuer} is missing; provide one for as long as this CA is among the roots"
+    )]
+    RevocationListMissing {
+        /// The CA.
+        issuer: String,
+    },
+    /// TLS cannot use the identity.
+    #[error("the identity cannot be used: {0}")]
+    Tls(String),
 }

@@ -103,6 +103,13 @@ impl PemFile {
         sections(&self.path, &self.bytes)
     }
 
+    /// Whether the file ends within a section.
+    pub(super) fn is_cut_off(&self) -> bool {
+        let text = self.text();
+        let last = text.lines().map(str::trim).rfind(|line| line.starts_with('-'));
+        last.is_some_and(|line| !(line.starts_with("-----END ") && line.ends_with("-----")))
+    }
+
     /// The number of sections, including damaged ones.
     pub(super) fn sections_begun(&self) -> usize {
         self.text().lines().filter(|line| line.trim_start().starts_with("-----BEGIN ")).count()

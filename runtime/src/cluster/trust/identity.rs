@@ -3,10 +3,13 @@
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use regatta_proto::id::{ClusterName, NodeName};
+use regatta_proto::wire::control::IdentityReply;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
+use super::calendar::unix_seconds;
 use super::certificate::{self, CertificateError, PeerCertificate};
 use super::error::IdentityError;
 use super::files::{
@@ -23,7 +26,26 @@ use super::x509::X509;
 ///
 /// Cloning is cheap.
 #[derive(Clone)]
-pub struct Identity(Arc<Inner>);
+pub struct Identity {
+    inner: Arc<Inner>,
+    /// The folder from which nodes reload it.
+    pub(super) watched: Option<Arc<Path>>,
+}
+
+/// The public part of an [`Identity`]. Two summaries are equal if certificate, roots and revocations are.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IdentitySummary {
+    /// What its certificate says.
+    pub certificate: PeerCertificate,
+    trust_digest: Vec<u8>,
+}
+
+impl IdentitySummary {
+    pub(in crate::cluster) fn from_reply(reply: IdentityReply) -> Result<Self, CertificateError> {
+        let certificate = certificate::read(&X509::parse(&reply.certificate)?)?;
+        Ok(Self { certificate, trust_digest: reply.trust_digest })
+    }
+}
 
 pub(super) struct Inner {
     pub(super) cluster: ClusterName,
@@ -39,25 +61,25 @@ pub(super) struct Inner {
 
 impl Identity {
     pub(super) fn new(inner: Inner) -> Self {
-        Self(Arc::new(inner))
+        Self { inner: Arc::new(inner), watched: None }
     }
 
     /// The node that the identity was issued to. `None` if it is shared: any node may use it, under any name.
     #[must_use]
     pub fn node_name(&self) -> Option<&NodeName> {
-        self.0.name.as_ref()
+        self.inner.name.as_ref()
     }
 
     /// The cluster that the identity belongs to.
     #[must_use]
     pub fn cluster(&self) -> &ClusterName {
-        &self.0.cluster
+        &self.inner.cluster
     }
 
     /// Whether all nodes of the cluster use this one identity.
     #[must_use]
     pub fn is_shared(&self) -> bool {
-        self.0.name.is_none()
+        self.inner.name.is_none()
     }
 
     /// The first and the last second in which the certificate is valid, since 1970.
@@ -72,8 +94,37 @@ impl Identity {
         certificate::read(&self.x509()).expect("checked when the identity was created")
     }
 
+    /// The names of the CAs that it trusts.
+    #[must_use]
+    pub fn trusted(&self) -> Vec<String> {
+        self.roots().names()
+    }
+
+    /// The public part, to compare with [`ClusterNode::remote_identity`](crate::ClusterNode::remote_identity).
+    #[must_use]
+    pub fn summary(&self) -> IdentitySummary {
+        IdentitySummary { certificate: self.certificate(), trust_digest: self.roots().digest() }
+    }
+
+    pub(in crate::cluster) fn reply(&self) -> IdentityReply {
+        IdentityReply { certificate: self.inner.chain[0].to_vec(), trust_digest: self.roots().digest() }
+    }
+
+    /// Checks the identity's certificate against its roots and revocation lists, at the time `now`.
+    ///
+    /// # Errors
+    /// The certificate has expired or is revoked, or its CA is not among the roots.
+    pub fn check(&self, now: SystemTime) -> Result<(), CertificateError> {
+        self.roots().valid_until(&self.x509(), unix_seconds(now)).map(drop)
+    }
+
+    /// The last second in which the certificate's CA is valid, since 1970.
+    pub(in crate::cluster) fn issuer_expiry(&self) -> i64 {
+        self.roots().expiry_of(self.x509().issuer).unwrap_or_default()
+    }
+
     pub(super) fn x509(&self) -> X509<'_> {
-        X509::parse(&self.0.chain[0]).expect("parsed when the identity was created")
+        X509::parse(&self.inner.chain[0]).expect("parsed when the identity was created")
     }
 
     /// Reads a peer's certificate, the first one in `chain`, and checks that it fits the profile of this
@@ -99,7 +150,7 @@ impl Identity {
 
     /// The name, text and mode of each file.
     pub(super) fn files(&self) -> Vec<(&str, &str, u32)> {
-        let Inner { chain_pem, key_pem, roots, .. } = &*self.0;
+        let Inner { chain_pem, key_pem, roots, .. } = &*self.inner;
         let mut files = vec![
             (NODE_FILE, &**chain_pem, PUBLIC),
             (NODE_KEY_FILE, key_pem, SECRET),
@@ -122,6 +173,19 @@ impl Identity {
         Self::parse(&IdentityFiles::read(dir.as_ref())?)
     }
 
+    /// Loads an identity like [`load`](Self::load). A node or client that starts with it reloads the files
+    /// within a second of each change, as with [`ClusterNode::set_identity`](crate::ClusterNode::set_identity).
+    ///
+    /// If the files are incomplete or invalid, the node logs that and keeps the identity that it has.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load).
+    pub fn watch(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
+        let dir = dir.as_ref();
+        let watched = std::path::absolute(dir).map_err(IdentityError::io(dir))?;
+        Ok(Self { watched: Some(watched.into()), ..Self::load(dir)? })
+    }
+
     pub(super) fn parse(files: &IdentityFiles) -> Result<Self, IdentityError> {
         let chain = files.certificate.certificates()?;
         let in_file = |source| IdentityError::Certificate { path: files.certificate.path.clone(), source };
@@ -140,8 +204,8 @@ impl Identity {
     /// There is no usable root, or a revocation list cannot be used.
     pub fn with_roots(&self, roots: &str, revocation_lists: Option<&str>) -> Result<Self, IdentityError> {
         Self::parse(&IdentityFiles {
-            certificate: PemFile::new(NODE_FILE, self.0.chain_pem.as_bytes()),
-            key: PemFile::new(NODE_KEY_FILE, self.0.key_pem.as_bytes()),
+            certificate: PemFile::new(NODE_FILE, self.inner.chain_pem.as_bytes()),
+            key: PemFile::new(NODE_KEY_FILE, self.inner.key_pem.as_bytes()),
             roots: PemFile::new(ROOTS_FILE, roots.as_bytes()),
             lists: revocation_lists.map(|lists| PemFile::new(CRL_FILE, lists.as_bytes())),
         })
@@ -150,12 +214,15 @@ impl Identity {
     /// [`Identity::peer`] for a single certificate.
     pub(super) fn judge(&self, leaf: &CertificateDer<'_>) -> Result<PeerCertificate, CertificateError> {
         // Comparing public bytes is enough: TLS has the peer prove that it has the key.
-        if self.is_shared() && *leaf != self.0.chain[0] {
+        if self.is_shared() && *leaf != self.inner.chain[0] {
             return Err(CertificateError::NotShared);
         }
         let peer = certificate::read(&X509::parse(leaf)?)?;
-        if peer.cluster != self.0.cluster {
-            return Err(CertificateError::Cluster { found: peer.cluster, expected: self.0.cluster.clone() });
+        if peer.cluster != self.inner.cluster {
+            return Err(CertificateError::Cluster {
+                found: peer.cluster,
+                expected: self.inner.cluster.clone(),
+            });
         }
         if peer.name.is_none() && !self.is_shared() {
             return Err(CertificateError::Nameless);
@@ -165,22 +232,22 @@ impl Identity {
 
     /// The certificates to show.
     pub(super) fn chain(&self) -> Vec<CertificateDer<'static>> {
-        self.0.chain.clone()
+        self.inner.chain.clone()
     }
 
     pub(super) fn roots(&self) -> &Roots {
-        &self.0.roots
+        &self.inner.roots
     }
 
     pub(super) fn key(&self) -> PrivateKeyDer<'static> {
-        self.0.key.clone_key().into()
+        self.inner.key.clone_key().into()
     }
 }
 
 impl fmt::Debug for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = f.debug_struct("Identity");
-        shown.field("cluster", &self.0.cluster).field("name", &self.0.name).finish_non_exhaustive()
+        shown.field("cluster", &self.inner.cluster).field("name", &self.inner.name).finish_non_exhaustive()
     }
 }
 

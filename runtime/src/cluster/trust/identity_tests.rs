@@ -8,6 +8,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 
 use super::super::authority::{CA_KEY_FILE, CA_VALID_FOR, ClusterCa, IssueOptions};
 use super::super::template::SERIAL_BYTES;
+use super::super::{FolderWatch, NodeCredentials, TlsConfigs};
 use super::*;
 
 /// The serial number, and the first and the last second of the period of validity.
@@ -170,14 +171,14 @@ fn files_with_comments_in_any_encoding_and_damaged_parts_are_loaded() {
         ca.issue(name).expect("an identity")
     });
     london.save(&dir).expect("saved");
-    let (certificate, root) = (london.0.chain_pem.clone(), london.0.roots.pem.clone());
+    let (certificate, root) = (london.inner.chain_pem.clone(), london.inner.roots.pem.clone());
     let node = ["\u{feff}".as_bytes(), certificate.as_bytes()].concat();
     fs::write(dir.join(NODE_FILE), node).expect("written");
-    let with_comment = london.0.key_pem.replacen('\n', "\n; d\u{e9}pos\u{e9}\n", 1);
+    let with_comment = london.inner.key_pem.replacen('\n', "\n; d\u{e9}pos\u{e9}\n", 1);
     let latin_1: Vec<u8> = with_comment.chars().map(|char| u32::from(char) as u8).collect();
     fs::write(dir.join(NODE_KEY_FILE), latin_1).expect("written");
     // A root whose end is missing, one that lacks a line, one as it should be, and a comment in Latin-1.
-    let other = &tokyo.0.roots.pem;
+    let other = &tokyo.inner.roots.pem;
     let endless = &other[..other.find("-----END").expect("an end")];
     let second_line = other.lines().nth(2).expect("several lines");
     let roots = [endless, &other.replacen(second_line, "", 1), &root].concat();
@@ -198,7 +199,7 @@ fn debug_shows_no_key() {
     let ca_key = fs::read_to_string(dir.join(CA_KEY_FILE)).expect("a file");
     fs::remove_dir_all(dir).expect("removed");
     let text = format!("{ca:?} {london:?}");
-    for key in [&ca_key, &london.0.key_pem] {
+    for key in [&ca_key, &london.inner.key_pem] {
         assert!(!text.contains(key.lines().nth(1).expect("a line")));
     }
     assert!(text.len() < 200 && text.contains("london"), "{text}");
@@ -231,4 +232,41 @@ fn a_root_without_an_ed25519_key_is_not_trusted() {
     let london = ClusterCa::generate().expect("a CA").issue("london").expect("an identity");
     let error = london.with_roots(&root.pem(), None).expect_err("no root is left");
     assert!(error.to_string().contains("Ed25519"), "{error}");
+}
+
+#[test]
+fn a_file_that_is_cut_off_or_missing_never_replaces_an_identity() {
+    let cas = [(); 2].map(|()| ClusterCa::generate().expect("a CA"));
+    let roots: String = cas.iter().map(ClusterCa::certificate_pem).collect();
+    let lists: String = cas.iter().map(|ca| ca.revocation_list(&[]).expect("a list")).collect();
+    let london = cas[0].issue("london").and_then(|london| london.with_roots(&roots, Some(&lists)));
+    let (london, dir) = (london.expect("an identity"), folder());
+    london.save(&dir).expect("saved");
+    let tls = TlsConfigs::new(&london, Arc::new(rustls::time_provider::DefaultTimeProvider));
+    let credentials = NodeCredentials::new(tls.expect("TLS takes it"), None);
+    let mut watch = FolderWatch::of(&Identity::watch(&dir).expect("loaded")).expect("it is watched");
+    let mut is_taken = || {
+        let [None, Some(loaded), None] = [(); 3].map(|()| watch.poll()) else {
+            panic!("a change is reported once, at the second poll");
+        };
+        loaded.is_ok_and(|identity| credentials.replacement(&identity).is_ok())
+    };
+    for (name, text, _) in london.files() {
+        let (path, away) = (dir.join(name), dir.join("away"));
+        let line_ends = text.trim_end().match_indices('\n').flat_map(|(at, _)| [at - 3, at + 1, at + 3]);
+        for end in line_ends.chain([0]).collect::<std::collections::BTreeSet<_>>() {
+            fs::write(&path, &text[..end]).expect("written");
+            assert!(!is_taken(), "{name} with {end} bytes");
+        }
+        fs::write(&path, text).expect("written");
+        fs::rename(&path, &away).expect("moved");
+        assert!(!is_taken(), "without {name}");
+        fs::rename(&away, &path).expect("moved");
+        assert!(is_taken(), "with all of {name}");
+    }
+    // Without revocation lists, nothing else reveals that a root is missing.
+    fs::remove_file(dir.join(CRL_FILE)).expect("removed");
+    fs::write(dir.join(ROOTS_FILE), &roots[..roots.len() - 100]).expect("written");
+    assert!(matches!([watch.poll(), watch.poll()], [None, Some(Err(IdentityError::CutOff { .. }))]));
+    fs::remove_dir_all(dir).expect("removed");
 }

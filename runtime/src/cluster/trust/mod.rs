@@ -9,9 +9,11 @@
 //! | `roots` | the trusted CAs: whether a certificate is revoked or expired |
 //! | `revocation` | reads a revocation list |
 //! | `calendar` | dates and seconds since 1970 |
-//! | `error` | why an identity cannot be created, saved or loaded |
+//! | `error` | why an identity cannot be created, saved, loaded or replaced |
 //! | `x509` | reads the certificate's fields from its bytes |
 //! | `files` | PEM files: all are written, or none |
+//! | `watch` | notices when the files of an identity change |
+//! | `renewal` | proves the key of a new certificate on an established connection |
 //! | `tls` | TLS settings, and the verifier of peers |
 //! | `quic` | the settings of QUIC that follow from an identity |
 
@@ -23,11 +25,13 @@ mod error;
 mod files;
 mod identity;
 mod quic;
+mod renewal;
 mod revocation;
 mod roots;
 #[cfg(feature = "generate")]
 mod template;
 mod tls;
+mod watch;
 mod x509;
 
 #[cfg(feature = "generate")]
@@ -35,9 +39,9 @@ pub use authority::{
     BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
 pub use certificate::{CertificateError, PeerCertificate, TRUST_DOMAIN};
-pub use error::IdentityError;
-pub use identity::Identity;
-pub(super) use quic::NodeCredentials;
-pub use quic::endpoint_config;
+pub use error::{IdentityError, SetIdentityError};
+pub use identity::{Identity, IdentitySummary};
+pub use quic::{NodeCredentials, endpoint_config};
 pub(super) use tls::provider;
 pub use tls::{ALPN, TlsConfigs, TlsError};
+pub(super) use watch::FolderWatch;

@@ -5,23 +5,32 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
+use quinn_proto::crypto::Session;
 use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, HashedConnectionIdGenerator,
-    ServerConfig, TimeSource,
+    ServerConfig, Side, TimeSource,
 };
+use regatta_proto::connection::close::{CloseCode, CloseReason};
 use regatta_proto::connection::handshake::PeerIdentity;
 use regatta_proto::engine::Credentials;
 use regatta_proto::id::NodeName;
+use regatta_proto::wire::control::Renewal;
 use ring::{hkdf, hmac};
 use rustls::pki_types::CertificateDer;
 
+use super::certificate::CertificateError;
+use super::error::SetIdentityError;
 use super::identity::Identity;
+use super::renewal;
 use super::tls::TlsConfigs;
+use super::x509::X509;
 
-/// A node's identity, as the engine uses it for handshakes.
-pub(in crate::cluster) struct NodeCredentials {
-    identity: Identity,
+/// A node's identity, as the engine uses it.
+#[derive(Clone)]
+pub struct NodeCredentials {
     tls: TlsConfigs,
+    /// Whether handshakes may have been verified with other roots.
+    is_replacement: bool,
     seed: Option<[u8; 32]>,
     /// The state of the generator of connection ids for dials, if there is a seed.
     drawn: Arc<AtomicU64>,
@@ -29,9 +38,47 @@ pub(in crate::cluster) struct NodeCredentials {
 
 impl NodeCredentials {
     /// With a `seed`, for a simulation, all random choices of QUIC outside the TLS handshake follow from it.
-    pub(in crate::cluster) fn new(identity: Identity, tls: TlsConfigs, seed: Option<[u8; 32]>) -> Self {
+    #[must_use]
+    pub fn new(tls: TlsConfigs, seed: Option<[u8; 32]>) -> Self {
         let drawn = Arc::new(AtomicU64::new(seed.map_or(0, number).rotate_left(32)));
-        Self { identity, tls, seed, drawn }
+        Self { tls, is_replacement: false, seed, drawn }
+    }
+
+    /// The credentials of the same node with a new identity.
+    ///
+    /// # Errors
+    /// [`SetIdentityError`].
+    pub fn replacement(&self, identity: &Identity) -> Result<Self, SetIdentityError> {
+        identity.certificate().renews(&self.identity().certificate())?;
+        identity.roots().admit(&identity.x509(), self.tls.now())?;
+        identity.roots().keeps_lists_of(self.identity().roots())?;
+        let tls =
+            self.tls.for_identity(identity).map_err(|error| SetIdentityError::Tls(error.to_string()))?;
+        tls.verify_issuer(&identity.chain()[0])?;
+        Ok(Self { tls, is_replacement: true, ..self.clone() })
+    }
+
+    pub(in crate::cluster) fn identity(&self) -> &Identity {
+        self.tls.identity()
+    }
+
+    /// The last second in which a peer's certificate is valid, since 1970.
+    fn valid_until(
+        &self,
+        session: &dyn Session,
+        side: Side,
+        renewal: Option<&Renewal>,
+    ) -> Result<i64, CertificateError> {
+        let mut leaf = leaf(session.peer_identity())?;
+        if let Some(renewal) = renewal {
+            renewal::verify(self.identity(), session, side, &leaf, renewal)?;
+            leaf = renewal.certificate.clone().into();
+        }
+        let end = self.identity().roots().valid_until(&X509::parse(&leaf)?, self.tls.now())?;
+        if renewal.is_some() || self.is_replacement {
+            self.tls.verify_issuer(&leaf)?;
+        }
+        Ok(end)
     }
 }
 
@@ -65,11 +112,34 @@ impl Credentials for NodeCredentials {
     }
 
     fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String> {
-        let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-        let chain = chain.ok_or_else(|| "the peer showed no certificate".to_owned())?;
-        let certificate = self.identity.peer(&chain).map_err(|error| error.to_string())?;
+        let certificate = leaf(identity).and_then(|leaf| self.identity().judge(&leaf));
+        let certificate = certificate.map_err(|error| error.to_string())?;
         Ok(certificate.name.map_or(PeerIdentity::Shared, PeerIdentity::Certified))
     }
+
+    fn check(
+        &self,
+        session: &dyn Session,
+        side: Side,
+        renewal: Option<&Renewal>,
+    ) -> Result<u64, CloseReason> {
+        let end = self.valid_until(session, side, renewal).map_err(|error| {
+            let is_expired = matches!(error, CertificateError::Expired { .. });
+            let code = if is_expired { CloseCode::Expired } else { CloseCode::Revoked };
+            CloseReason { code, detail: error.to_string() }
+        })?;
+        Ok((end.unsigned_abs() + 1) * 1_000)
+    }
+
+    fn renewal(&self, session: &dyn Session, side: Side) -> Renewal {
+        renewal::prove(self.identity(), session, side)
+    }
+}
+
+/// The certificate that a peer showed in the handshake.
+fn leaf(identity: Option<Box<dyn Any>>) -> Result<CertificateDer<'static>, CertificateError> {
+    let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
+    chain.and_then(|chain| chain.into_iter().next()).ok_or(CertificateError::Missing)
 }
 
 /// QUIC's endpoint settings of a node.

@@ -2,12 +2,13 @@
 //!
 //! Times are seconds since 1970. The signatures of certificates are verified in `tls`.
 
+use ring::digest;
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 
 use super::calendar::system_time;
 use super::certificate::{CertificateError, authority_name, hex};
-use super::error::IdentityError;
+use super::error::{IdentityError, SetIdentityError};
 use super::files::PemFile;
 use super::revocation::RevocationList;
 use super::x509::X509;
@@ -89,6 +90,25 @@ impl Roots {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Checks that each CA that had a revocation list in `earlier` still has one, or is no longer trusted.
+    pub(super) fn keeps_lists_of(&self, earlier: &Self) -> Result<(), SetIdentityError> {
+        let has_list = |roots: &Self, root: &X509<'_>| roots.lists_of(root.subject).next().is_some();
+        match self.parsed().find(|root| has_list(earlier, root) && !has_list(self, root)) {
+            Some(root) => {
+                Err(SetIdentityError::RevocationListMissing { issuer: authority_name(root.subject) })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// SHA-256 of the roots and the revoked serial numbers.
+    pub(super) fn digest(&self) -> Vec<u8> {
+        let mut digest = digest::Context::new(&digest::SHA256);
+        self.certificates.iter().for_each(|root| digest.update(root));
+        self.lists.iter().flat_map(|list| list.revoked.keys()).for_each(|serial| digest.update(serial));
+        digest.finish().as_ref().to_vec()
     }
 
     pub(super) fn names(&self) -> Vec<String> {

@@ -19,7 +19,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use quinn_proto::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -69,6 +69,10 @@ pub struct TlsConfigs {
     pub client: Arc<QuicClientConfig>,
     /// The server name for dialling a peer. The certificates of all nodes of the cluster have it.
     pub server_name: String,
+    verifier: Arc<PeerVerifier>,
+    time: Arc<dyn TimeProvider>,
+    key_log: Arc<dyn KeyLog>,
+    provider: Arc<CryptoProvider>,
 }
 
 impl TlsConfigs {
@@ -94,14 +98,41 @@ impl TlsConfigs {
         let provider = Arc::new(provider);
         let verifier = Arc::new(PeerVerifier::new(identity, &provider)?);
         let mut server = server_config(identity, provider.clone(), time.clone(), verifier.clone())?;
-        let mut client = client_config(identity, provider, time, verifier)?;
+        let mut client = client_config(identity, provider.clone(), time.clone(), verifier.clone())?;
         server.key_log = key_log.clone();
-        client.key_log = key_log;
+        client.key_log = key_log.clone();
         Ok(Self {
             server: Arc::new(server.try_into()?),
             client: Arc::new(client.try_into()?),
             server_name: certificate::member_name(identity.cluster()),
+            verifier,
+            time,
+            key_log,
+            provider,
         })
+    }
+
+    /// The same settings for another identity.
+    pub(super) fn for_identity(&self, identity: &Identity) -> Result<Self, TlsError> {
+        Self::with(identity, self.time.clone(), self.key_log.clone(), (*self.provider).clone())
+    }
+
+    pub(super) fn identity(&self) -> &Identity {
+        &self.verifier.identity
+    }
+
+    /// The node's time, in seconds since 1970.
+    pub(super) fn now(&self) -> i64 {
+        self.time.current_time().map_or(i64::MAX, |now| now.as_secs().cast_signed())
+    }
+
+    /// Verifies the profile and the CA's signature as a handshake does, whatever the time is.
+    pub(super) fn verify_issuer(&self, leaf: &CertificateDer<'_>) -> Result<(), CertificateError> {
+        self.identity().judge(leaf)?;
+        let Trust::Authority { client, .. } = &self.verifier.trust else { return Ok(()) };
+        let issued = Duration::from_secs(X509::parse(leaf)?.not_before.unsigned_abs());
+        let verified = client.verify_client_cert(leaf, &[], UnixTime::since_unix_epoch(issued));
+        verified.map(drop).map_err(|error| CertificateError::NotVerified(error.to_string()))
     }
 }
 

@@ -9,6 +9,7 @@ use quinn_proto::{Side, TransportErrorCode};
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair, PKCS_ED25519, SanType,
 };
+use regatta_proto::engine::Credentials;
 use regatta_proto::id::{ClusterName, NodeName};
 use rustls::NamedGroup;
 use rustls::client::{ClientSessionStore, Tls12ClientSessionValue, Tls13ClientSessionValue};
@@ -16,6 +17,7 @@ use time::OffsetDateTime;
 
 use super::super::authority::{ClusterCa, IssueOptions};
 use super::super::files::{IdentityFiles, PemFile};
+use super::super::quic::NodeCredentials;
 use super::super::template::{self, Stamp};
 use super::*;
 
@@ -310,18 +312,24 @@ fn a_certificate_of_an_intermediate_ca_is_refused() {
     let ca = ClusterCa::generate().expect("a CA");
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let (intermediate_key, leaf_key) = (key(), key());
-    let intermediate = signed(&ca, &params, &intermediate_key);
-    let leaf = ordinary("main").signed_by(&leaf_key, &rcgen::Issuer::new(params, intermediate_key));
+    let key = key();
+    let intermediate = signed(&ca, &params, &key);
+    let tokyo = issued_by(&rcgen::Issuer::new(params, key), intermediate.files()[0].1, &ca);
+    assert_refused(&configs(&ca.issue("london").expect("issued")), &tokyo, UNKNOWN_CA, "UnknownIssuer");
+}
+
+/// An identity of `tokyo` that `issuer` has signed. It shows `chain` as well, and trusts `root`.
+fn issued_by(issuer: &rcgen::Issuer<'_, KeyPair>, chain: &str, root: &ClusterCa) -> Identity {
+    let key = key();
+    let leaf = ordinary("main").signed_by(&key, issuer).expect("signed");
     let file = |text: &str| PemFile::new("", text.as_bytes());
-    let tokyo = Identity::parse(&IdentityFiles {
-        certificate: file(&(leaf.expect("signed").pem() + intermediate.files()[0].1)),
-        key: file(&leaf_key.serialize_pem()),
-        roots: file(ca.certificate_pem()),
+    let files = IdentityFiles {
+        certificate: file(&(leaf.pem() + chain)),
+        key: file(&key.serialize_pem()),
+        roots: file(root.certificate_pem()),
         lists: None,
-    });
-    let london = configs(&ca.issue("london").expect("issued"));
-    assert_refused(&london, &tokyo.expect("it fits the profile"), UNKNOWN_CA, "UnknownIssuer");
+    };
+    Identity::parse(&files).expect("it fits the profile")
 }
 
 #[test]
@@ -345,6 +353,38 @@ fn a_revoked_certificate_is_refused_and_all_are_once_the_list_has_expired() {
     assert_refused(&configs(&london), &tokyo, CERTIFICATE_REVOKED, "Revoked");
     dial(&configs(&london), &configs(&paris)).expect("paris is not revoked");
     assert_refused(&configs_at(&london, now() + 601), &paris, UNKNOWN_CA, "revocation list expired");
+}
+
+#[test]
+fn a_renewal_counts_only_for_its_holder_its_connection_and_its_direction() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let issue = |name| ca.issue(name).expect("issued");
+    let (london, tokyo, renewed) = (configs(&issue("london")), configs(&issue("tokyo")), issue("tokyo"));
+    let [pair, other] = [(); 2].map(|()| dial(&tokyo, &london).expect("they connect"));
+    let prove = |identity: &Identity, pair: &Pair, side| {
+        NodeCredentials::new(configs(identity), None).renewal(&*pair.client, side)
+    };
+    let london = NodeCredentials::new(london, None);
+    let check = |renewal| london.check(&*pair.server, Side::Client, Some(&renewal));
+    check(prove(&renewed, &pair, Side::Client)).expect("it is tokyo's");
+
+    let mut without_key = prove(&renewed, &pair, Side::Client);
+    without_key.certificate = issue("tokyo").chain()[0].to_vec();
+    // A CA with the name of the real one, and another key.
+    let mut namesake = CertificateParams::default();
+    namesake.distinguished_name = template::subject(&renewed.certificate().issuer, ca.cluster());
+    let forged = issued_by(&rcgen::Issuer::new(namesake, key()), "", &ca);
+    for (renewal, reason) in [
+        (prove(&renewed, &other, Side::Client), "has not proved"),
+        (prove(&renewed, &pair, Side::Server), "has not proved"),
+        (without_key, "has not proved"),
+        (prove(&issue("paris"), &pair, Side::Client), "node/paris; it cannot replace"),
+        (prove(&forged, &pair, Side::Client), "BadSignature"),
+        (Default::default(), "cannot be read"),
+    ] {
+        let refusal = check(renewal).expect_err(reason);
+        assert!(refusal.detail.contains(reason), "{refusal} does not say {reason:?}");
+    }
 }
 
 #[test]

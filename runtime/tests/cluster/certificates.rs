@@ -1,0 +1,107 @@
+//! Certificates that expire or are replaced while nodes run.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+use regatta::cluster::{ConnectError, IssueOptions};
+use regatta::{Clock, ClusterCa, ClusterNode, Identity, Runtime};
+
+use super::world::{anywhere, connect, park, run};
+
+/// A wall clock that shows a number of hours after 2030-01-01 00:00 UTC.
+#[derive(Default)]
+struct Hours(AtomicU64);
+
+impl Clock for Hours {
+    fn unix_us(&self) -> u64 {
+        1_000_000 * (START_S + 3_600 * self.0.load(Ordering::Relaxed))
+    }
+}
+
+const START_S: u64 = 1_893_456_000;
+
+fn at(hour: u64) -> IssueOptions {
+    let at = SystemTime::UNIX_EPOCH + Duration::from_secs(START_S + 3_600 * hour);
+    IssueOptions { at, ..IssueOptions::default() }
+}
+
+fn ca() -> ClusterCa {
+    let options = IssueOptions { valid_for: regatta::cluster::CA_VALID_FOR, ..at(0) };
+    ClusterCa::generate_with("main".parse().expect("a label"), &options).expect("a CA")
+}
+
+/// An identity that is valid for 24 hours from `hour`.
+fn issue(ca: &ClusterCa, name: &str, hour: u64) -> Identity {
+    ca.issue_with(name, &at(hour)).expect("an identity")
+}
+
+fn start(name: &str, identity: &Identity, clock: &Arc<Hours>) -> Result<ClusterNode, String> {
+    // The clock stands still, so it cannot tell the nodes' incarnations apart.
+    let incarnation = regatta::Incarnation::from_raw(name.as_bytes()[0].into());
+    let runtime = Runtime::builder().clock(clock.clone()).incarnation(incarnation).build();
+    ClusterNode::bind(name, runtime, anywhere(), identity).map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_peer_is_disconnected_when_its_certificate_expires_unless_it_has_renewed_it() {
+    run(async {
+        let (ca, clock) = (ca(), Arc::<Hours>::default());
+        let [a, b, c] =
+            ["a", "b", "c"].map(|name| start(name, &issue(&ca, name, 0), &clock).expect("it starts"));
+        connect(&b, &a).await;
+        connect(&c, &a).await;
+        let to_b = a.connections()[0].id;
+
+        clock.0.store(12, Ordering::Relaxed);
+        for node in [&a, &b] {
+            node.set_identity(&issue(&ca, node.name(), 12)).expect("it is valid");
+            // A name follows the renewal on the control stream.
+            assert!(node.register_global(node.name(), node.runtime().spawn(|_| park()).pid()));
+        }
+        for (node, other) in [(&a, "b"), (&b, "a"), (&c, "a")] {
+            node.settled(|node| node.whereis_global(other).is_some()).await;
+        }
+
+        clock.0.store(25, Ordering::Relaxed);
+        a.settled(|a| a.peers() == ["b"]).await;
+        let evidence = a.down_evidence("c").expect("c is lost").to_string();
+        assert!(
+            evidence.contains("(0x18): the certificate was valid until 2030-01-02 00:00:00"),
+            "{evidence}"
+        );
+        let refused = a.connect(c.local_addr().expect("it runs")).await;
+        assert!(matches!(refused, Err(ConnectError::NotTrusted(_))), "{refused:?}");
+
+        c.set_identity(&issue(&ca, "c", 25)).expect("it is valid");
+        connect(&c, &a).await;
+        assert_eq!(a.remote_identity("b").await, Ok(b.identity().summary()));
+        assert_eq!(a.connections()[0].id, to_b, "b has kept its connection");
+    });
+}
+
+#[test]
+fn an_identity_that_peers_would_refuse_is_not_taken() {
+    run(async {
+        let (ca, other, clock) = (ca(), ca(), Arc::new(Hours(25.into())));
+        let expired = "was valid until 2030-01-02 00:00:00 UTC; the clock shows 2030-01-02 01:00:00 UTC";
+        let error = start("a", &issue(&ca, "a", 0), &clock).expect_err("it has expired");
+        assert!(error.contains(expired), "{error}");
+
+        let own = issue(&ca, "a", 24);
+        let a = start("a", &own, &clock).expect("it starts");
+        let list = ca.revocation_list(&[(&own.certificate().serial, at(24).at)]).expect("a list");
+        let with_roots = |ca: &ClusterCa, list| own.with_roots(ca.certificate_pem(), list).expect("a root");
+        for (identity, reason) in [
+            (issue(&ca, "a", 0), expired),
+            (issue(&ca, "a", 26), "is valid from 2030-01-02 01:55:00 UTC; the clock shows 2030-01-02 01:00"),
+            (issue(&ca, "b", 24), "node/b; it cannot replace one for spiffe://regatta.internal/main/node/a"),
+            (with_roots(&ca, Some(&list)), "was revoked at 2030-01-02 00:00:00 UTC"),
+            (with_roots(&other, None), "; the trusted CAs are regatta-ca-"),
+        ] {
+            let error = a.set_identity(&identity).expect_err(reason).to_string();
+            assert!(error.contains(reason), "{error}");
+            assert_eq!(a.identity().summary(), own.summary());
+        }
+    });
+}

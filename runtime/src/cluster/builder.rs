@@ -21,7 +21,7 @@ use super::error::BindError;
 use super::node::ClusterNode;
 use super::reload;
 use super::remote::RemoteNodes;
-use super::trust::{self, FolderWatch, Identity, NodeCredentials, TlsConfigs};
+use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
 use crate::actor::Runtime;
 use crate::clock::Clock;
 use crate::net::{Driver, Socket, UdpSocket};
@@ -295,6 +295,10 @@ impl ClusterNodeBuilder {
         let name = NodeName::new(&self.name)?;
         let id = NodeId { name, incarnation: self.runtime.incarnation() };
         let (is_client, name) = (id.is_client(), id.name);
+        let certificate = self.identity.certificate();
+        if certificate.role == Role::Operator && !is_client {
+            return Err(BindError::Role { name: name.to_string(), issued: certificate.spiffe_id() });
+        }
         if let Some(issued) = self.identity.node_name()
             && *issued != name
             && !is_client

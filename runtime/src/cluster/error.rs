@@ -29,6 +29,14 @@ pub enum BindError {
         /// The name in the certificate.
         issued: String,
     },
+    /// The identity is an operator's, which only a [`ClusterClient`](crate::ClusterClient) can use.
+    #[error("\"{name}\" needs a certificate with the role node; {issued} can only connect as a client")]
+    Role {
+        /// The requested name.
+        name: String,
+        /// The SPIFFE ID in the certificate.
+        issued: String,
+    },
     /// The node's certificate has expired or is revoked, or its CA is not among the node's roots.
     #[error("{0}; start the node with a valid certificate")]
     Certificate(#[from] CertificateError),

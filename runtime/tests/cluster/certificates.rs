@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-use regatta::cluster::{ConnectError, IssueOptions};
-use regatta::{Clock, ClusterCa, ClusterNode, Identity, Runtime};
+use regatta::cluster::{ConnectError, IssueOptions, Role};
+use regatta::{Clock, ClusterCa, ClusterClient, ClusterNode, Identity, Runtime};
 
-use super::world::{anywhere, connect, park, run};
+use super::world::{anywhere, bind, connect, park, run};
 
 /// A wall clock that shows a number of hours after 2030-01-01 00:00 UTC.
 #[derive(Default)]
@@ -103,5 +103,22 @@ fn an_identity_that_peers_would_refuse_is_not_taken() {
             assert!(error.contains(reason), "{error}");
             assert_eq!(a.identity().summary(), own.summary());
         }
+    });
+}
+
+#[test]
+fn an_operator_is_a_client_and_starts_no_node() {
+    run(async {
+        let ca = ClusterCa::generate().expect("a CA");
+        let [alice, renewed] = [(); 2]
+            .map(|()| ca.issue_as(Role::Operator, "alice", &IssueOptions::default()).expect("an identity"));
+        let error = start("alice", &alice, &Arc::default()).expect_err("it is no node");
+        assert!(error.contains("role node; spiffe://regatta.internal/main/operator/alice"), "{error}");
+
+        let a = bind("a", &ca.issue("a").expect("an identity"));
+        let client = ClusterClient::connect(a.local_addr(), &alice).await.expect("it connects");
+        client.set_identity(&renewed).expect("it is valid");
+        client.set_identity(&ca.issue("alice").expect("an identity")).expect_err("another role");
+        assert_eq!(client.remote_identity("a").await, Ok(a.identity().summary()));
     });
 }

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use regatta::cluster::{IssueOptions, Role};
 use regatta::{ClusterCa, Identity, Limits};
 use regatta_proto::connection::close::{CloseCode, DisconnectReason};
 use regatta_proto::host::ConnectError;
@@ -39,6 +40,18 @@ fn a_certificate_for_another_name_is_refused_and_changes_nothing() {
     assert_eq!(owner(&mesh, 0, "of-x"), Some(("x".to_owned(), 4)));
     assert_eq!(owner(&mesh, 0, "of-y"), Some(("y".to_owned(), 4)));
     assert_eq!(owner(&mesh, impostor, "of-x"), None, "the impostor learns nothing");
+}
+
+#[test]
+fn an_operator_cannot_be_a_member() {
+    let (ca, mut mesh) = (ca(), mesh(1));
+    let operator = ca.issue_as(Role::Operator, "b", &IssueOptions::default()).expect("a certificate");
+    mesh.add(engine("a", 1, &issue(&ca, "a"), Limits::default()));
+    mesh.add(engine("b", 2, &operator, Limits::default()));
+    let outcome = dial(&mut mesh, 1, 0);
+    assert!(matches!(&outcome, Err(ConnectError::Identity(why)) if why.contains("operator")), "{outcome:?}");
+    let outcome = dial(&mut mesh, 0, 1);
+    assert!(matches!(outcome, Err(ConnectError::NotTrusted(_))), "{outcome:?}");
 }
 
 fn assert_no_trust(mine: &Identity, theirs: &Identity) {

@@ -16,6 +16,8 @@ pub const PROTOCOL_VERSION: u32 = 1;
 pub enum PeerIdentity {
     /// The node's name.
     Certified(NodeName),
+    /// The name of an operator, which may connect as a client only.
+    Operator(NodeName),
     /// Only that the peer has the cluster's shared key.
     Shared,
 }
@@ -71,6 +73,16 @@ pub(crate) fn verify(
         return refuse(
             CloseCode::IdentityMismatch,
             format!("the peer announced \"{name}\", but its certificate says \"{certified}\""),
+        );
+    }
+    if let PeerIdentity::Operator(operator) = proven
+        && !is_client
+    {
+        return refuse(
+            CloseCode::IdentityMismatch,
+            format!(
+                "the peer announced the node \"{name}\", but its certificate is for the operator \"{operator}\""
+            ),
         );
     }
     if *incarnation == me.incarnation {

@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use time::OffsetDateTime;
 
 use super::calendar::unix_seconds;
-use super::certificate::CertificateError;
+use super::certificate::{CertificateError, Role};
 use super::error::IdentityError;
 use super::files::{self, PUBLIC, PemFile, SECRET};
 use super::identity::{Identity, Inner};
@@ -117,9 +117,23 @@ impl ClusterCa {
     /// [`IdentityError::Name`] if `name` is not a valid node name, [`IdentityError::Validity`] if the period
     /// of validity is invalid, [`IdentityError::Crypto`] if the system provides no randomness.
     pub fn issue_with(&self, name: &str, options: &IssueOptions) -> Result<Identity, IdentityError> {
+        self.issue_as(Role::Node, name, options)
+    }
+
+    /// Issues an identity to a node or an operator.
+    ///
+    /// # Errors
+    /// As [`issue_with`](Self::issue_with).
+    pub fn issue_as(
+        &self,
+        role: Role,
+        name: &str,
+        options: &IssueOptions,
+    ) -> Result<Identity, IdentityError> {
         let name = NodeName::new(name)?;
         let stamp = stamp(options, Some(self.x509().not_after))?;
-        let params = template::node(&self.cluster, &name, &stamp).map_err(crypto(SIGN_NODE))?;
+        let template = if role == Role::Node { template::node } else { template::operator };
+        let params = template(&self.cluster, &name, &stamp).map_err(crypto(SIGN_NODE))?;
         self.sign(&params, name, &new_key(options)?)
     }
 

@@ -5,9 +5,12 @@
 //! names as well: `<name>.<cluster>.internal`, and `member.<cluster>.internal`, which all nodes of the
 //! cluster have, so that a node can be dialled by its address before its name is known.
 //!
+//! An operator's certificate has `operator` in place of `node`, and neither DNS names nor serverAuth.
+//!
 //! Only the profile is checked here. The verifier in `tls` also checks the signature, the period of validity
 //! and the proof of the key; trust a name only if both accept the certificate.
 
+use std::fmt;
 use std::time::SystemTime;
 
 use regatta_proto::id::{ClusterName, NodeName, ParseIdError, RESERVED_LABEL};
@@ -19,12 +22,32 @@ use super::x509::{AltName, Malformed, X509, common_name};
 /// The SPIFFE trust domain of all clusters. It is never resolved.
 pub const TRUST_DOMAIN: &str = "regatta.internal";
 
+/// What the holder of a certificate may be in the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Role {
+    /// A member, or a [client](crate::ClusterClient).
+    Node,
+    /// Only a [client](crate::ClusterClient).
+    Operator,
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Node => NODE,
+            Self::Operator => OPERATOR,
+        })
+    }
+}
+
 /// What a certificate says about its holder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerCertificate {
-    /// The node that it was issued to. `None` for a shared identity.
+    /// The node or operator that it was issued to. `None` for a shared identity.
     pub name: Option<NodeName>,
+    /// Which of the two the holder is.
+    pub role: Role,
     /// The cluster that it is valid in.
     pub cluster: ClusterName,
     /// The serial number in lower-case hexadecimal.
@@ -42,7 +65,7 @@ impl PeerCertificate {
     #[must_use]
     pub fn spiffe_id(&self) -> String {
         match &self.name {
-            Some(name) => format!("spiffe://{TRUST_DOMAIN}/{}/{NODE}/{name}", self.cluster),
+            Some(name) => format!("spiffe://{TRUST_DOMAIN}/{}/{}/{name}", self.cluster, self.role),
             None => format!("spiffe://{TRUST_DOMAIN}/{}/{SHARED}", self.cluster),
         }
     }
@@ -84,7 +107,7 @@ pub enum CertificateError {
         /// The trust domain in the certificate.
         found: String,
     },
-    /// The SPIFFE ID does not identify a node.
+    /// The SPIFFE ID identifies neither a node nor an operator.
     #[error("{uri:?} is not the id of a node; expected spiffe://{TRUST_DOMAIN}/<cluster>/node/<name>")]
     NotANode {
         /// The URI name.
@@ -121,6 +144,9 @@ pub enum CertificateError {
     /// The extended key usage lacks clientAuth or serverAuth. A node needs both.
     #[error("the certificate's extended key usage must have both clientAuth and serverAuth")]
     ExtendedKeyUsage,
+    /// It is an operator's, but could be used to accept connections.
+    #[error("an operator's certificate must have only the extended key usage clientAuth, and no DNS names")]
+    Operator,
     /// It is a shared identity, but this node's identity is not.
     #[error("the certificate is a shared one and names no node; issue one to the peer from the cluster's CA")]
     Nameless,
@@ -189,7 +215,7 @@ impl From<Malformed> for CertificateError {
     }
 }
 
-/// Reads a node's certificate, or a shared one. Checks all of the profile except which cluster it is for.
+/// Reads a certificate other than a CA's. Checks all of the profile except which cluster it is for.
 pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError> {
     if x509.is_ca {
         return Err(CertificateError::IsCa);
@@ -198,20 +224,15 @@ pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError>
     if !x509.only_signs {
         return Err(CertificateError::KeyUsage);
     }
-    if ![SERVER_AUTH, CLIENT_AUTH].iter().all(|purpose| x509.purposes.contains(purpose)) {
-        return Err(CertificateError::ExtendedKeyUsage);
-    }
-    let (cluster, name) = spiffe_id(&x509.names)?;
-    let member = member_name(&cluster);
-    let own = name.as_ref().map_or_else(|| member.clone(), |name| node_name(&cluster, name));
-    // A shared certificate has one DNS name, which is both.
-    let expected = if name.is_some() { 3 } else { 2 };
-    let has = |wanted| x509.names.contains(&AltName::Dns(wanted));
-    if !has(&own) || !has(&member) || x509.names.len() != expected {
-        return Err(CertificateError::DnsNames { own, member });
+    let (cluster, role, name) = spiffe_id(&x509.names)?;
+    match role {
+        Role::Node => check_node(x509, &cluster, name.as_ref())?,
+        Role::Operator if x509.purposes == [CLIENT_AUTH] && x509.names.len() == 1 => {}
+        Role::Operator => return Err(CertificateError::Operator),
     }
     Ok(PeerCertificate {
         name,
+        role,
         cluster,
         serial: hex(x509.serial),
         issuer: authority_name(x509.issuer),
@@ -220,13 +241,33 @@ pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError>
     })
 }
 
+/// Checks what a node needs to accept connections as well as to open them.
+fn check_node(
+    x509: &X509<'_>,
+    cluster: &ClusterName,
+    name: Option<&NodeName>,
+) -> Result<(), CertificateError> {
+    if ![SERVER_AUTH, CLIENT_AUTH].iter().all(|purpose| x509.purposes.contains(purpose)) {
+        return Err(CertificateError::ExtendedKeyUsage);
+    }
+    let member = member_name(cluster);
+    let own = name.map_or_else(|| member.clone(), |name| node_name(cluster, name));
+    // A shared certificate has one DNS name, which is both.
+    let expected = if name.is_some() { 3 } else { 2 };
+    let has = |wanted| x509.names.contains(&AltName::Dns(wanted));
+    if !has(&own) || !has(&member) || x509.names.len() != expected {
+        return Err(CertificateError::DnsNames { own, member });
+    }
+    Ok(())
+}
+
 /// The name of a CA for messages, from its encoded attributes.
 pub(super) fn authority_name(attributes: &[u8]) -> String {
     truncate(common_name(attributes).unwrap_or("unnamed")).escape_debug().to_string()
 }
 
-/// The cluster, and the node unless the certificate is a shared one.
-fn spiffe_id(names: &[AltName<'_>]) -> Result<(ClusterName, Option<NodeName>), CertificateError> {
+/// The cluster, the role, and the name unless the certificate is a shared one.
+fn spiffe_id(names: &[AltName<'_>]) -> Result<(ClusterName, Role, Option<NodeName>), CertificateError> {
     let uris = names.iter().filter_map(|name| if let AltName::Uri(uri) = name { Some(*uri) } else { None });
     let uris: Vec<&str> = uris.collect();
     let [uri] = uris[..] else { return Err(CertificateError::UriNames { found: uris.len() }) };
@@ -236,8 +277,11 @@ fn spiffe_id(names: &[AltName<'_>]) -> Result<(ClusterName, Option<NodeName>), C
         return Err(CertificateError::TrustDomain { found: truncate(domain) });
     }
     match path.split('/').collect::<Vec<_>>()[..] {
-        [cluster, NODE, name] => Ok((ClusterName::new(cluster)?, Some(NodeName::new(name)?))),
-        [cluster, SHARED] => Ok((ClusterName::new(cluster)?, None)),
+        [cluster, NODE, name] => Ok((ClusterName::new(cluster)?, Role::Node, Some(NodeName::new(name)?))),
+        [cluster, OPERATOR, name] => {
+            Ok((ClusterName::new(cluster)?, Role::Operator, Some(NodeName::new(name)?)))
+        }
+        [cluster, SHARED] => Ok((ClusterName::new(cluster)?, Role::Node, None)),
         _ => Err(CertificateError::NotANode { uri: truncate(uri) }),
     }
 }
@@ -263,6 +307,7 @@ fn truncate(text: &str) -> String {
 const QUOTE_CHARS_MAX: usize = 128;
 /// Parts of a SPIFFE ID's path.
 pub(super) const NODE: &str = "node";
+pub(super) const OPERATOR: &str = "operator";
 pub(super) const SHARED: &str = "shared";
 /// The object identifiers 1.3.6.1.5.5.7.3.1 and 2.
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];

@@ -59,7 +59,11 @@ fn each_broken_rule_has_its_own_reason() {
     let domain = found(|p| uri(p, "spiffe://evil.example/main/node/london"));
     assert_eq!(domain, TrustDomain { found: "evil.example".into() });
     assert!(matches!(found(|p| uri(p, "https://regatta.internal/main/node/london")), NotSpiffe { .. }));
-    assert!(matches!(found(|p| uri(p, "spiffe://regatta.internal/main/operator/london")), NotANode { .. }));
+    assert!(matches!(found(|p| uri(p, "spiffe://regatta.internal/main/admin/london")), NotANode { .. }));
+    assert_eq!(
+        found(|p| uri(p, "spiffe://regatta.internal/main/operator/london")),
+        CertificateError::Operator
+    );
     assert!(matches!(found(|p| uri(p, "spiffe://regatta.internal/main/node/london/x")), NotANode { .. }));
     assert!(matches!(found(|p| uri(p, "spiffe://regatta.internal/main/node/member")), Label(_)));
     assert!(matches!(found(|p| uri(p, "spiffe://regatta.internal/main/node/LONDON")), Label(_)));

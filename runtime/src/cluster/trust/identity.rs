@@ -64,7 +64,8 @@ impl Identity {
         Self { inner: Arc::new(inner), watched: None }
     }
 
-    /// The node that the identity was issued to. `None` if it is shared: any node may use it, under any name.
+    /// The node or operator that the identity was issued to. `None` if it is shared: any node may use it, under
+    /// any name.
     #[must_use]
     pub fn node_name(&self) -> Option<&NodeName> {
         self.inner.name.as_ref()

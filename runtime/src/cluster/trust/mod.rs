@@ -38,7 +38,7 @@ mod x509;
 pub use authority::{
     BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
-pub use certificate::{CertificateError, PeerCertificate, TRUST_DOMAIN};
+pub use certificate::{CertificateError, PeerCertificate, Role, TRUST_DOMAIN};
 pub use error::{IdentityError, SetIdentityError};
 pub use identity::{Identity, IdentitySummary};
 pub use quic::{NodeCredentials, endpoint_config};

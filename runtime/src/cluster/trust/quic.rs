@@ -18,7 +18,7 @@ use regatta_proto::wire::control::Renewal;
 use ring::{hkdf, hmac};
 use rustls::pki_types::CertificateDer;
 
-use super::certificate::CertificateError;
+use super::certificate::{CertificateError, Role};
 use super::error::SetIdentityError;
 use super::identity::Identity;
 use super::renewal;
@@ -114,7 +114,11 @@ impl Credentials for NodeCredentials {
     fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String> {
         let certificate = leaf(identity).and_then(|leaf| self.identity().judge(&leaf));
         let certificate = certificate.map_err(|error| error.to_string())?;
-        Ok(certificate.name.map_or(PeerIdentity::Shared, PeerIdentity::Certified))
+        Ok(match (certificate.name, certificate.role) {
+            (None, _) => PeerIdentity::Shared,
+            (Some(name), Role::Node) => PeerIdentity::Certified(name),
+            (Some(name), Role::Operator) => PeerIdentity::Operator(name),
+        })
     }
 
     fn check(

@@ -7,7 +7,7 @@ use rcgen::{
 use regatta_proto::id::{ClusterName, NodeName};
 use time::OffsetDateTime;
 
-use super::certificate::{NODE, SHARED, TRUST_DOMAIN, hex, member_name, node_name};
+use super::certificate::{NODE, OPERATOR, SHARED, TRUST_DOMAIN, hex, member_name, node_name};
 
 /// The fields that differ between two certificates of one node.
 pub(super) struct Stamp {
@@ -30,6 +30,19 @@ pub(super) fn node(
     let mut params = leaf(uri, vec![node_name(cluster, name), member_name(cluster)], stamp)?;
     params.distinguished_name = subject(name.as_str(), cluster);
     params.use_authority_key_identifier_extension = true;
+    Ok(params)
+}
+
+/// The certificate of an operator.
+pub(super) fn operator(
+    cluster: &ClusterName,
+    name: &NodeName,
+    stamp: &Stamp,
+) -> Result<CertificateParams, Error> {
+    let uri = format!("spiffe://{TRUST_DOMAIN}/{cluster}/{OPERATOR}/{name}");
+    let mut params = node(cluster, name, stamp)?;
+    params.subject_alt_names = vec![SanType::URI(uri.try_into()?)];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     Ok(params)
 }
 

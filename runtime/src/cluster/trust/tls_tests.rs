@@ -251,7 +251,7 @@ fn a_certificate_outside_the_profile_fails_in_the_handshake_with_its_reason() {
                 params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
             }),
         ),
-        ("is not the id of a node", Box::new(uri("spiffe://regatta.internal/main/operator/tokyo"))),
+        ("is not the id of a node", Box::new(uri("spiffe://regatta.internal/main/admin/tokyo"))),
     ];
     let ca = ClusterCa::generate().expect("a CA");
     let london = configs(&ca.issue("london").expect("issued"));

@@ -84,5 +84,6 @@ pub use trust::{
 };
 #[cfg(feature = "generate")]
 pub use trust::{
-    BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
+    BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, ClusterCa, DEFAULT_CLUSTER, IssueOptions,
+    IssuedCertificate, NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
 };

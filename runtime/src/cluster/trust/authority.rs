@@ -14,8 +14,8 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use time::OffsetDateTime;
 
-use super::calendar::unix_seconds;
-use super::certificate::{CertificateError, Role};
+use super::calendar::{system_time, unix_seconds};
+use super::certificate::{CertificateError, Role, authority_name};
 use super::error::IdentityError;
 use super::files::{self, PUBLIC, PemFile, SECRET};
 use super::identity::{Identity, Inner};
@@ -201,6 +201,18 @@ impl ClusterCa {
     #[must_use]
     pub fn cluster(&self) -> &ClusterName {
         &self.cluster
+    }
+
+    /// The CA's unique name, which is the [issuer](super::PeerCertificate::issuer) of its certificates.
+    #[must_use]
+    pub fn name(&self) -> String {
+        authority_name(self.x509().subject)
+    }
+
+    /// The last second at which the CA is valid.
+    #[must_use]
+    pub fn not_after(&self) -> SystemTime {
+        system_time(self.x509().not_after)
     }
 
     /// The CA's certificate in PEM. It is not secret: every node has it among its roots.

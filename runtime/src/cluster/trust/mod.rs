@@ -5,6 +5,7 @@
 //! | `identity` | [`Identity`]: what a node shows its peers and what it accepts from them |
 //! | `authority` | [`ClusterCa`] and shared identities: makes keys and certificates (feature `generate`) |
 //! | `template` | what is filled into those certificates |
+//! | `directory` | [`CaDirectory`]: a CA and everything that it has issued (feature `generate`) |
 //! | `certificate` | reads a peer's certificate and checks that it fits the cluster's profile |
 //! | `roots` | the trusted CAs: whether a certificate is revoked or expired |
 //! | `revocation` | reads a revocation list |
@@ -21,6 +22,8 @@
 mod authority;
 mod calendar;
 mod certificate;
+#[cfg(feature = "generate")]
+mod directory;
 mod error;
 mod files;
 mod identity;
@@ -39,6 +42,8 @@ pub use authority::{
     BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
 pub use certificate::{CertificateError, PeerCertificate, Role, TRUST_DOMAIN};
+#[cfg(feature = "generate")]
+pub use directory::{CaDirectory, CaDirectoryError, IssuedCertificate, RotationStep};
 pub use error::{IdentityError, SetIdentityError};
 pub use identity::{Identity, IdentitySummary};
 pub use quic::{NodeCredentials, endpoint_config};

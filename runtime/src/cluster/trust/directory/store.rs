@@ -1,0 +1,266 @@
+//! [`CaDirectory`]: changes the records, then brings the folder of each holder in line with them.
+//!
+//! The folders follow from the CAs and the ledger. So each operation also completes one that was interrupted.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use regatta_proto::id::{ClusterName, NodeName};
+
+use super::atomic;
+use super::authorities::{Authorities, RotationStep};
+use super::error::CaDirectoryError;
+use super::ledger::{IssuedCertificate, Ledger};
+use crate::cluster::trust::authority::{CA_VALID_FOR, ClusterCa, IssueOptions};
+use crate::cluster::trust::certificate::Role;
+use crate::cluster::trust::error::IdentityError;
+use crate::cluster::trust::files;
+use crate::cluster::trust::identity::Identity;
+
+/// The lifetime of [`CaDirectory::temporary_operator`].
+const TEMPORARY: Duration = Duration::from_secs(10 * 60);
+
+/// A CA and everything that it has issued, in one directory. This is what `regatta ca` works on.
+///
+/// Each node and operator has a [folder](Self::folder) for [`Identity::watch`]. Copy it to its holder after each
+/// change; the rest of the directory must not reach the nodes.
+///
+/// The value locks the directory and acts at the time at which it was opened, so open it anew for each task.
+#[derive(Debug)]
+pub struct CaDirectory {
+    dir: PathBuf,
+    authorities: Authorities,
+    ledger: Ledger,
+    pub(super) now: SystemTime,
+    _lock: File,
+}
+
+impl CaDirectory {
+    /// Creates a CA for `cluster` in `dir`, which is created if necessary.
+    ///
+    /// # Errors
+    /// The directory contains a CA, or cannot be written.
+    pub fn create(dir: impl AsRef<Path>, cluster: ClusterName) -> Result<Self, CaDirectoryError> {
+        let dir = dir.as_ref();
+        files::make_dir(dir).map_err(IdentityError::io(dir))?;
+        let lock = lock(dir)?;
+        if Authorities::exist(dir) {
+            return Err(CaDirectoryError::Exists(dir.to_owned()));
+        }
+        Ledger::create(dir)?;
+        Authorities::create(dir, cluster, SystemTime::now())?;
+        Self::load(dir, lock)
+    }
+
+    /// Opens a directory. Blocks while it is open elsewhere.
+    ///
+    /// # Errors
+    /// The directory contains no CA, or a file is damaged or cannot be read.
+    pub fn open(dir: impl AsRef<Path>) -> Result<Self, CaDirectoryError> {
+        let dir = dir.as_ref();
+        let lock = dir.exists().then(|| lock(dir)).transpose()?.filter(|_| Authorities::exist(dir));
+        Self::load(dir, lock.ok_or_else(|| CaDirectoryError::NoCa(dir.to_owned()))?)
+    }
+
+    fn load(dir: &Path, lock: File) -> Result<Self, CaDirectoryError> {
+        let (authorities, ledger) = (Authorities::load(dir)?, Ledger::load(dir)?);
+        Ok(Self { dir: dir.to_owned(), authorities, ledger, now: SystemTime::now(), _lock: lock })
+    }
+
+    /// The CA that signs.
+    #[must_use]
+    pub fn ca(&self) -> &ClusterCa {
+        &self.authorities.current
+    }
+
+    /// The latest step of a rotation in progress.
+    #[must_use]
+    pub fn rotation(&self) -> Option<RotationStep> {
+        self.authorities.rotation()
+    }
+
+    /// The latest certificate of each node and operator, revoked or not, sorted by name.
+    #[must_use]
+    pub fn holders(&self) -> Vec<IssuedCertificate> {
+        self.ledger.latest().into_values().cloned().collect()
+    }
+
+    /// The folder with a holder's identity: `nodes/<name>` or `operators/<name>`.
+    #[must_use]
+    pub fn folder(&self, holder: &IssuedCertificate) -> PathBuf {
+        self.dir.join(format!("{}s", holder.role)).join(holder.name.as_str())
+    }
+
+    /// Issues a key and a certificate to each name. Returns the holders whose files have changed.
+    ///
+    /// # Errors
+    /// A name has the other role, the CA has expired, or a file cannot be written.
+    pub fn issue(
+        &mut self,
+        role: Role,
+        names: &[NodeName],
+        valid_for: Duration,
+    ) -> Result<Vec<IssuedCertificate>, CaDirectoryError> {
+        let is_taken = |holder: &IssuedCertificate| {
+            holder.revoked_at.is_none() && holder.role != role && names.contains(&holder.name)
+        };
+        if let Some(holder) = self.holders().into_iter().find(is_taken) {
+            return Err(CaDirectoryError::Role { name: holder.name, found: holder.role, requested: role });
+        }
+        let mut issued = BTreeMap::new();
+        for name in names {
+            issued.insert(name.clone(), self.record(role, name, valid_for.min(CA_VALID_FOR))?);
+        }
+        self.publish(issued, |_| false)
+    }
+
+    /// Gives `names`, and all holders that are [due](IssuedCertificate::renew_at), a new key and certificate.
+    /// Returns the holders whose files have changed.
+    ///
+    /// # Errors
+    /// A name is unknown or revoked, the CA has expired, or a file cannot be written.
+    pub fn renew(&mut self, names: &[NodeName]) -> Result<Vec<IssuedCertificate>, CaDirectoryError> {
+        self.check_expiry()?;
+        for name in names {
+            if self.holder(name)?.revoked_at.is_some() {
+                return Err(CaDirectoryError::Revoked(name.clone()));
+            }
+        }
+        let now = self.now;
+        self.publish(BTreeMap::new(), |holder| names.contains(&holder.name) || holder.renew_at() <= now)
+    }
+
+    /// Revokes all certificates of these names, removes their folders, and updates `crl.pem` in all others.
+    ///
+    /// # Errors
+    /// A name is unknown, or a file cannot be written.
+    pub fn revoke(&mut self, names: &[NodeName]) -> Result<(), CaDirectoryError> {
+        names.iter().try_for_each(|name| self.holder(name).map(drop))?;
+        for name in names {
+            self.ledger.revoke(name, self.now);
+        }
+        self.publish(BTreeMap::new(), |_| false).map(drop)
+    }
+
+    /// Takes the next step in replacing the CA, or completes one that was interrupted, and returns it. If the CA
+    /// has expired, there are no connections to keep, and all steps are taken at once.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn rotate(&mut self) -> Result<RotationStep, CaDirectoryError> {
+        let is_expired = self.check_expiry().is_err();
+        if let Some(step) = self.rotation()
+            && !is_expired
+            && !self.publish(BTreeMap::new(), |_| false)?.is_empty()
+        {
+            return Ok(step);
+        }
+        let mut step = self.authorities.advance(&self.dir, self.now)?;
+        while is_expired && (step != RotationStep::Retire || self.check_expiry().is_err()) {
+            step = self.authorities.advance(&self.dir, self.now)?;
+        }
+        self.publish(BTreeMap::new(), |_| false).map(|_| step)
+    }
+
+    /// An operator's identity for asking the running nodes. It is valid for ten minutes and is not recorded.
+    ///
+    /// # Errors
+    /// The CA has expired.
+    pub fn temporary_operator(&self) -> Result<Identity, CaDirectoryError> {
+        let (roots, lists) = self.trust()?;
+        Ok(self.sign(Role::Operator, "regatta-ca", TEMPORARY)?.with_roots(&roots, Some(&lists))?)
+    }
+
+    /// Writes the ledger and all folders. Holders that are not in `identities` get a new certificate if `renews`
+    /// says so, or if their folder lacks their latest one from the current CA.
+    fn publish(
+        &mut self,
+        mut identities: BTreeMap<NodeName, Identity>,
+        renews: impl Fn(&IssuedCertificate) -> bool,
+    ) -> Result<Vec<IssuedCertificate>, CaDirectoryError> {
+        for holder in self.holders() {
+            if holder.revoked_at.is_some() || identities.contains_key(&holder.name) {
+                continue;
+            }
+            let kept = Identity::load(self.folder(&holder)).ok().filter(|identity| {
+                let certificate = identity.certificate();
+                certificate.serial == holder.serial
+                    && certificate.issuer == self.ca().name()
+                    && !renews(&holder)
+            });
+            let identity =
+                kept.map_or_else(|| self.record(holder.role, &holder.name, holder.valid_for), Ok)?;
+            identities.insert(holder.name, identity);
+        }
+        // First, because a certificate that is not in the ledger cannot be revoked.
+        self.ledger.save()?;
+        let (roots, lists) = self.trust()?;
+        let mut changed = Vec::new();
+        for holder in self.holders() {
+            let folder = self.folder(&holder);
+            let Some(identity) = identities.get(&holder.name) else {
+                atomic::remove(&folder)?;
+                continue;
+            };
+            files::make_dir(&folder).map_err(IdentityError::io(&folder))?;
+            let mut has_changed = false;
+            for (name, text, mode) in identity.with_roots(&roots, Some(&lists))?.files() {
+                has_changed |= atomic::replace(&folder.join(name), text, mode)?;
+            }
+            changed.extend(has_changed.then_some(holder));
+        }
+        Ok(changed)
+    }
+
+    /// The texts of `roots.pem` and `crl.pem`. Serial numbers are random, so each CA can list all of them.
+    fn trust(&self) -> Result<(String, String), IdentityError> {
+        let revoked = self.ledger.revoked();
+        let roots = self.authorities.trusted().map(ClusterCa::certificate_pem).collect();
+        let lists = self.authorities.trusted().map(|ca| ca.revocation_list(&revoked));
+        Ok((roots, lists.collect::<Result<_, _>>()?))
+    }
+
+    /// Issues an identity and adds it to the ledger.
+    fn record(
+        &mut self,
+        role: Role,
+        name: &NodeName,
+        valid_for: Duration,
+    ) -> Result<Identity, CaDirectoryError> {
+        let identity = self.sign(role, name.as_str(), valid_for)?;
+        let (name, serial) = (name.clone(), identity.certificate().serial);
+        self.ledger.add(IssuedCertificate {
+            role,
+            name,
+            serial,
+            issued_at: self.now,
+            valid_for,
+            revoked_at: None,
+        });
+        Ok(identity)
+    }
+
+    fn sign(&self, role: Role, name: &str, valid_for: Duration) -> Result<Identity, CaDirectoryError> {
+        self.check_expiry()?;
+        Ok(self.ca().issue_as(
+            role,
+            name,
+            &IssueOptions { valid_for, at: self.now, ..IssueOptions::default() },
+        )?)
+    }
+
+    fn check_expiry(&self) -> Result<(), CaDirectoryError> {
+        let (not_after, now) = (self.ca().not_after(), self.now);
+        if now > not_after { Err(CaDirectoryError::Expired { not_after, now }) } else { Ok(()) }
+    }
+
+    fn holder(&self, name: &NodeName) -> Result<&IssuedCertificate, CaDirectoryError> {
+        self.ledger.latest().get(name).copied().ok_or_else(|| CaDirectoryError::Unknown(name.clone()))
+    }
+}
+
+fn lock(dir: &Path) -> Result<File, IdentityError> {
+    File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(IdentityError::io(dir))
+}

@@ -1,9 +1,10 @@
 //! The command `regatta`: one file per verb.
 //!
 //! `run`, `check`, `replay` and `shrink` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
-//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs.
+//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates.
 
 mod bench;
+mod ca;
 mod gate;
 mod hand_over;
 mod output;
@@ -15,7 +16,7 @@ use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
 use regatta_perf::suite::{self, Choice};
 
-/// Test and measure clusters with scenario files.
+/// Test and measure clusters with scenario files, and manage their certificates.
 #[derive(Debug, Parser)]
 #[command(name = "regatta", version, after_help = EXIT_CODES)]
 struct Cli {
@@ -31,6 +32,7 @@ enum Verb {
     Suite(regatta_harness::cli::Verb),
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
+    Ca(ca::CaArgs),
 }
 
 /// Runs the command line `arguments`, whose first is the name of the program, and returns the exit code.
@@ -46,6 +48,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             },
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
+            Verb::Ca(ca) => return ca.run(terminal),
         };
         result.unwrap_or_else(|error| output::fail(&error, terminal))
     })

@@ -1,0 +1,30 @@
+//! Why a verb of `regatta ca` fails.
+
+use std::io;
+
+use regatta::cluster::{CaDirectoryError, CertificateError, ClientError, IdentityError};
+use thiserror::Error;
+
+#[derive(Debug, Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    Directory(#[from] CaDirectoryError),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error("{0}; a node does not start with it")]
+    Certificate(#[from] CertificateError),
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("cannot look up `{addr}`: {source}; expected a host and a port, such as 10.0.0.7:4000")]
+    Address { addr: String, source: io::Error },
+    #[error("cannot start a client: {0}")]
+    Tokio(io::Error),
+    #[error("the copy failed for {}; `regatta ca renew --copy COMMAND` copies all files again", .0.join(", "))]
+    Copy(Vec<String>),
+    #[error(
+        "the rotation stops here: {0}\nStart or revoke nodes that do not answer, check the copies, and run this command again."
+    )]
+    NotLoaded(String),
+    #[error("not in order: {}", .0.join(", "))]
+    Attention(Vec<String>),
+}

@@ -1,0 +1,68 @@
+//! `regatta ca`: the command line of a [`CaDirectory`](regatta::cluster::CaDirectory).
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `issue`, `renew`, `revoke`, `rotate`, `status`, `show` | one verb each; `issue` also has `init` |
+//! | `copy` | runs the user's command that takes files to the nodes |
+//! | `running` | asks the running nodes which identity they use |
+//! | `text` | times, lists and tables |
+//! | `error` | why a verb fails |
+
+mod copy;
+mod error;
+mod issue;
+mod renew;
+mod revoke;
+mod rotate;
+mod running;
+mod show;
+mod status;
+mod text;
+
+use std::path::PathBuf;
+
+use clap::{Arg, Args, Subcommand};
+use regatta_harness::cli::Terminal;
+use regatta_scenario::exit;
+
+/// Manage the certificates of a cluster.
+#[derive(Debug, Args)]
+#[command(after_help = "Exit codes: 0 done, 1 failed or needs attention, 64 wrong command line.")]
+// Hides the options that choose a test suite.
+#[command(args = ["suite", "profile"].map(|id| Arg::new(id).long(id).global(true).hide(true)))]
+pub(super) struct CaArgs {
+    /// The directory of the CA.
+    #[arg(long, global = true, default_value = "certs", display_order = 100)]
+    dir: PathBuf,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    Init(issue::Init),
+    Issue(issue::Issue),
+    Renew(renew::Renew),
+    Revoke(revoke::Revoke),
+    Rotate(rotate::Rotate),
+    Status(status::Status),
+    Show(show::Show),
+}
+
+impl CaArgs {
+    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+        let (dir, out) = (&self.dir, &mut terminal.out);
+        let result = match &self.verb {
+            Verb::Init(init) => init.run(dir, out),
+            Verb::Issue(issue) => issue.run(dir, out),
+            Verb::Renew(renew) => renew.run(dir, terminal),
+            Verb::Revoke(revoke) => revoke.run(dir, out),
+            Verb::Rotate(rotate) => rotate.run(dir, out),
+            Verb::Status(status) => status.run(dir, out),
+            Verb::Show(show) => show.run(out),
+        };
+        let Err(error) = result else { return exit::PASS };
+        writeln!(terminal.err, "error: {error}");
+        exit::EXPECTATION_FAILED
+    }
+}

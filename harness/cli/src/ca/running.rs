@@ -1,0 +1,45 @@
+//! Asks the running nodes which identity they use.
+
+use std::collections::BTreeMap;
+use std::net::ToSocketAddrs;
+
+use regatta::cluster::IdentitySummary;
+use regatta::{ClusterClient, Identity, NodeName};
+
+use super::error::Error;
+
+/// The identities of all members that answer.
+pub(super) type Running = BTreeMap<NodeName, IdentitySummary>;
+
+/// Connects as `operator` through any of `addrs`.
+pub(super) fn ask(addrs: &[String], operator: &Identity) -> Result<Running, Error> {
+    let mut seeds = Vec::new();
+    for addr in addrs {
+        seeds.extend(addr.to_socket_addrs().map_err(|source| Error::Address { addr: addr.clone(), source })?);
+    }
+    let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Tokio)?;
+    tokio.block_on(async {
+        let client = ClusterClient::connect(seeds, operator).await?;
+        let mut queries = tokio::task::JoinSet::new();
+        for member in client.members() {
+            let (client, name) = (client.clone(), member.id.name);
+            queries
+                .spawn(async move { client.remote_identity(name.as_str()).await.map(|found| (name, found)) });
+        }
+        let running = queries.join_all().await.into_iter().flatten().collect();
+        client.close().await;
+        Ok(running)
+    })
+}
+
+/// Why a node is not known to use the files that the CA has for it.
+pub(super) fn difference(running: Option<&IdentitySummary>, files: &IdentitySummary) -> Option<&'static str> {
+    match running {
+        None => Some("does not answer"),
+        Some(running) if running.certificate != files.certificate => {
+            Some("has not loaded its latest certificate")
+        }
+        Some(running) if running != files => Some("has not loaded the latest roots.pem and crl.pem"),
+        Some(_) => None,
+    }
+}

@@ -1,0 +1,121 @@
+//! `regatta ca status`.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use regatta::Identity;
+use regatta::cluster::{CaDirectory, IssuedCertificate, PeerCertificate, Role};
+use regatta_harness::cli::Output;
+
+use super::error::Error;
+use super::running::{self, Running};
+use super::{rotate, text};
+
+/// How long before its end a CA needs attention.
+const CA_EXPIRES_SOON: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+
+/// List all certificates and when they expire.
+#[derive(Debug, Args)]
+#[command(after_help = "The exit code is 1 if the CA or a certificate needs attention.")]
+pub(super) struct Status {
+    /// Show the certificates that the cluster of this running node uses, and whether they are up to date.
+    #[arg(long, value_name = "HOST:PORT")]
+    connect: Vec<String>,
+}
+
+/// The state of a holder: `Err` if it needs attention.
+type State = Result<&'static str, &'static str>;
+
+impl Status {
+    pub(super) fn run(&self, dir: &Path, out: &mut Output<'_>) -> Result<(), Error> {
+        let mut running = None;
+        if !self.connect.is_empty() {
+            let operator = CaDirectory::open(dir)?.temporary_operator()?;
+            running = Some(running::ask(&self.connect, &operator)?);
+        }
+        let ca = CaDirectory::open(dir)?;
+        writeln!(
+            out,
+            "The CA of cluster \"{}\" is valid until {}.",
+            ca.ca().cluster(),
+            text::when(ca.ca().not_after())
+        );
+        let mut attention = Vec::from_iter(warn_of_expiry(&ca, out).then(|| "the CA".to_owned()));
+        if let Some(step) = ca.rotation() {
+            writeln!(
+                out,
+                "A rotation is in progress; `regatta ca rotate` continues it.\n{}",
+                rotate::describe(step)
+            );
+        }
+        let mut all = Vec::new();
+        for holder in ca.holders() {
+            let found = inspect(&ca, &holder, running.as_mut().filter(|_| holder.role == Role::Node));
+            all.push((holder.role, holder.name, found));
+        }
+        for (name, member) in running.into_iter().flatten() {
+            all.push((
+                Role::Node,
+                name,
+                (Some(member.certificate), Err("is a member, but was not issued here")),
+            ));
+        }
+        all.sort_by_key(|(role, ..)| *role);
+        let mut rows = vec![["NAME", "ROLE", "SERIAL", "VALID UNTIL", "STATE"].map(str::to_owned)];
+        for (role, name, (certificate, state)) in all {
+            attention.extend(state.is_err().then(|| name.to_string()));
+            let shown =
+                certificate.map(|found| (format!("{:.8}", found.serial), text::when(found.not_after)));
+            let ((serial, until), Ok(state) | Err(state)) = (shown.unwrap_or_default(), state);
+            rows.push([name.to_string(), role.to_string(), serial, until, state.to_owned()]);
+        }
+        writeln!(out);
+        text::table(&rows, out);
+        if attention.is_empty() { Ok(()) } else { Err(Error::Attention(attention)) }
+    }
+}
+
+/// The certificate that a holder uses, and its state. Takes the holder out of `running`.
+fn inspect(
+    ca: &CaDirectory,
+    holder: &IssuedCertificate,
+    running: Option<&mut Running>,
+) -> (Option<PeerCertificate>, State) {
+    let answer = running.map(|running| running.remove(&holder.name));
+    if holder.revoked_at.is_some() {
+        return match answer.flatten() {
+            Some(member) => {
+                (Some(member.certificate), Err("is revoked, but has a certificate that was not issued here"))
+            }
+            None => (None, Ok("revoked")),
+        };
+    }
+    let Ok(files) = Identity::load(ca.folder(holder)).map(|identity| identity.summary()) else {
+        return (None, Err("its folder is damaged: run `regatta ca renew`"));
+    };
+    if let Some(difference) = answer.as_ref().and_then(|answer| running::difference(answer.as_ref(), &files))
+    {
+        return (answer.flatten().map(|member| member.certificate), Err(difference));
+    }
+    let state = match files.certificate.not_after.duration_since(SystemTime::now()) {
+        Err(_) => Err("expired: run `regatta ca renew`"),
+        Ok(left) if left < holder.valid_for / 4 => Err("expires soon: run `regatta ca renew`"),
+        Ok(_) if answer.is_some() => Ok("up to date"),
+        Ok(_) => Ok("valid"),
+    };
+    (Some(files.certificate), state)
+}
+
+/// Warns if the CA has expired or will soon, and returns whether it has warned.
+pub(super) fn warn_of_expiry(ca: &CaDirectory, out: &mut Output<'_>) -> bool {
+    let is_soon = ca.ca().not_after() < SystemTime::now() + CA_EXPIRES_SOON;
+    if is_soon {
+        writeln!(
+            out,
+            "warning: all certificates end with the CA at {}; run `regatta ca rotate`",
+            text::when(ca.ca().not_after())
+        );
+    }
+    is_soon
+}

@@ -1,0 +1,46 @@
+//! Times, lists and tables.
+
+use std::fmt::Display;
+use std::time::{Duration, SystemTime};
+
+use regatta_harness::cli::Output;
+use regatta_scenario::columns;
+use time::OffsetDateTime;
+
+const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
+
+/// Reads a duration such as `90s`, `12h` or `30d`.
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+    let read = |(unit, seconds)| Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * seconds);
+    let seconds: Option<u64> = UNITS.into_iter().find_map(read);
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .map(Duration::from_secs)
+        .ok_or("expected a whole number above 0 with s, m, h or d, such as 12h")
+}
+
+/// A time and its distance from now: `2030-01-31 23:59 UTC (in 12h)`.
+pub(super) fn when(time: SystemTime) -> String {
+    let rounded = |distance: Duration| {
+        let (unit, seconds) =
+            UNITS.into_iter().find(|(_, seconds)| distance.as_secs() >= 2 * seconds).unwrap_or(("s", 1));
+        format!("{:.0}{unit}", distance.as_secs_f64() / seconds as f64)
+    };
+    let distance = match time.elapsed() {
+        Ok(past) => format!("{} ago", rounded(past)),
+        Err(future) => format!("in {}", rounded(future.duration())),
+    };
+    let since_1970 = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let utc = OffsetDateTime::UNIX_EPOCH.saturating_add(since_1970.try_into().unwrap_or(time::Duration::MAX));
+    format!("{} {:02}:{:02} UTC ({distance})", utc.date(), utc.hour(), utc.minute())
+}
+
+pub(super) fn list(items: impl IntoIterator<Item: Display>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]], out: &mut Output<'_>) {
+    for line in columns::align(rows.iter().map(|row| &row[..]), COLUMNS) {
+        writeln!(out, "  {line}");
+    }
+}

@@ -1,0 +1,208 @@
+//! `regatta ca` beside running nodes. `hosts/<name>` stands for the disk of a node's host.
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use regatta::cluster::{ConnectError, StaticSeeds};
+use regatta::server::ServerOptions;
+use regatta::{
+    CallError, ClusterCa, ClusterNode, Context, ExitReason, Identity, Limits, Next, ReplyTo, Runtime, Server,
+    ServerRef,
+};
+
+/// `cp` overwrites in place, one file after another.
+const COPY: &str = r#"mkdir -p "hosts/$NODE" && cp "$FILES"/*.pem "hosts/$NODE""#;
+/// Only keeps a failed test from hanging.
+const LONG: Duration = Duration::from_secs(150);
+
+/// Runs a test in an empty folder. The nodes run on another thread, so the test may block.
+fn run(test: impl AsyncFnOnce(&Path)) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let tokio = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let ended = tokio
+        .expect("a tokio runtime")
+        .block_on(async { tokio::time::timeout(LONG, test(folder.path())).await });
+    ended.expect("the test waits for something that does not happen");
+}
+
+fn command(folder: &Path, line: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_regatta"));
+    command.arg("ca").args(line.split(' ').map(|word| word.replace("COPY", COPY))).current_dir(folder);
+    command
+}
+
+/// Runs `regatta ca`, and checks its exit code and that its output has these texts.
+#[track_caller]
+fn ca(folder: &Path, line: &str, code: i32, texts: &[&str]) {
+    let output = command(folder, line).output().expect("the command starts");
+    let shown = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+    assert_eq!(output.status.code(), Some(code), "{shown}");
+    assert!(texts.iter().all(|text| shown.contains(text)), "{texts:?} in:\n{shown}");
+}
+
+/// A command that ends with its test.
+struct Background(Child);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+fn start(identity: &Identity, seed: Option<&ClusterNode>) -> ClusterNode {
+    // A busy machine must not look like a failure.
+    let limits = Limits {
+        suspect_after: LONG,
+        down_denied_after: LONG,
+        down_unanswered_after: LONG,
+        idle_timeout: LONG,
+        ..Limits::default()
+    };
+    let seeds = StaticSeeds(seed.map(addr).into_iter().collect());
+    let builder =
+        ClusterNode::builder(identity.node_name().expect("a name").as_str(), Runtime::new(), identity);
+    builder
+        .limits(limits)
+        .discovery(seeds)
+        .spin(Duration::ZERO)
+        .bind(([127, 0, 0, 1], 0).into())
+        .expect("the node starts")
+}
+
+fn addr(node: &ClusterNode) -> std::net::SocketAddr {
+    node.local_addr().expect("the node runs")
+}
+
+async fn cluster(folder: &Path, names: &[&str]) -> Vec<ClusterNode> {
+    let mut nodes = Vec::new();
+    for name in names {
+        let identity = Identity::watch(folder.join("hosts").join(name)).expect("the files are there");
+        nodes.push(start(&identity, nodes.first()));
+    }
+    until_each_has(names.len() - 1, &nodes).await;
+    nodes
+}
+
+async fn until_each_has(peers: usize, nodes: &[ClusterNode]) {
+    for node in nodes {
+        node.settled(|node| node.peers().len() == peers).await;
+    }
+}
+
+#[test]
+fn five_commands_lead_from_nothing_to_three_nodes_that_renew_their_certificates() {
+    run(async |folder| {
+        ca(folder, "init london paris tokyo", 0, &["certs/nodes/tokyo", "Next:"]);
+        let renew = command(folder, "renew --watch --copy COPY").stdout(Stdio::piped()).spawn();
+        let mut renew = Background(renew.expect("the command starts"));
+        let mut lines = BufReader::new(renew.0.stdout.take().expect("piped")).lines().map_while(Result::ok);
+        assert!(lines.any(|line| line == "Copied the files of london, paris, tokyo."));
+        let nodes = cluster(folder, &["london", "paris", "tokyo"]).await;
+        ca(folder, &format!("status --connect {}", addr(&nodes[0])), 0, &["up to date"]);
+        let first = nodes[1].identity().certificate();
+        ca(folder, "show hosts/paris", 0, &["main/node/paris", &first.serial]);
+
+        ca(folder, "issue --operator alice --valid-for 1s", 0, &["certs/operators/alice"]);
+        assert!(lines.any(|line| line == "Renewed:"));
+        ca(folder, "renew paris", 0, &["Renewed:"]);
+        nodes[1].settled(|paris| paris.identity().certificate() != first).await;
+    });
+}
+
+struct Echo;
+
+impl Server for Echo {
+    type Args = ();
+    type Call = u64;
+    type Reply = u64;
+    type Cast = ();
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn call(&mut self, number: u64, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply(number);
+        Next::Continue
+    }
+}
+
+/// Calls the nodes `n1` to `n4` in turn, 100 times a second, until `stop` is set or a call fails.
+async fn load(from: ClusterNode, stop: Arc<AtomicBool>) -> Result<u64, CallError> {
+    let (mut calls, mut pace) = (0, tokio::time::interval(Duration::from_millis(10)));
+    while !stop.load(Ordering::Relaxed) {
+        pace.tick().await;
+        let echo = ServerRef::<Echo>::on(format!("n{}", 1 + calls % 4), "echo").expect("names");
+        assert_eq!(from.runtime().call(&echo, calls).await?, calls);
+        calls += 1;
+    }
+    Ok(calls)
+}
+
+#[test]
+fn five_nodes_under_load_lose_nothing_when_one_is_revoked_and_a_stolen_ca_is_replaced() {
+    run(async |folder| {
+        ca(folder, "init n1 n2 n3 n4 n5", 0, &[]);
+        ca(folder, "renew --copy COPY", 0, &[]);
+        let nodes = cluster(folder, &["n1", "n2", "n3", "n4", "n5"]).await;
+        let (honest, revoked, seed) = (&nodes[..4], &nodes[4], addr(&nodes[0]));
+        for node in honest {
+            node.runtime().start_with::<Echo>(ServerOptions::named("echo"), ()).await.expect("it starts");
+        }
+        // Monitors and links fire only when their connection ends.
+        let connections = || -> Vec<_> {
+            let all = honest.iter().flat_map(ClusterNode::connections);
+            all.filter(|to| honest.iter().any(|node| *node.id() == to.peer)).map(|to| to.id).collect()
+        };
+        let assert_excluded = async |outsider: &ClusterNode| {
+            until_each_has(3, honest).await;
+            for node in honest {
+                let refused = outsider.connect(addr(node)).await;
+                assert!(matches!(refused, Err(ConnectError::NotTrusted(_))), "{refused:?}");
+            }
+        };
+        let (before, stop) = (connections(), Arc::<AtomicBool>::default());
+        let mut loads: Vec<_> =
+            nodes.iter().map(|node| tokio::spawn(load(node.clone(), stop.clone()))).collect();
+
+        ca(folder, "revoke n5 --copy COPY", 0, &["Copied the files of n1, n2, n3, n4."]);
+        assert_excluded(revoked).await;
+        loads.remove(4).await.expect("no panic").expect_err("n5 is cut off");
+
+        let stolen = ClusterCa::load(folder.join("certs/ca")).expect("the key is there");
+        revoked.shutdown();
+        let thief = start(&stolen.issue("thief").expect("an identity"), nodes.first());
+        until_each_has(4, honest).await;
+        ca(folder, &format!("status --connect {seed}"), 1, &["thief", "was not issued here"]);
+        ca(folder, &format!("rotate --connect {seed} --copy COPY"), 0, &["The CA is replaced."]);
+        // The new root is public, so the thief can trust it.
+        let root = std::fs::read_to_string(folder.join("hosts/n1/roots.pem")).expect("a file");
+        let identity = thief.identity().with_roots(&(root + stolen.certificate_pem()), None);
+        thief.set_identity(&identity.expect("two roots")).expect("it is valid");
+        assert_excluded(&thief).await;
+
+        stop.store(true, Ordering::Relaxed);
+        for load in loads {
+            assert!(load.await.expect("no panic").expect("no call is lost") >= 4);
+        }
+        assert_eq!(connections(), before);
+    });
+}
+
+#[test]
+fn a_rotation_does_not_go_on_while_a_node_is_behind() {
+    run(async |folder| {
+        ca(folder, "init a b", 0, &[]);
+        ca(folder, "renew --copy COPY", 0, &[]);
+        let nodes = cluster(folder, &["a"]).await;
+        let rotate = format!("rotate --connect {} --timeout 1s", addr(&nodes[0]));
+        ca(folder, &rotate, 1, &["Step 1", "a has not loaded the latest roots.pem", "b does not answer"]);
+        ca(folder, &rotate, 1, &["the rotation stops here"]);
+        ca(folder, "rotate --copy false", 1, &["the copy failed for a (exit status: 1), b"]);
+        ca(folder, "status", 0, &["Step 1 of 3"]);
+    });
+}

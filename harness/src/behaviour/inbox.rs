@@ -48,6 +48,8 @@ struct Sequence {
     next: u64,
     /// Lower numbers that have not arrived. The lowest are dropped when there are too many.
     missing: BTreeSet<u64>,
+    /// Whether the sender's `Down` has arrived, which follows all its messages.
+    has_ended: bool,
 }
 
 /// No message arrived in time.
@@ -174,15 +176,20 @@ impl Inbox {
         accepted
     }
 
-    /// Sends a message with the next sequence number for its receiver. Returns whether it was accepted.
-    pub(super) async fn send_data(&mut self, to: Pid, body: &[u8]) -> bool {
-        let number = self.next_numbers.get(&to).copied().unwrap_or_default();
-        // A message that is not accepted does not use up its number.
-        let accepted = self.send(to, self.stamped(Kind::Data, number, body)).await;
-        if accepted {
-            self.next_numbers.insert(to, number + 1);
+    /// Sends a message with the next sequence number for its receiver.
+    pub(super) async fn send_data(&mut self, to: Pid, body: &[u8]) {
+        let bytes = self.next_data(to, body);
+        if !self.send(to, bytes).await {
+            // A message that is not accepted does not use up its number.
+            self.next_numbers.entry(to).and_modify(|next| *next -= 1);
         }
-        accepted
+    }
+
+    /// A message with the next sequence number for its receiver.
+    pub(super) fn next_data(&mut self, to: Pid, body: &[u8]) -> Vec<u8> {
+        let next = self.next_numbers.entry(to).or_default();
+        let number = std::mem::replace(next, *next + 1);
+        self.stamped(Kind::Data, number, body)
     }
 
     /// A message of this process that must arrive after all its earlier ones to the same node.
@@ -232,6 +239,9 @@ impl Inbox {
             Received::Down { pid, reason, reference } => {
                 if self.ended_monitors.contains(&reference) {
                     self.tally.lock().uninvited += 1;
+                }
+                if !matches!(reason, ExitReason::NoConnection | ExitReason::NoProc) {
+                    self.senders.entry(pid).and_modify(|sequence| sequence.has_ended = true);
                 }
                 self.shared.notified(me, pid, "monitor", &reason, Some(reference));
             }
@@ -287,6 +297,7 @@ impl Inbox {
             counts.senders += 1;
             Sequence::default()
         });
+        counts.out_of_order += u64::from(sequence.has_ended && message.stamp().is_some());
         if number >= sequence.next {
             // Skipped numbers count as gaps until they arrive.
             counts.gaps += number - sequence.next;

@@ -1,10 +1,15 @@
 //! What each process of a scenario received, counted.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
+
+/// How long a call may go on after its timeout. It is in parts, because a pause of the node uses up only one.
+const GRACE: [Duration; 5] = [Duration::from_millis(100); 5];
 
 /// What one process received and did, counted.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +34,10 @@ pub(crate) struct TallyCounts {
     pub(crate) calls: u64,
     /// Calls without a reply by their deadline.
     pub(crate) calls_failed: u64,
+    /// Those of them that ended with their timeout, and not with an earlier error.
+    pub(crate) calls_timed_out: u64,
+    /// Calls that went on long after their timeout.
+    pub(crate) calls_overdue: u64,
 }
 
 impl TallyCounts {
@@ -43,6 +52,8 @@ impl TallyCounts {
         self.uninvited += other.uninvited;
         self.calls += other.calls;
         self.calls_failed += other.calls_failed;
+        self.calls_timed_out += other.calls_timed_out;
+        self.calls_overdue += other.calls_overdue;
     }
 }
 
@@ -53,6 +64,30 @@ pub struct Tally(Mutex<TallyCounts>);
 impl Tally {
     pub(crate) fn lock(&self) -> MutexGuard<'_, TallyCounts> {
         self.0.lock()
+    }
+
+    /// Awaits and counts a call that must end within `timeout`, at the latest with the error `timed_out`.
+    pub(super) async fn call<T, E: PartialEq>(
+        &self,
+        timeout: Duration,
+        timed_out: &E,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let (mut call, mut times) = (pin!(call), std::iter::once(timeout).chain(GRACE));
+        let result = loop {
+            let Some(time) = times.next() else {
+                self.lock().calls_overdue += 1;
+                break call.await;
+            };
+            if let Ok(result) = tokio::time::timeout(time, &mut call).await {
+                break result;
+            }
+        };
+        let mut counts = self.lock();
+        counts.calls += 1;
+        counts.calls_failed += u64::from(result.is_err());
+        counts.calls_timed_out += u64::from(result.as_ref().err() == Some(timed_out));
+        result
     }
 
     /// Messages so far.

@@ -92,6 +92,11 @@ pub(super) fn judge_always(session: &Session) {
             let message = format!("`{label}` received {}", found.join(", "));
             session.find(finding(Outcome::Fail, "always on: whole, once, in order", message));
         }
+        if counts.calls_overdue > 0 {
+            let message =
+                format!("calls of `{label}` that went on after their timeout: {}", counts.calls_overdue);
+            session.find(finding(Outcome::Fail, "always on: every wait ends", message));
+        }
     }
     let views = session.cluster.views();
     let losses = views.values().map(|view| view.counted.connections_down + view.counted.messages_dropped);

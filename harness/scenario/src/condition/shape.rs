@@ -99,6 +99,7 @@ const RECEIVED: Shape = Shape::Record(
         ("uninvited", Shape::Number),
         ("calls", Shape::Number),
         ("calls_failed", Shape::Number),
+        ("calls_timed_out", Shape::Number),
     ],
 );
 

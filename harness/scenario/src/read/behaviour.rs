@@ -16,9 +16,9 @@ const BEHAVIOURS: &[(&str, ReadArguments)] = &[
     ("ticker", |f| to(f, &["every_ms", "count", "body_bytes"])),
     ("linker", |f| to(f, &["every_ms"])),
     ("watcher", |f| to(f, &["every_ms", "count"])),
-    ("mixer", |f| to(f, &["every_ms", "count", "datagrams"])),
+    ("mixer", |f| to(f, &["every_ms", "count", "datagrams", "deadline_ms"])),
     ("server", |_| {}),
-    ("asker", |f| to(f, &["every_ms", "deadline_ms"])),
+    ("asker", |f| to(f, &["every_ms", "deadline_ms", "body_bytes"])),
     ("register", |f| {
         f.text("name", "svc/register").optional();
         f.text("group", "registers").optional();

@@ -77,6 +77,34 @@ bugs! {
     LeftIsDialled = "left-is-dialled",
     /// A datagram that was dropped for lack of room still counts as queued.
     DroppedBytesStay = "dropped-bytes-stay",
+    /// The old pids of a restarted node still lead to its closed connection.
+    OldPidRouted = "old-pid-routed",
+    /// A transfer of all names of a node omits its group memberships.
+    GroupsNotResent = "groups-not-resent",
+    /// Hearing of an older registration sets the logical clock back.
+    ClockSetBack = "clock-set-back",
+    /// The answer to a probe counts packets that could not be decrypted.
+    DamagedIsReported = "damaged-is-reported",
+    /// When a full queue has room again, only one waiting sender continues.
+    OneSenderWoken = "one-sender-woken",
+    /// An unordered message is acknowledged in place of a large one of the same sender.
+    AckOfAnother = "ack-of-another",
+    /// A suspect that is heard again stays listed as suspect.
+    SuspectStays = "suspect-stays",
+    /// Removing a monitor that has fired removes the first `Down` of any monitor.
+    WrongDownRemoved = "wrong-down-removed",
+    /// A full mailbox that should drop its oldest messages drops newer ones after a receive.
+    OldestKept = "oldest-kept",
+    /// Calls and casts to a pid take the lane of the server, not that of their sender.
+    LaneOfTheServer = "lane-of-the-server",
+    /// An acknowledged send ignores its timeout while it waits for room.
+    AckedPastDeadline = "acked-past-deadline",
+    /// Members are not told that a node has left, so those that were cut off from it keep dialling it.
+    LeaveNotTold = "leave-not-told",
+    /// Unordered bytes that had to wait for flow control still count as queued after they are sent.
+    UnorderedBytesStay = "unordered-bytes-stay",
+    /// A child that was linked by its remote spawn gets no exit when the connection is lost.
+    OrphanedChild = "orphaned-child",
 }
 
 thread_local! {

@@ -223,7 +223,7 @@ impl Mailbox {
         if self.inbox.is_empty() {
             return false;
         }
-        if self.limits.policy == OverflowPolicy::DropOldest {
+        if self.limits.policy == OverflowPolicy::DropOldest && !planted!(OldestKept) {
             queue.extend(self.inbox.pop_front());
             return true;
         }

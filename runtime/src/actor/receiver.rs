@@ -147,7 +147,8 @@ impl Receiver {
         }
         let down = self.queue.iter().position(|envelope| match envelope {
             Envelope::Other(Other::Signal(signal)) => {
-                matches!(&**signal, Received::Down { reference, .. } if *reference == monitor)
+                matches!(&**signal, Received::Down { reference, .. }
+                    if *reference == monitor || planted!(WrongDownRemoved))
             }
             _ => false,
         });

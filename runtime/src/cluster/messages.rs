@@ -157,7 +157,8 @@ impl Core {
         body: Bytes,
         deadline: Instant,
     ) -> Result<(), AckError> {
-        if timeout_at(deadline, outbox.ready()).await.is_err() {
+        let room_by = if planted!(AckedPastDeadline) { Instant::now() + NEVER } else { deadline };
+        if timeout_at(room_by, outbox.ready()).await.is_err() {
             return Err(SendError::Busy.into());
         }
         let call = self.number();

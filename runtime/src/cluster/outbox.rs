@@ -94,6 +94,9 @@ impl Outbox {
 
     /// The queue is below its low-water mark again.
     pub(crate) fn writable(&self) {
+        if planted!(OneSenderWoken) {
+            return self.room.notify_one();
+        }
         self.room.notify_waiters();
     }
 

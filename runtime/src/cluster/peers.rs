@@ -106,7 +106,9 @@ impl Peers {
         let mut view = View::clone(&self.view.load());
         let peer = view.by_name.values().find(|peer| peer.connection == connection)?.clone();
         view.by_name.remove(&peer.peer.name);
-        view.by_incarnation.remove(&peer.peer.incarnation);
+        if !planted!(OldPidRouted) {
+            view.by_incarnation.remove(&peer.peer.incarnation);
+        }
         self.store(view);
         Some(peer)
     }

@@ -192,7 +192,11 @@ impl Outgoing {
         if body.len() > BULK_BYTES_MIN {
             return self.bulk(from, to, body, BulkKind::Request(reference));
         }
-        Ok(self.put(from, |lane| frame::put_request(lane, from, to, reference, &body)))
+        let key = match to {
+            TargetRef::Serial(server) if planted!(LaneOfTheServer) => server,
+            _ => from,
+        };
+        Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, &body)))
     }
 
     /// Queues a message to a group. Returns the number of queued bytes.
@@ -335,7 +339,7 @@ impl Outgoing {
         result: &Result<(), SpawnRefusal>,
     ) -> usize {
         if result.is_ok() {
-            if request.link {
+            if request.link && !planted!(OrphanedChild) {
                 self.tracks.push(Track::Linked { local: child, remote: caller });
             }
             if let Some(reference) = request.monitor {

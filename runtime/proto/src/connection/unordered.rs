@@ -91,6 +91,9 @@ impl Unordered {
             released += writer.write(quic, usize::MAX);
             !end(writer, quic)
         });
+        if planted!(UnorderedBytesStay) {
+            released = 0;
+        }
         if self.waiting.is_empty() || !may_open {
             return (released, false);
         }

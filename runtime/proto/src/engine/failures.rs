@@ -96,7 +96,7 @@ impl Engine {
                 }
                 DetectorEvent::Trusted(node) => {
                     self.stats.false_suspicions += 1;
-                    self.members.suspected(&node, false);
+                    self.members.suspected(&node, planted!(SuspectStays));
                     self.node_changed(node, NodeChange::Trusted, host);
                 }
                 DetectorEvent::Probe { via, target } => asks.push((via, target.incarnation.raw())),

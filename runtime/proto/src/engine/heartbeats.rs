@@ -140,6 +140,7 @@ impl Engine {
         };
         update_last_heard(connection, &mut self.detector);
         let heard_at = self.detector.last_heard(&connection.peer.as_ref()?.id.name)?;
+        let heard_at = if planted!(DamagedIsReported) { connection.arrived? } else { heard_at };
         let ago_ms = now.saturating_duration_since(heard_at).as_millis() as u64;
         Some(ProbeReply { incarnation, ago_ms: Some(ago_ms) })
     }

@@ -198,7 +198,7 @@ impl<H: Host> Inbox<'_, H> {
         let message = matches!(signal, Signal::Message(_));
         let delivery = self.host.deliver(from, to, signal);
         if message
-            && ordered
+            && (ordered || planted!(AckOfAnother))
             && !self.pending_acks.is_empty()
             && let Some(call) = self.pending_acks.remove(&from.serial())
         {

@@ -175,6 +175,9 @@ impl Members {
                 entry.leave(now);
                 let due = now + self.forget_after;
                 self.set_due(&id.name, Some(due));
+                if planted!(LeaveNotTold) {
+                    return;
+                }
                 return self.announce(&id.name, &id.name.clone(), now);
             }
             Loss::Unreachable(grace) => {

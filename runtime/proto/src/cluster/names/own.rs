@@ -295,7 +295,7 @@ impl OwnClaims {
         let names = names.into_iter().flatten().map(|(name, _)| Key::Name(name.clone()));
         let members = self.memberships.range((members_from, Bound::Unbounded));
         let members = members.map(|((group, serial), _)| Key::Member(group.clone(), *serial));
-        let mut keys = names.chain(members);
+        let mut keys = names.chain(members.filter(|_| !planted!(GroupsNotResent)));
         // The page may already contain changes that are not announced yet. All peers are sent those later.
         let (version, first) = (self.announced.0, after.is_none());
         let mut page = control::Names { version, all: true, first, ..control::Names::default() };

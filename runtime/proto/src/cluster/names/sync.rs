@@ -71,7 +71,8 @@ impl Names {
             let before = self.owner(name.as_str());
             let counter_bits = if planted!(ClockUnit) { 0 } else { CLOCK_COUNTER_BITS };
             if claim.claimed_at >> counter_bits <= wall_ms + CLOCK_AHEAD_MS_MAX {
-                self.clock = self.clock.max(claim.claimed_at);
+                self.clock =
+                    if planted!(ClockSetBack) { claim.claimed_at } else { self.clock.max(claim.claimed_at) };
             }
             self.insert(name.clone(), ClaimEntry { owner: number, sync_round, claim: Claim::from(&claim) });
             if self.owner_state(number).claims > 2 * self.per_peer_max {

@@ -20,7 +20,7 @@ use super::fallback::FallbackDriver;
 use super::socket::Socket;
 use super::spin::Spin;
 use super::spinner::Spinner;
-use super::turn::{Arrived, Caller, Sent, Shared};
+use super::turn::{Arrived, Caller, LoopState, Sent};
 use crate::clock::{Clock, Timer};
 
 /// Messages from which on it pays to wait for the answers of processes on other workers.
@@ -28,7 +28,7 @@ const YIELD_MESSAGES: usize = 2;
 
 /// The loop over one socket.
 pub(crate) struct Driver<D: Driven, S: Socket> {
-    shared: Arc<Shared<D, S>>,
+    shared: Arc<LoopState<D, S>>,
     clock: Arc<dyn Clock>,
     timer: Box<dyn Timer>,
     /// What `timer` is set to. The next timeout moves with every datagram, so the timer is only ever set to
@@ -51,7 +51,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     /// A loop that looks again for up to `spin` before it sleeps. Must be called inside a tokio runtime.
     pub(crate) fn new(driven: D, socket: S, spin: Duration, clock: Arc<dyn Clock>) -> Self {
         let timer = clock.timer();
-        let shared = Arc::new(Shared::new(driven, socket));
+        let shared = Arc::new(LoopState::new(driven, socket));
         Self {
             shared,
             clock,

@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 
 use super::driven::Driven;
 use super::socket::Socket;
-use super::turn::{Caller, IoState, Shared};
+use super::turn::{Caller, IoState, LoopState};
 use crate::clock::Clock;
 
 /// The thread's handle. Dropping it ends the thread.
@@ -35,7 +35,7 @@ impl FallbackDriver {
     /// # Errors
     /// The system cannot start a thread.
     pub(super) fn start<D: Driven, S: Socket>(
-        shared: &Arc<Shared<D, S>>,
+        shared: &Arc<LoopState<D, S>>,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
@@ -59,7 +59,7 @@ impl Drop for FallbackDriver {
 
 /// What the thread runs.
 struct Worker<D, S> {
-    shared: Weak<Shared<D, S>>,
+    shared: Weak<LoopState<D, S>>,
     stop: Arc<AtomicBool>,
     clock: Arc<dyn Clock>,
 }
@@ -79,7 +79,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
     }
 
     /// Does the loop's work until the loop is polled again.
-    fn take_over(&self, shared: &Shared<D, S>, polls: u64) {
+    fn take_over(&self, shared: &LoopState<D, S>, polls: u64) {
         let mut is_reported = false;
         loop {
             thread::park_timeout(TURN_EVERY);
@@ -96,7 +96,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
 
     /// Does one turn unless there is nothing to do, the loop is at work, or the node is paused. Returns
     /// whether it did. A socket that failed is left for the loop to report.
-    fn turn(&self, shared: &Shared<D, S>) -> bool {
+    fn turn(&self, shared: &LoopState<D, S>) -> bool {
         let is_paused = |io: &IoState<S>| io.socket.is_paused();
         if shared.io.try_lock().is_none_or(|io| io.as_ref().is_none_or(is_paused)) {
             return false;

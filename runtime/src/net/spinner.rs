@@ -25,7 +25,7 @@ use super::driven::Driven;
 use super::handoff::Handoff;
 use super::socket::Socket;
 use super::spin::Spin;
-use super::turn::{Caller, Shared};
+use super::turn::{Caller, LoopState};
 use crate::clock::Clock;
 
 /// The task's end of the thread. Dropping it ends the thread.
@@ -43,7 +43,7 @@ impl Spinner {
     /// # Errors
     /// The system cannot start a thread.
     pub(super) fn start<D: Driven, S: Socket>(
-        shared: &Arc<Shared<D, S>>,
+        shared: &Arc<LoopState<D, S>>,
         spin: Spin,
         clock: Arc<dyn Clock>,
     ) -> io::Result<Self> {
@@ -111,7 +111,7 @@ impl Drop for Spinner {
 
 /// What the thread runs.
 struct Worker<D, S> {
-    shared: Weak<Shared<D, S>>,
+    shared: Weak<LoopState<D, S>>,
     handoff: Arc<Handoff>,
     spin: Arc<Mutex<Spin>>,
     clock: Arc<dyn Clock>,
@@ -137,7 +137,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
 
     /// Does the loop's work until the task should have it back. That includes a socket that failed: the task
     /// reports it.
-    fn spin(&self, shared: &Shared<D, S>) {
+    fn spin(&self, shared: &LoopState<D, S>) {
         let driven = &shared.driven;
         let mut due = driven.timeout();
         let mut budget = DeliveryBudget::default();

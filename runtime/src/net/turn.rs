@@ -2,7 +2,7 @@
 //!
 //! The loop's task does the turns while it is polled. Two threads may stand in for it: the spinner when
 //! messages follow each other closely, the fallback driver when processes hold every worker. What they share
-//! is in [`Shared`].
+//! is in [`LoopState`].
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,7 +16,7 @@ use super::driven::Driven;
 use super::socket::{Received, Socket, Transmit};
 
 /// What the loop's task and the threads that stand in for it share.
-pub(super) struct Shared<D, S> {
+pub(super) struct LoopState<D, S> {
     pub(super) driven: D,
     /// `None` once the loop has ended and the socket is closed.
     pub(super) io: Mutex<Option<IoState<S>>>,
@@ -28,7 +28,7 @@ pub(super) struct Shared<D, S> {
 pub(super) enum Caller<'a, 'b> {
     /// The loop's task. The socket wakes it.
     Task(&'a mut Context<'b>),
-    /// The spinner. It has already asked the socket, with [`Shared::look`].
+    /// The spinner. It has already asked the socket, with [`LoopState::look`].
     Spinner,
     /// The fallback driver. It runs no processes: one that blocks would block it too.
     Fallback,
@@ -62,7 +62,7 @@ pub(super) struct Sent {
     pub(super) is_last: bool,
 }
 
-impl<D: Driven, S: Socket> Shared<D, S> {
+impl<D: Driven, S: Socket> LoopState<D, S> {
     pub(super) fn new(driven: D, socket: S) -> Self {
         let io = IoState {
             socket,

@@ -17,7 +17,7 @@ use crate::signal::{Delivery, Signal, Target, TargetRef};
 
 /// A host that records everything.
 #[derive(Debug, Default)]
-pub struct Recorder {
+pub struct RecordingHost {
     /// Every delivered signal.
     pub delivered: Vec<(Pid, Target, Signal)>,
     /// Serials of processes that do not exist here. Signals to them are recorded as well.
@@ -29,7 +29,7 @@ pub struct Recorder {
     elapsed: Duration,
 }
 
-impl Host for Recorder {
+impl Host for RecordingHost {
     fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
         let to = match to {
             TargetRef::Serial(serial) => Target::Serial(serial),
@@ -59,7 +59,7 @@ pub struct Node {
     /// Its engine.
     pub engine: Engine,
     /// What its engine reported.
-    pub host: Recorder,
+    pub host: RecordingHost,
     /// Its address.
     pub addr: SocketAddr,
     state: State,
@@ -219,7 +219,7 @@ impl Mesh {
         }
         self.nodes.push(Node {
             engine: Engine::new(config),
-            host: Recorder { elapsed: self.elapsed(), ..Recorder::default() },
+            host: RecordingHost { elapsed: self.elapsed(), ..RecordingHost::default() },
             addr,
             state: State::Running,
             due: None,
@@ -236,7 +236,7 @@ impl Mesh {
         let entry = &mut self.nodes[node];
         config.membership.addrs = vec![entry.addr];
         entry.engine = Engine::new(config);
-        entry.host = Recorder { elapsed, ..Recorder::default() };
+        entry.host = RecordingHost { elapsed, ..RecordingHost::default() };
         entry.state = State::Running;
         entry.backlog.clear();
         self.drive(node);
@@ -279,7 +279,11 @@ impl Mesh {
     }
 
     /// Calls a node's engine directly.
-    pub fn act<T>(&mut self, node: usize, act: impl FnOnce(Instant, &mut Engine, &mut Recorder) -> T) -> T {
+    pub fn act<T>(
+        &mut self,
+        node: usize,
+        act: impl FnOnce(Instant, &mut Engine, &mut RecordingHost) -> T,
+    ) -> T {
         let Node { engine, host, .. } = &mut self.nodes[node];
         host.elapsed = self.now - self.start;
         let result = act(self.now, engine, host);

@@ -16,14 +16,14 @@ use crate::actor::{AckFuture, DeliveryMode, Received, Remote, Runtime, SendError
 
 /// Records all signals to other nodes.
 #[derive(Default)]
-struct Recorder {
+struct RecordingRemote {
     signals: Mutex<Vec<(u64, Pid, Signal)>>,
     ended: Mutex<Vec<u64>>,
     /// Makes every signal fail with this error.
     fails: Mutex<Option<SendError>>,
 }
 
-impl Recorder {
+impl RecordingRemote {
     fn attach(rt: &Runtime) -> Arc<Self> {
         let recorder = Arc::new(Self::default());
         assert!(rt.attach_remote(recorder.clone()));
@@ -36,7 +36,7 @@ impl Recorder {
     }
 }
 
-impl Remote for Recorder {
+impl Remote for RecordingRemote {
     fn signal(&self, from: u64, to: Pid, signal: Signal) -> Result<(), SendError> {
         if let Some(error) = &*self.fails.lock() {
             return Err(error.clone());
@@ -109,14 +109,14 @@ async fn without_a_remote_no_other_node_can_be_reached() {
 #[tokio::test]
 async fn a_runtime_has_one_remote() {
     let rt = Runtime::new();
-    Recorder::attach(&rt);
-    assert!(!rt.attach_remote(Arc::new(Recorder::default())));
+    RecordingRemote::attach(&rt);
+    assert!(!rt.attach_remote(Arc::new(RecordingRemote::default())));
 }
 
 #[tokio::test]
 async fn signals_to_other_nodes_have_their_senders_serial_and_keep_their_order() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let process = rt.spawn(|ctx| async move {
         ctx.send(far(), "one").await.unwrap();
         ctx.runtime().try_send(far(), "two").unwrap();
@@ -145,7 +145,7 @@ async fn signals_to_other_nodes_have_their_senders_serial_and_keep_their_order()
 #[tokio::test]
 async fn the_end_of_a_remote_process_fires_a_link_and_a_monitor_once() {
     let rt = Runtime::new();
-    Recorder::attach(&rt);
+    RecordingRemote::attach(&rt);
     let mut probe = Probe::start(&rt);
     let serial = probe.pid().serial();
     rt.link(probe.pid(), far());
@@ -162,7 +162,7 @@ async fn the_end_of_a_remote_process_fires_a_link_and_a_monitor_once() {
 #[tokio::test]
 async fn a_down_from_another_process_or_for_another_monitor_is_ignored() {
     let rt = Runtime::new();
-    Recorder::attach(&rt);
+    RecordingRemote::attach(&rt);
     let mut probe = Probe::start(&rt);
     let serial = probe.pid().serial();
     let reference = rt.monitor(probe.pid(), far()).unwrap();
@@ -180,7 +180,7 @@ async fn a_down_from_another_process_or_for_another_monitor_is_ignored() {
 #[tokio::test]
 async fn an_exit_that_crosses_an_unlink_is_ignored() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let mut probe = Probe::start(&rt);
     let serial = probe.pid().serial();
     rt.link(probe.pid(), far());
@@ -197,7 +197,7 @@ async fn an_exit_that_crosses_an_unlink_is_ignored() {
 #[tokio::test]
 async fn a_renewed_link_survives_the_late_acknowledgement_of_an_unlink() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let mut probe = Probe::start(&rt);
     let serial = probe.pid().serial();
     rt.link(probe.pid(), far());
@@ -214,7 +214,7 @@ async fn a_renewed_link_survives_the_late_acknowledgement_of_an_unlink() {
 #[tokio::test]
 async fn a_link_from_the_peer_after_an_acknowledged_unlink_fires() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let mut probe = Probe::start(&rt);
     let serial = probe.pid().serial();
     rt.link(probe.pid(), far());
@@ -230,7 +230,7 @@ async fn a_link_from_the_peer_after_an_acknowledged_unlink_fires() {
 #[tokio::test]
 async fn a_late_remote_child_loses_its_caller_unless_that_has_linked_itself_to_it() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let caller = parked(&rt);
     let serial = caller.pid().serial();
     let reference = Reference::from_raw(5);
@@ -250,7 +250,7 @@ async fn a_late_remote_child_loses_its_caller_unless_that_has_linked_itself_to_i
 #[tokio::test]
 async fn signals_to_a_dead_process_notify_their_sender() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let gone = dead(&rt).await.serial();
     let reference = Reference::from_raw(5);
     let reason = ExitReason::NoProc;
@@ -272,7 +272,7 @@ async fn signals_to_a_dead_process_notify_their_sender() {
 #[tokio::test]
 async fn the_end_of_a_process_notifies_links_and_monitors_on_other_nodes() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let process = parked(&rt);
     let serial = process.pid().serial();
     let theirs = Reference::from_raw(5);
@@ -299,7 +299,7 @@ async fn the_end_of_a_process_notifies_links_and_monitors_on_other_nodes() {
 #[tokio::test]
 async fn the_end_of_a_tracked_process_is_reported_once_after_its_signals() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     let (tracked, untracked) = (parked(&rt), parked(&rt));
     assert!(rt.track(tracked.pid()) && rt.track(tracked.pid()));
     tracked.kill();
@@ -313,7 +313,7 @@ async fn the_end_of_a_tracked_process_is_reported_once_after_its_signals() {
 #[tokio::test]
 async fn a_pid_of_an_earlier_incarnation_is_a_dead_process() {
     let rt = Runtime::new();
-    let net = Recorder::attach(&rt);
+    let net = RecordingRemote::attach(&rt);
     *net.fails.lock() = Some(SendError::StaleIncarnation);
     let mut probe = Probe::start(&rt);
     rt.link(probe.pid(), far());

@@ -83,39 +83,39 @@ impl Drop for Apart {
 }
 
 /// A closure that a probe runs.
-type Order = Box<dyn FnOnce(&Context) + Send>;
+type Command = Box<dyn FnOnce(&Context) + Send>;
 
 /// A process that traps exits, forwards everything that it receives, and runs closures for the test.
 pub(crate) struct Probe {
     pub(crate) process: ProcessHandle,
     inbox: mpsc::UnboundedReceiver<Received>,
-    orders: mpsc::UnboundedSender<Order>,
+    commands: mpsc::UnboundedSender<Command>,
 }
 
 impl Probe {
     pub(crate) fn start(node: &ClusterNode) -> Self {
         let (seen, inbox) = mpsc::unbounded_channel();
-        let (orders, mut ordered) = mpsc::unbounded_channel::<Order>();
+        let (commands, mut commanded) = mpsc::unbounded_channel::<Command>();
         let process = node.runtime().spawn(|mut ctx| {
             ctx.trap_exit(true);
             async move {
                 loop {
                     tokio::select! {
                         received = ctx.recv() => drop(seen.send(received)),
-                        Some(order) = ordered.recv() => order(&ctx),
+                        Some(command) = commanded.recv() => command(&ctx),
                     }
                 }
             }
         });
-        Self { process, inbox, orders }
+        Self { process, inbox, commands }
     }
 
     /// Runs a closure as the process. Its signals to one node arrive in the order in which they were sent.
     pub(crate) async fn act<T: Send + 'static>(&self, act: impl FnOnce(&Context) -> T + Send + 'static) -> T {
         let (done, result) = oneshot::channel();
         // Fails if the test no longer waits.
-        let order: Order = Box::new(move |ctx| drop(done.send(act(ctx))));
-        assert!(self.orders.send(order).is_ok(), "the probe runs");
+        let command: Command = Box::new(move |ctx| drop(done.send(act(ctx))));
+        assert!(self.commands.send(command).is_ok(), "the probe runs");
         result.await.expect("the probe runs")
     }
 

@@ -19,16 +19,16 @@ impl Names {
         self.own.set_membership(group, serial, count)
     }
 
-    /// Applies one membership received from the owner.
-    pub(super) fn insert_membership(
+    /// Applies a membership from the node of its process. A count of 0 removes it.
+    pub(super) fn apply_membership(
         &mut self,
         number: u32,
-        said: &GroupMembership,
+        update: &GroupMembership,
         changes: &mut Vec<Change>,
     ) {
         // A group name that is invalid in this version is ignored.
-        let Ok(group) = Name::new(&said.group) else { return };
-        let (count, serial) = (said.count, said.serial);
+        let Ok(group) = Name::new(&update.group) else { return };
+        let (count, serial) = (update.count, update.serial);
         let sync_round = self.owner_state(number).sync_round;
         let key = (group.clone(), serial);
         let theirs = self.memberships.0.entry(number).or_default();
@@ -37,7 +37,7 @@ impl Names {
         } else {
             theirs.remove(&key)
         };
-        self.counted(number, group, serial, (before.map_or(0, |entry| entry.count), count), changes);
+        self.count_changed(number, group, serial, (before.map_or(0, |entry| entry.count), count), changes);
     }
 
     /// Forgets the memberships that were not received in this sync round, or all of them.
@@ -53,12 +53,12 @@ impl Names {
             self.memberships.0.remove(&number);
         }
         for ((group, serial), entry) in stale {
-            self.counted(number, group, serial, (entry.count, 0), changes);
+            self.count_changed(number, group, serial, (entry.count, 0), changes);
         }
     }
 
     /// Updates the owner's digest, and records the change if there is one.
-    fn counted(
+    fn count_changed(
         &mut self,
         number: u32,
         group: Name,

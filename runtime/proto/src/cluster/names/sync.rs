@@ -81,7 +81,7 @@ impl Names {
             self.note_change(&mut changes, name, before);
         }
         for membership in message.memberships {
-            self.insert_membership(number, &membership, &mut changes);
+            self.apply_membership(number, &membership, &mut changes);
             if self.owner_state(number).claims > 2 * self.per_peer_max {
                 return Err(TooMany { claims: self.owner_state(number).claims, changes });
             }

@@ -128,7 +128,10 @@ impl Members {
         if later && (row.term, row.id.incarnation) < (entry.term, entry.id.incarnation) {
             return false;
         }
-        entry.term = entry.term.max(row.term);
+        // A term belongs to one start. On another one, it would make that look like the latest.
+        if !later {
+            entry.term = entry.term.max(row.term);
+        }
         let was_unreachable = entry.status == MemberStatus::Unreachable;
         if entry.connection.is_some() || was_unreachable && later {
             // A connected member speaks for itself. Only a later incarnation is worth a dial.
@@ -150,7 +153,7 @@ impl Members {
             self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
             (entry.retry_after, entry.reported_addr) = (None, None);
         }
-        entry.id = row.id.clone();
+        (entry.id, entry.term) = (row.id.clone(), entry.term.max(row.term));
         entry.apply(row, now);
         if row.left {
             entry.leave(now);

@@ -1,10 +1,13 @@
-//! Two nodes that export their metrics to Prometheus:
+//! Two nodes that print their metrics every second, in the text format of Prometheus:
 //!
 //! ```console
 //! $ cargo run -p regatta --example prometheus
-//! $ curl http://127.0.0.1:9464/metrics
 //! ```
+//!
+//! To serve them over HTTP, enable the exporter's feature `http-listener`, and call `install` in place of
+//! `install_recorder`.
 
+use std::io::Write;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
@@ -12,7 +15,7 @@ use regatta::{ClusterNode, Identity, Runtime};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    PrometheusBuilder::new().with_http_listener(([127, 0, 0, 1], 9_464)).install()?;
+    let metrics = PrometheusBuilder::new().install_recorder()?;
 
     let (identity, anywhere) = (Identity::generate()?, "127.0.0.1:0".parse()?);
     let london = ClusterNode::bind("london", Runtime::new(), anywhere, &identity)?;
@@ -34,6 +37,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
                 for node in [&london, &tokyo] {
                     node.record_metrics();
                 }
+                std::io::stdout().write_all(metrics.render().as_bytes())?;
             }
             end = tokio::signal::ctrl_c() => return Ok(end?),
         }

@@ -50,9 +50,9 @@ pub(super) struct PemFile {
 }
 
 impl PemFile {
-    /// Drops the byte order mark that some editors write.
+    /// Drops the byte order marks that some editors write. Files that were joined have several.
     pub(super) fn new(path: impl Into<PathBuf>, bytes: &[u8]) -> Self {
-        Self { path: path.into(), bytes: bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes).to_vec() }
+        Self { path: path.into(), bytes: String::from_utf8_lossy(bytes).replace('\u{feff}', "").into_bytes() }
     }
 
     pub(super) fn read(path: PathBuf) -> Result<Self, IdentityError> {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use regatta::{AckError, ClusterNode, Pid};
+use regatta::actor::AckError;
+use regatta::{ClusterNode, Pid};
 use regatta_scenario::random::Random;
 use tokio::time::Instant;
 

@@ -28,7 +28,6 @@ pub struct Terminal<'a> {
 
 impl Terminal<'_> {
     /// Starts to listen for interruptions, and returns whether one has come. The second one ends the process at once.
-    #[must_use]
     pub fn interruption(&self) -> impl Fn() -> bool + Send + Sync + use<> {
         let stopped = interruption();
         move || *stopped.borrow()

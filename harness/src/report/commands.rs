@@ -22,7 +22,7 @@ pub(super) fn shrink(report: &RunReport) -> String {
 fn choice(report: &RunReport) -> String {
     let mut choice = format!(" --seed {}", report.seed);
     if !report.scenario.cell.is_empty() {
-        choice.push_str(&format!(" --filter {}", quoted(&report.scenario.title())));
+        choice.push_str(&format!(" --filter {}", quoted(report.scenario.title())));
     }
     if let Some(bug) = report.planted {
         choice.push_str(&format!(" --plant {bug}"));

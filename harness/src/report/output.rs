@@ -119,7 +119,7 @@ mod tests {
             let mut written = Vec::new();
             let mut output = Output { colour, ..Output::plain(&mut written) };
             let ok = output.paint("\x1b[2Jok", Style::new().green());
-            writeln!(output, "{ok} {}", "\x1b]0;title\x07\u{9b}31m");
+            writeln!(output, "{ok} \x1b]0;title\x07\u{9b}31m");
             drop(output);
             assert_eq!(String::from_utf8(written).unwrap(), format!("{painted} ␛]0;title␇\u{fffd}31m\n"));
         }

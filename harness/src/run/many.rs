@@ -125,7 +125,7 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
     if let Some(stop) = options.stop.clone() {
         let late = done.clone();
         // It ends with the process, or with the source of interruptions.
-        let wait = move || drop(is_late(stop).then(|| late.send(None)));
+        let wait = move || is_late(stop) && late.send(None).is_ok();
         let _ = thread::Builder::new().name("late runs".to_owned()).spawn(wait);
     }
     loop {

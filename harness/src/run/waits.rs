@@ -62,7 +62,7 @@ impl Waits {
                     .unwrap_or_else(|| to.incarnation().to_string()),
                 since_s: since.as_secs_f64(),
                 step: session.step_at(*since),
-                until_s: (wait.seen < until).then(|| wait.seen.as_secs_f64()),
+                until_s: (wait.seen < until).then_some(wait.seen.as_secs_f64()),
                 is_deadlock: wait.is_deadlock,
             }
         };

@@ -115,7 +115,7 @@ impl NodeHost<'_> {
                 let node = &core.id.name;
                 match error.remedy() {
                     Some(remedy) => {
-                        self.rejected(format_args!("could not connect to {addr}: {error}"), remedy)
+                        self.rejected(format_args!("could not connect to {addr}: {error}"), remedy);
                     }
                     None => tracing::debug!(%node, %addr, %error, "a dial failed"),
                 }

@@ -44,12 +44,12 @@ impl Target {
 /// The program of a target, from Cargo's messages. Its place depends on profile, platform and configuration.
 fn program(messages: &[u8], name: &str, kind: &str) -> Option<PathBuf> {
     let messages = messages.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
-    let programs = messages.filter_map(|message: Value| {
+    let mut programs = messages.filter_map(|message: Value| {
         let target = &message["target"];
         let is_wanted = target["name"] == name && target["kind"] == serde_json::json!([kind]);
         message["executable"].as_str().filter(|_| is_wanted).map(PathBuf::from)
     });
-    programs.last()
+    programs.next_back()
 }
 
 #[cfg(test)]

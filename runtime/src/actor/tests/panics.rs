@@ -77,10 +77,12 @@ async fn unread_messages_whose_destructors_panic_end_only_their_process() {
     });
     let bomb = || rt.try_send(process.pid(), Bytes::from_owner(Bomb)).expect("room");
     rt.try_send(process.pid(), "go").expect("room");
-    (bomb(), bomb());
+    bomb();
+    bomb();
     // The process takes them all, and reads the first.
     tokio::task::yield_now().await;
-    (bomb(), bomb());
+    bomb();
+    bomb();
     process.kill();
     assert_eq!(process.join().await, ExitReason::Killed);
     assert_eq!(rt.spawn(|_| async {}).join().await, ExitReason::Normal, "the runtime still works");

@@ -82,7 +82,7 @@ async fn a_voter_that_exaggerates_the_number_of_voters_does_not_raise_the_majori
     };
     for _ in 0..10 {
         cluster.attack("a", |raw| {
-            raw.control(ControlBody::Votes(Votes { votes: (0..50).map(vote).collect(), voters: 4_000 }))
+            raw.control(ControlBody::Votes(Votes { votes: (0..50).map(vote).collect(), voters: 4_000 }));
         });
         cluster.run_for(SOON / 10).await;
     }
@@ -105,7 +105,7 @@ fn the_memberships_of_clients_count_towards_the_total_limit() {
     for (node, closed) in [(1, 0), (2, 1)] {
         connect(&mut mesh, node, 0);
         mesh.act(node, |_, engine, _| {
-            engine.raw("a").expect("they are connected").control(memberships(2_000, 1))
+            engine.raw("a").expect("they are connected").control(memberships(2_000, 1));
         });
         mesh.run_for(STEP);
         assert_eq!(ends(&mesh.nodes[0]).len(), closed);

@@ -118,7 +118,8 @@ impl Members {
         self.dialing.remove(name);
         let Some(entry) = self.entries.get_mut(name) else { return };
         // Its other addresses are tried soon.
-        let refused = refused && entry.backoff.attempts() as usize % entry.candidates().len().max(1) == 0;
+        let refused =
+            refused && (entry.backoff.attempts() as usize).is_multiple_of(entry.candidates().len().max(1));
         match entry.status {
             // The reported newer incarnation is not there.
             MemberStatus::Up | MemberStatus::Suspect => entry.newer_start = None,

@@ -73,8 +73,9 @@ impl Mixer {
         let names = if self.random.happens(0.5) { self.node.global_names() } else { Vec::new() };
         let named = names.iter().find(|(name, _)| self.node.whereis_global_pid(name) == Some(to));
         let bytes = match way {
-            Plain | Global | Acked => self.inbox.next_data(to, body),
-            Group => self.inbox.stamped(Kind::Request, self.inbox.shared.next_number(), body),
+            Plain | Global => self.inbox.next_data(to, body),
+            // One that is refused at its deadline must leave no gap.
+            Acked | Group => self.inbox.stamped(Kind::Request, self.inbox.shared.next_number(), body),
             Unordered => self.unordered(body),
         };
         self.inbox.shared.record_sent(&bytes, to);
@@ -90,7 +91,7 @@ impl Mixer {
                 (Acked, Some((name, there))) => return node.send_acked(there, name, &bytes, *deadline).await,
                 (Acked, None) => return context.send_acked(to, bytes, *deadline).await,
             }
-            // A message that was refused shows as a gap at its receiver.
+            // These are refused only without a connection, which explains a gap at the receiver.
             Ok(())
         };
         let _counted = match way {

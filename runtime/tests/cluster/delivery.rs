@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use regatta::actor::{AckError, MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::{Bytes, Context, Limits, Pid, Runtime, SendError};
 
@@ -151,7 +152,7 @@ fn killing_ten_thousand_senders_during_a_send_never_truncates_a_message() {
             let _ = seen.send((whole, cut));
         });
         let to = sink.pid();
-        for round in 0..10_000_u32 {
+        let kill_one = async |round: u32| {
             let accepted = Arc::new(AtomicU32::new(0));
             let counted = accepted.clone();
             let sender = a.runtime().spawn(move |ctx| async move {
@@ -177,7 +178,8 @@ fn killing_ten_thousand_senders_during_a_send_never_truncates_a_message() {
             }
             assert!(a.runtime().exit(sender.pid(), regatta::ExitReason::Killed));
             assert_eq!(sender.join().await, regatta::ExitReason::Killed);
-        }
+        };
+        futures_util::stream::iter(0..10_000).for_each_concurrent(16, kill_one).await;
         a.runtime().send(to, Bytes::new()).await.expect("accepted");
         let (whole, cut) = result.await.expect("the sink counts");
         assert_eq!(cut, 0, "of {whole}");

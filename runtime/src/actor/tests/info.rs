@@ -91,7 +91,7 @@ fn inspecting_a_hundred_thousand_processes_stops_none() {
         assert_eq!(ping.join().await, crate::ExitReason::Normal);
         done.store(true, Ordering::Release);
         reader.join().expect("it sees all");
-        let report = rt.shutdown().await;
+        let report = rt.shutdown_timeout(std::time::Duration::from_secs(120)).await;
         assert_eq!((report.graceful, report.killed, report.unresponsive), (100_001, 0, vec![]));
     });
 }

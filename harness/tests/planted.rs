@@ -7,6 +7,7 @@
 //! cargo nextest run -p regatta-harness --features planted --test planted
 //! ```
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,15 +19,14 @@ use regatta_harness::shrink;
 
 const TABLE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/PLANTED.md"));
 
-/// A row of the first table: the bug, the scenario, and the seed that finds it first.
+/// The rows that name a scenario: the bug, the scenario, and the seed that finds it first.
 fn rows() -> Vec<(String, String, u64)> {
-    let cells = |line: &str| line.split('|').map(|cell| cell.trim().to_owned()).collect::<Vec<_>>();
-    let first_set = TABLE.lines().take_while(|line| !line.starts_with("## "));
-    let rows = first_set.filter(|line| line.starts_with("| `")).map(cells);
-    rows.map(|row| {
-        (row[1].replace('`', ""), row[3].replace('`', ""), row[4].parse().expect("a number of seeds"))
-    })
-    .collect()
+    let row = |line: &str| {
+        let cells: Vec<_> = line.split('|').map(|cell| cell.trim().replace('`', "")).collect();
+        let [_, bug, .., scenario, seed, _] = &cells[..] else { panic!("too few columns: {line}") };
+        (scenario != "none").then(|| (bug.clone(), scenario.clone(), seed.parse().expect("a seed")))
+    };
+    TABLE.lines().filter(|line| line.starts_with("| `")).filter_map(row).collect()
 }
 
 /// The first cell of a scenario.
@@ -46,12 +46,12 @@ fn outcome(file: &str, seed: u64, planted: Option<Bug>) -> Outcome {
 fn every_planted_bug_is_in_the_table() {
     let rows = TABLE.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let planted = Bug::ALL.iter().map(|(name, ..)| *name);
-    assert_eq!(rows.collect::<Vec<_>>(), planted.collect::<Vec<_>>(), "both tables, in order");
+    assert_eq!(rows.collect::<Vec<_>>(), planted.collect::<Vec<_>>(), "all tables, in order");
 }
 
 #[test]
 fn each_planted_bug_is_found_within_the_seeds_of_the_table_and_nothing_is_found_without_it() {
-    let mut wrong = Vec::new();
+    let (mut wrong, mut passing) = (Vec::new(), BTreeSet::new());
     for (name, file, seeds) in rows() {
         let bug =
             Bug::ALL.iter().find(|(of, ..)| *of == name).map(|(_, bug, _)| *bug).expect("a bug of the table");
@@ -59,7 +59,7 @@ fn each_planted_bug_is_found_within_the_seeds_of_the_table_and_nothing_is_found_
         if found != Some(seeds) {
             wrong.push(format!("{name}: {file} finds it with seed {found:?}, not {seeds}"));
         }
-        if outcome(&file, seeds, None) != Outcome::Pass {
+        if passing.insert((file.clone(), seeds)) && outcome(&file, seeds, None) != Outcome::Pass {
             wrong.push(format!("{file} fails with seed {seeds} without a bug"));
         }
     }

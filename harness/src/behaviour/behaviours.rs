@@ -59,7 +59,7 @@ impl Default for Behaviours {
         all.add("linker", basic::linker);
         all.add("watcher", watcher::watcher);
         all.add("mixer", mixer::mixer);
-        all.add_server::<server::NumberServer>("server", |_| ());
+        all.add_server::<server::NumberServer>("server", |setup| setup.shared.tallies.of(&setup.label));
         all.add("asker", server::asker);
         all.add("register", register::register);
         all.add("replica", |inbox, _| register::replica(inbox));

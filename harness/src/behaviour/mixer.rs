@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use regatta::actor::AckError;
 use regatta::{ClusterNode, Pid};
+use regatta_scenario::model::SendWay::{self, Acked, Global, Group, Plain, Unordered};
 use regatta_scenario::random::Random;
 use tokio::time::Instant;
 
@@ -13,24 +14,28 @@ use super::setup::Setup;
 
 /// Sizes of messages: within a datagram, of several, and on both sides of the size that gets a separate stream.
 const SIZES: [usize; 8] = [HEADER_BYTES, 40, 100, 1_100, 20_000, 65_536, 65_537, 150_000];
+/// The ways to send, each as often as it is chosen.
+const WAYS: [SendWay; 8] = [Plain, Plain, Plain, Global, Global, Acked, Group, Unordered];
 /// The body of a message that is sent as a datagram.
 const DATAGRAM_BODY_BYTES: usize = 1_000;
 
 /// Sends `args.count` (10) messages of random sizes to random members of the group `args.to`, every
 /// `args.every_ms` (100), and then `args.datagrams` (0) datagrams. Those with an acknowledgement count as calls,
-/// with a deadline of `args.deadline_ms` (10000).
+/// with a deadline of `args.deadline_ms` (10000). With `args.way`, all are sent in that way.
 pub(super) async fn mixer(inbox: Inbox, setup: Setup) {
     let Some(node) = setup.cluster_node() else { return };
     let random = Random::apart(setup.seed, &format!("mixer {}", setup.label));
     let deadline = Duration::from_millis(setup.number("deadline_ms", 10_000));
     let mut mixer = Mixer { inbox, node, random, deadline };
+    let only = WAYS.into_iter().find(|way| setup.text("way") == Some(way.name()));
     let filler = vec![b'x'; SIZES[SIZES.len() - 1]];
     while mixer.inbox.ignore_until(Instant::now() + setup.every(100)).await {
         let members = mixer.node.runtime().group_members(setup.to());
         let Some(first) = members.first().copied() else { continue };
         for _ in 0..setup.number("count", 10) {
             let (member, size) = (mixer.pick(&members), mixer.pick(&SIZES));
-            mixer.send(setup.to(), member, &filler[..size - HEADER_BYTES]).await;
+            let way = only.unwrap_or_else(|| mixer.pick(&WAYS));
+            mixer.send(way, setup.to(), member, &filler[..size - HEADER_BYTES]).await;
         }
         for _ in 0..setup.number("datagrams", 0) {
             let bytes = mixer.unordered(&filler[..DATAGRAM_BODY_BYTES]);
@@ -47,15 +52,6 @@ struct Mixer {
     deadline: Duration,
 }
 
-#[derive(Clone, Copy)]
-enum Way {
-    Plain,
-    Global,
-    Acked,
-    Group,
-    Unordered,
-}
-
 impl Mixer {
     fn pick<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.random.below(all.len() as u64) as usize]
@@ -66,10 +62,8 @@ impl Mixer {
         message::write(Kind::Request, self.inbox.context.pid(), self.inbox.shared.next_number(), body)
     }
 
-    /// Sends a message in a random way. If the receiver has a global name, half of them go by name.
-    async fn send(&mut self, group: &str, to: Pid, body: &[u8]) {
-        use Way::{Acked, Global, Group, Plain, Unordered};
-        let way = self.pick(&[Plain, Plain, Plain, Global, Global, Acked, Group, Unordered]);
+    /// Sends a message in this way. If the receiver has a global name, half of them go by name.
+    async fn send(&mut self, way: SendWay, group: &str, to: Pid, body: &[u8]) {
         let names = if self.random.happens(0.5) { self.node.global_names() } else { Vec::new() };
         let named = names.iter().find(|(name, _)| self.node.whereis_global_pid(name) == Some(to));
         let bytes = match way {

@@ -1,27 +1,35 @@
 //! A typed server, and a client that calls it by each kind of reference.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use regatta::{CallError, Context, ExitReason, Next, ReplyTo, Server, ServerRef};
+use regatta::{CallError, Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef};
 use tokio::time::Instant;
 
 use super::inbox::Inbox;
 use super::setup::Setup;
+use super::tally::Tally;
 
-/// Replies to each call with its number and body.
-pub(super) struct NumberServer;
+/// Replies to each call with the call itself: its caller, number and body. Counts those that come out of order.
+pub(super) struct NumberServer {
+    tally: Arc<Tally>,
+    last_numbers: HashMap<Pid, u64>,
+}
 
 impl Server for NumberServer {
-    type Args = ();
-    type Call = (u64, String);
-    type Reply = (u64, String);
+    type Args = Arc<Tally>;
+    type Call = (Pid, u64, String);
+    type Reply = Self::Call;
     type Cast = ();
 
-    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
-        Ok(Self)
+    async fn init(tally: Arc<Tally>, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self { tally, last_numbers: HashMap::new() })
     }
 
     async fn call(&mut self, request: Self::Call, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        let (from, number, _) = request;
+        self.tally.lock().out_of_order += u64::from(self.last_numbers.insert(from, number) >= Some(number));
         caller.reply(request);
         Next::Continue
     }
@@ -46,7 +54,8 @@ pub(super) async fn asker(mut inbox: Inbox, setup: Setup) {
             (None, None) => ServerRef::global(to),
         };
         let Ok(server) = server else { continue };
-        let request = (number, if number % 2 == 0 { body.clone() } else { String::new() });
+        let request =
+            (inbox.context.pid(), number, if number % 2 == 0 { body.clone() } else { String::new() });
         let call = inbox.context.call_timeout::<NumberServer>(&server, request.clone(), deadline);
         let reply = inbox.tally.call(deadline, &CallError::Timeout, call).await;
         inbox.tally.lock().corrupt += u64::from(reply.is_ok_and(|reply| reply != request));

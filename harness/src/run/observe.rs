@@ -75,6 +75,7 @@ fn node(described: &Node, view: Option<&NodeView>, label: impl Fn(Pid) -> String
         ("trust", text(&described.trust)),
         ("running", Value::Bool(view.is_some())),
         ("members", texts(&shown.members)),
+        ("statuses", map(shown.statuses.iter().map(|(node, status)| (node.as_str(), text(status))))),
         ("view", text(&shown.view)),
         ("nodes_down", number(counted.nodes_down)),
         ("connections_down", number(counted.connections_down)),

@@ -25,6 +25,8 @@ pub(crate) struct NodeView {
     /// The nodes that it regards as members, sorted, itself included: those that are up, suspected or
     /// unreachable.
     pub(crate) members: Vec<String>,
+    /// The nodes that it knows and that are not up, sorted, each with its status.
+    pub(crate) statuses: Vec<(String, String)>,
     /// The agreed view: the members that can be reached, then the pairs that are cut off from each other.
     pub(crate) view: String,
     /// How many global names it knows.
@@ -113,10 +115,11 @@ impl LongCall {
 impl NodeView {
     /// The node's view now, with what was counted.
     pub(crate) fn of(node: &ClusterNode, parts: ViewParts, counted: Counted) -> Self {
-        let names_count = node.global_names_count();
+        let (names_count, known) = (node.global_names_count(), node.members());
         Self {
             connections: node.peers(),
-            members: members(node),
+            members: members(node, &known),
+            statuses: statuses(&known),
             view: if parts.view { agreed_view(node) } else { String::new() },
             names_count: names_count as u64,
             names_digest: node.global_names_digest(),
@@ -171,11 +174,16 @@ fn memory_kib() -> u64 {
     kib / MEMORY_STEP_KIB * MEMORY_STEP_KIB
 }
 
-fn members(node: &ClusterNode) -> Vec<String> {
-    let is_member = |member: &MemberInfo| {
+fn statuses(known: &[MemberInfo]) -> Vec<(String, String)> {
+    let not_up = known.iter().filter(|member| member.status != MemberStatus::Up);
+    not_up.map(|member| (member.id.name.to_string(), format!("{:?}", member.status).to_lowercase())).collect()
+}
+
+fn members(node: &ClusterNode, known: &[MemberInfo]) -> Vec<String> {
+    let is_member = |member: &&MemberInfo| {
         matches!(member.status, MemberStatus::Up | MemberStatus::Suspect | MemberStatus::Unreachable)
     };
-    let others = node.members().into_iter().filter(is_member).map(|member| member.id.name.to_string());
+    let others = known.iter().filter(is_member).map(|member| member.id.name.to_string());
     let mut members: Vec<String> = others.chain([node.name().to_owned()]).collect();
     members.sort_unstable();
     members

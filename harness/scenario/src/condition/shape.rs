@@ -67,6 +67,7 @@ const NODE: Shape = Shape::Record(
         ("running", Shape::Bool),
         ("members", TEXTS),
         ("connections", TEXTS),
+        ("statuses", Shape::MapOf(&Shape::Text)),
         ("names", Shape::MapOf(&Shape::Text)),
         ("names_count", Shape::Number),
         ("names_digest", Shape::Text),

@@ -27,5 +27,5 @@ pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use scenario::{Capability, HEAVY_TAG, LONG_TAG, Point, Scenario, TIMEOUT_DEFAULT, World};
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,
-    PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT, ScopedName, Spawn, SpawnResult, Step,
+    PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT, ScopedName, SendWay, Spawn, SpawnResult, Step,
 };

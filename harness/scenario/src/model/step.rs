@@ -344,3 +344,19 @@ words! {
         Peers = "peers",
     }
 }
+
+words! {
+    /// How the behaviour `mixer` sends a message.
+    pub enum SendWay {
+        /// In order, by pid or local name.
+        Plain = "plain",
+        /// In order, by pid or global name.
+        Global = "global",
+        /// In order, with an acknowledgement.
+        Acked = "acked",
+        /// In order, to the whole group.
+        Group = "group",
+        /// Without order.
+        Unordered = "unordered",
+    }
+}

@@ -3,6 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::fields::{Fields, Found, describe};
+use crate::model::SendWay;
 
 /// Reads the arguments of a behaviour.
 type ReadArguments = fn(&Fields<'_>);
@@ -16,7 +17,10 @@ const BEHAVIOURS: &[(&str, ReadArguments)] = &[
     ("ticker", |f| to(f, &["every_ms", "count", "body_bytes"])),
     ("linker", |f| to(f, &["every_ms"])),
     ("watcher", |f| to(f, &["every_ms", "count"])),
-    ("mixer", |f| to(f, &["every_ms", "count", "datagrams", "deadline_ms"])),
+    ("mixer", |f| {
+        to(f, &["every_ms", "count", "datagrams", "deadline_ms"]);
+        f.word::<SendWay>("way").optional();
+    }),
     ("server", |_| {}),
     ("asker", |f| to(f, &["every_ms", "deadline_ms", "body_bytes"])),
     ("register", |f| {

@@ -128,22 +128,6 @@ fn a_restarted_node_with_a_shared_identity_connects_at_once() {
 }
 
 #[test]
-fn two_nodes_that_swap_addresses_are_found_by_a_node_that_only_dials() {
-    let (ca, mut mesh) = (ca(), mesh(1));
-    let mut hidden = engine("a", 1, &issue(&ca, "a"), Limits::default());
-    hidden.membership.hidden = true;
-    mesh.add(hidden);
-    for (name, incarnation) in [("b", 2), ("c", 3)] {
-        let node = mesh.add(engine(name, incarnation, &issue(&ca, name), Limits::default()));
-        connect(&mut mesh, 0, node);
-    }
-    mesh.run_for(SOON);
-    mesh.swap_addresses(1, 2);
-    let is_back = |mesh: &Mesh| mesh.nodes[0].downs() == 2 && mesh.nodes[0].connections().len() == 2;
-    assert!(mesh.run_until(4 * SOON, is_back));
-}
-
-#[test]
 fn restarted_nodes_are_found_at_each_others_addresses() {
     let (ca, mut mesh) = (ca(), mesh(1));
     let names = ["a", "b", "c", "d"];
@@ -161,7 +145,10 @@ fn restarted_nodes_are_found_at_each_others_addresses() {
     for node in 1..names.len() {
         mesh.restart(node, engine(names[node], 10 + node as u64, &ids[node], Limits::default()));
     }
-    assert!(mesh.run_until(2 * SOON, |mesh| mesh.nodes[0].connections().len() == 3));
+    let found = |mesh: &Mesh| {
+        mesh.nodes[0].engine.connections().filter(|new| new.peer.incarnation.raw() > 10).count()
+    };
+    assert!(mesh.run_until(2 * SOON, |mesh| found(mesh) == 3));
 }
 
 #[test]

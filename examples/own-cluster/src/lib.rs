@@ -2,11 +2,8 @@
 //!
 //! This is what the crate ships. It does not depend on the test harness.
 
-use regatta::{ClusterNode, Context, ExitReason, Next, ReplyTo, Server, ServerRef, StartError};
+use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use serde::{Deserialize, Serialize};
-
-/// The office's name in the cluster.
-pub const OFFICE: &str = "office";
 
 /// Sells tickets.
 #[derive(Debug, Default)]
@@ -37,14 +34,4 @@ impl Server for Office {
         customer.reply(self.sold);
         Next::Continue
     }
-}
-
-/// Opens an office on a node. All nodes can call it as `ServerRef::<Office>::global(OFFICE)`.
-///
-/// # Errors
-/// The server does not start.
-pub async fn open(node: &ClusterNode) -> Result<ServerRef<Office>, StartError> {
-    let office = node.runtime().start::<Office>(()).await?;
-    office.pid().map(|pid| node.register_global(OFFICE, pid));
-    Ok(office)
 }

@@ -7,7 +7,7 @@ use std::mem::MaybeUninit;
 
 use regatta_scenario::document::Figures;
 
-use super::allocation::allocations;
+use super::allocation::{allocations, uncounted};
 use super::source::{SocketCounts, Source};
 
 /// The counters at one moment.
@@ -18,7 +18,6 @@ pub(super) struct Reading {
     datagrams: f64,
     socket: Option<SocketCounts>,
     allocations: Option<u64>,
-    rss_peak_mib: f64,
 }
 
 impl Reading {
@@ -31,7 +30,6 @@ impl Reading {
             datagrams: (stats.datagrams_sent + stats.datagrams_received) as f64,
             socket: (from.socket)(),
             allocations: allocations(),
-            rss_peak_mib: usage.ru_maxrss as f64 / 1024.0,
         }
     }
 
@@ -47,8 +45,16 @@ impl Reading {
         figures.bytes_per_message = socket.map(|(now, then)| each((now.bytes, then.bytes)));
         figures.socket_calls_per_message = socket.map(|(now, then)| each((now.calls, then.calls)));
         figures.allocations_per_message = now.allocations.zip(self.allocations).map(each);
-        figures.rss_peak_mib = now.rss_peak_mib;
+        // Not `ru_maxrss`, which starts at the size of the program that has started this one.
+        figures.rss_peak_mib = uncounted(|| memory_kib("VmHWM:")) as f64 / 1024.0;
     }
+}
+
+/// A size from the status of this OS process, such as `VmRSS:`; 0 if the system does not tell.
+pub(crate) fn memory_kib(key: &str) -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix(key));
+    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0)
 }
 
 fn usage() -> libc::rusage {

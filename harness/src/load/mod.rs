@@ -27,6 +27,7 @@ mod staircase;
 mod tests;
 mod trial;
 
+pub(crate) use cost::memory_kib;
 pub(crate) use run::run;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};

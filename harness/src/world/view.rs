@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::view_parts::ViewParts;
 use crate::behaviour::HARNESS_LABEL;
+use crate::load::memory_kib;
 
 /// Processes that are read at a time.
 const PAGE: usize = 1_000;
@@ -160,18 +161,14 @@ impl Counted {
                 + runtime.dropped_overflow,
             groups: if parts.groups { groups(node) } else { Vec::new() },
             processes: if parts.processes { processes(node) } else { Vec::new() },
-            memory_kib: if parts.memory { memory_kib() } else { 0 },
+            memory_kib: if parts.memory {
+                memory_kib("VmRSS:") / MEMORY_STEP_KIB * MEMORY_STEP_KIB
+            } else {
+                0
+            },
             calls: Vec::new(),
         }
     }
-}
-
-/// Resident memory of this OS process; 0 if the system does not tell.
-fn memory_kib() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib: u64 = line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0);
-    kib / MEMORY_STEP_KIB * MEMORY_STEP_KIB
 }
 
 fn statuses(known: &[MemberInfo]) -> Vec<(String, String)> {

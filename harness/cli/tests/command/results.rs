@@ -170,6 +170,17 @@ fn a_measurement_that_cannot_be_kept_is_reported_all_the_same() {
 }
 
 #[test]
+fn peak_memory_is_not_that_of_the_program_that_starts_a_run() {
+    let folder = tempdir();
+    short(&folder.path().join("a.toml"), 0);
+    let _held = std::hint::black_box(vec![1_u8; 200 << 20]);
+    let output = regatta(folder.path(), &["--json=-", "run"], &["a.toml"]);
+    let document: Value = serde_json::from_slice(&output.stdout).expect("a document");
+    let peak = document["scenarios"][0]["figures"]["busy"]["rss_peak_mib"].as_f64().expect("a figure");
+    assert!((1.0..200.0).contains(&peak), "{peak}");
+}
+
+#[test]
 fn a_gate_of_a_build_without_optimisation_is_refused() {
     let folder = tempdir();
     let output = regatta(folder.path(), &["--base", "HEAD", "--tiers", "paired", "gate"], &[]);

@@ -1,12 +1,12 @@
 //! Why a benchmark, gate or self-test has no result.
 
 use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
 
 use regatta_scenario::diagnostic::Diagnostics;
 use regatta_scenario::{DiscoverError, exit};
 use thiserror::Error;
-
-use crate::trial::TrialError;
 
 /// Why a benchmark, gate or self-test has no result.
 #[derive(Debug, Error)]
@@ -47,4 +47,40 @@ impl From<String> for Error {
     fn from(why: String) -> Self {
         Self::Usage(why)
     }
+}
+
+/// Why a trial has no figures.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum TrialError {
+    /// The program cannot be started.
+    #[error("cannot start `{}`: {source}", program.display())]
+    Start {
+        /// The program.
+        program: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The trial, or one of its turns, took too long and was killed.
+    #[error("the trial took longer than {} s", .0.as_secs())]
+    Timeout(Duration),
+    /// The measurement was interrupted.
+    #[error("interrupted")]
+    Interrupted,
+    /// The scenario did not pass.
+    #[error("the scenario's outcome is `{outcome}`: {detail}")]
+    Failed {
+        /// Its outcome.
+        outcome: String,
+        /// Its findings.
+        detail: String,
+    },
+    /// The program printed no results. Most likely it is too old for the scenario.
+    #[error("the program printed no results (exit code {code}): {detail}")]
+    NoResults {
+        /// Its exit code, or the signal that ended it.
+        code: String,
+        /// Its error message.
+        detail: String,
+    },
 }

@@ -7,15 +7,16 @@ use regatta_scenario as scenario;
 use regatta_scenario::model::Level;
 use serde::{Deserialize, Serialize};
 
-use crate::Error;
-use crate::results::{self, Document, MANIFEST, Origin, unix_s, write_lines, write_text};
+use crate::error::{Error, TrialError};
+use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
 use crate::suite::{Program, Suite};
 use crate::tiers::counts::{self, Counts};
 use crate::tiers::exact::{self, ExactResult};
+use crate::tiers::method::{COUNTS, Method, PAIRED};
 use crate::tiers::paired::{self, Pair, PairedComparison};
 use crate::tiers::{Verdict, paired_metrics};
-use crate::trial::{Arm, TrialError};
+use crate::trial::Arm;
 
 /// The result of a gate.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -71,39 +72,6 @@ pub enum Tier {
     Exact,
     Counts,
     Paired,
-}
-
-/// The scenario of the tier `counts` by default.
-const COUNTS: &str = "scenarios/load/counts.toml";
-/// The scenario of the tier `paired` by default.
-const PAIRED: &str = "scenarios/load/gate.toml";
-
-/// How two builds are compared.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Measurement")]
-pub struct Method {
-    /// The scenario of the tier `counts` [default: scenarios/load/counts.toml, if there is one].
-    #[arg(long, value_name = "FILE")]
-    pub counts: Option<PathBuf>,
-    /// The scenario of the tier `paired` [default: scenarios/load/gate.toml, if there is one].
-    #[arg(long, value_name = "FILE")]
-    pub paired: Option<PathBuf>,
-    /// Blocks in a round of the tier `paired`.
-    #[arg(long, value_name = "N", default_value_t = 12)]
-    pub blocks: usize,
-    /// The seed of the order of turns [default: the time].
-    #[arg(long, value_name = "N", default_value_t = unix_s(), hide_default_value = true)]
-    pub seed: u64,
-}
-
-impl Method {
-    pub(crate) fn counts(&self) -> &Path {
-        self.counts.as_deref().unwrap_or(Path::new(COUNTS))
-    }
-
-    pub(crate) fn paired(&self) -> &Path {
-        self.paired.as_deref().unwrap_or(Path::new(PAIRED))
-    }
 }
 
 impl Plan {

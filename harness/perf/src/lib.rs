@@ -26,8 +26,8 @@ pub mod suite;
 pub mod tiers;
 mod trial;
 
-pub use error::Error;
-pub use trial::{Arm, Health, NamedFigures, TrialError};
+pub use error::{Error, TrialError};
+pub use trial::{Arm, Health, NamedFigures};
 
 #[cfg(test)]
 mod schema_tests;

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use time::OffsetDateTime;
 
-use crate::Error;
+use crate::error::Error;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
 pub trait Document: Serialize + DeserializeOwned {

@@ -45,7 +45,7 @@ pub fn write(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     Ok(())
 }
 
-/// Checks that [`write`] can write this file, and changes nothing.
+/// Checks that [`write()`] can write this file, and changes nothing.
 ///
 /// # Errors
 /// Why it cannot.

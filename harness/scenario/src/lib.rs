@@ -17,12 +17,14 @@ pub mod random;
 mod read;
 pub mod shell;
 mod tree;
+mod vocabulary;
 mod words;
 
 pub use model::{Capability, Cell, Scenario, World};
 pub use printable::{name_text, printable};
 pub use read::{
-    CELLS_MAX, DiscoverError, FILE_BYTES_MAX, Vocabulary, behaviours, discover, load, load_fault, load_str,
-    read_text, schema,
+    CELLS_MAX, DiscoverError, FILE_BYTES_MAX, behaviours, discover, load, load_fault, load_str, read_text,
+    schema,
 };
+pub use vocabulary::Vocabulary;
 pub use words::Words;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use regatta::{Incarnation, Pid};
 
 use super::faults::FaultRecord;
-use super::session::Session;
+use super::session::{Session, step_at};
 use crate::fault::capture::Captured;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
@@ -73,9 +73,4 @@ impl Artifacts {
             ..Self::default()
         }
     }
-}
-
-/// The number of the last step that had started by then, from 1, by the times at which steps started.
-pub(super) fn step_at(starts: &[Duration], at: Duration) -> Option<usize> {
-    Some(starts.partition_point(|start| *start <= at)).filter(|number| *number > 0)
 }

@@ -14,7 +14,6 @@ use regatta_scenario::random::Random;
 use regatta_scenario::{Scenario, World};
 use serde_json::Value;
 
-use super::artifacts::step_at;
 use super::error::StepError;
 use super::faults::FaultLog;
 use super::options::RunOptions;
@@ -168,4 +167,9 @@ impl Session {
 /// A finding that is not about a line of the file.
 pub(super) fn finding(outcome: Outcome, what: impl Into<String>, message: impl Into<String>) -> Finding {
     Finding { outcome, line: None, what: what.into(), message: message.into(), values: None }
+}
+
+/// The number of the last step that had started by then, from 1, by the times at which steps started.
+pub(super) fn step_at(starts: &[Duration], at: Duration) -> Option<usize> {
+    Some(starts.partition_point(|start| *start <= at)).filter(|number| *number > 0)
 }

@@ -10,11 +10,11 @@ use regatta_scenario::{self as scenario, Scenario, Vocabulary, World};
 
 use super::Benchmark;
 use super::merge::merge;
-use crate::Error;
+use crate::error::{Error, TrialError};
 use crate::results::{Document, scenario_name, unix_s};
 use crate::suite::Suite;
 use crate::trial::arm::figures_of;
-use crate::trial::{Arm, HealthMonitor, TrialError};
+use crate::trial::{Arm, HealthMonitor};
 
 /// Time that the process of a file needs in addition to its scenarios.
 const STARTUP_TIME: Duration = Duration::from_secs(30);

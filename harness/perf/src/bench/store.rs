@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use regatta_scenario::files;
 
 use super::{Benchmark, Measurement};
-use crate::Error;
+use crate::error::Error;
 use crate::results::{self, MANIFEST, RunFolder, replaced_folder, run_folder, write_lines, write_text};
 
 /// Checks that a run can have this name, which is that of a folder.

@@ -9,17 +9,17 @@ use regatta_scenario::random::Random;
 
 use super::slowdown::{CountedScenario, MessageTime};
 use super::{AllSelfTests, Decisions, MetricSelfTest, Plan, SelfTest, SlowdownResult, decisions};
-use crate::Error;
-use crate::gate::Method;
+use crate::error::{Error, TrialError};
 use crate::results::Document;
 use crate::stats::median;
 use crate::suite::Suite;
 use crate::tiers::counters::Counter;
 use crate::tiers::counts::{self, CountResult};
+use crate::tiers::method::Method;
 use crate::tiers::paired::{Pair, compare};
 use crate::tiers::rule::PairedResult;
 use crate::tiers::{Metric, Verdict, paired_metrics};
-use crate::trial::{Arm, TrialError};
+use crate::trial::Arm;
 
 /// Injected slowdowns in time, as shares.
 const SLOWDOWNS: [f64; 4] = [0.05, 0.10, 0.20, 0.30];

@@ -5,11 +5,11 @@ use std::path::Path;
 use regatta_scenario::random::Random;
 use toml::{Table, Value};
 
-use crate::Error;
+use crate::error::{Error, TrialError};
 use crate::stats::median;
 use crate::suite::Program;
 use crate::tiers::counters::{Counter, TwoLengths, find, parse};
-use crate::trial::{Arm, TrialError, turns};
+use crate::trial::{Arm, turns};
 
 /// Blocks from which the time of a message is known.
 const BASELINE_BLOCKS: u64 = 4;

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::Target;
-use crate::Error;
+use crate::error::Error;
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
 pub(super) fn cargo(folder: &Path) -> Command {

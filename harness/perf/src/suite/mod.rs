@@ -25,7 +25,7 @@ pub use project::Choice;
 use project::Target;
 pub(crate) use revision::Base;
 
-use crate::Error;
+use crate::error::Error;
 use crate::results::Origin;
 
 /// The suite of this project, as built now.

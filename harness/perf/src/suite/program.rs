@@ -9,7 +9,7 @@ use std::sync::Arc;
 use regatta_scenario::document::SuiteInfo;
 use tempfile::TempDir;
 
-use crate::Error;
+use crate::error::Error;
 
 /// The first argument of a test target that makes it the command `regatta`.
 const COMMAND: &str = "regatta";

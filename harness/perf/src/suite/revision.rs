@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Program, Stop, Target, outside};
-use crate::Error;
+use crate::error::Error;
 
 /// The suite at another revision.
 #[derive(Debug, Clone)]

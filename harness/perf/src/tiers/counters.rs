@@ -12,7 +12,7 @@ use regatta_scenario::World;
 use regatta_scenario::model::SYSCALLS;
 use toml::{Table, Value};
 
-use crate::Error;
+use crate::error::Error;
 use crate::results::write_text;
 use crate::suite::Program;
 use crate::trial::Arm;

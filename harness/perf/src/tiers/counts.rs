@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::counters::{Counter, PerMessage, TwoLengths, parse};
 use super::{Metric, Verdict, paired_metrics};
-use crate::Error;
+use crate::error::{Error, TrialError};
 use crate::suite::{Program, Suite};
-use crate::trial::TrialError;
 
 /// How far two counts of the base may differ, as a share of the threshold.
 const BASE_DIFFERENCE_MAX: f64 = 0.5;

@@ -14,7 +14,7 @@ use regatta_scenario::{Scenario, World};
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
-use crate::Error;
+use crate::error::Error;
 use crate::results::{self, Document};
 use crate::suite::{Program, Suite};
 use crate::trial::arm::{Arm, TRIAL_TIMEOUT, figures_of};

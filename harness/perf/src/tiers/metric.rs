@@ -7,7 +7,7 @@ use regatta_scenario::model::{GateRule, Level};
 use regatta_scenario::{self as scenario, Scenario, Vocabulary};
 use serde::{Deserialize, Serialize};
 
-use crate::Error;
+use crate::error::Error;
 
 /// A figure that is compared between two builds.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 //! | File | Job |
 //! |---|---|
 //! | `metric` | what is compared, and the verdicts |
+//! | `method` | the options of the tiers that compare two builds |
 //! | `exact` | tier `exact`: values that repeat to the last digit, compared with accepted ones |
 //! | `counts` | tier `counts`: instructions and system calls per message, of two builds |
 //! | `counters` | runs a scenario under valgrind and strace |
@@ -15,6 +16,7 @@
 pub(crate) mod counters;
 pub mod counts;
 pub mod exact;
+pub mod method;
 mod metric;
 pub mod paired;
 pub mod rule;

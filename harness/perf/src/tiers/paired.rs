@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::rule::{PairedResult, Series, judge};
 use super::{Metric, Verdict};
-use crate::trial::{Arm, Health, HealthMonitor, NamedFigures, TrialError, turns};
+use crate::error::TrialError;
+use crate::trial::{Arm, Health, HealthMonitor, NamedFigures, turns};
 
 /// Makes the second round use other random numbers.
 const SECOND_ROUND: u64 = 0x5ec0_4d00;

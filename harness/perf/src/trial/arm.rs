@@ -1,7 +1,7 @@
 //! One trial: a program runs a scenario in a process of its own and reports what it measured.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use regatta_scenario::World;
 use regatta_scenario::document::{GO, Outcome, READY, ScenarioResult};
 use serde::Deserialize;
-use thiserror::Error;
 
+use crate::error::TrialError;
 use crate::suite::{Program, Stop};
 
 /// How long a trial, or one of its turns, may take.
@@ -35,42 +35,6 @@ pub struct Arm {
 
 /// Figures by load and name: `latency.p50_us`.
 pub type NamedFigures = BTreeMap<String, f64>;
-
-/// Why a trial has no figures.
-#[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum TrialError {
-    /// The program cannot be started.
-    #[error("cannot start `{}`: {source}", program.display())]
-    Start {
-        /// The program.
-        program: PathBuf,
-        /// The cause.
-        source: io::Error,
-    },
-    /// The trial, or one of its turns, took too long and was killed.
-    #[error("the trial took longer than {} s", .0.as_secs())]
-    Timeout(Duration),
-    /// The measurement was interrupted.
-    #[error("interrupted")]
-    Interrupted,
-    /// The scenario did not pass.
-    #[error("the scenario's outcome is `{outcome}`: {detail}")]
-    Failed {
-        /// Its outcome.
-        outcome: String,
-        /// Its findings.
-        detail: String,
-    },
-    /// The program printed no results. Most likely it is too old for the scenario.
-    #[error("the program printed no results (exit code {code}): {detail}")]
-    NoResults {
-        /// Its exit code, or the signal that ended it.
-        code: String,
-        /// Its error message.
-        detail: String,
-    },
-}
 
 impl Arm {
     /// Runs the scenario once, with further `options` of `run`.

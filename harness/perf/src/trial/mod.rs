@@ -10,6 +10,6 @@ pub(crate) mod arm;
 mod health;
 pub(crate) mod turns;
 
-pub use arm::{Arm, NamedFigures, TrialError};
+pub use arm::{Arm, NamedFigures};
 pub use health::Health;
 pub(crate) use health::HealthMonitor;

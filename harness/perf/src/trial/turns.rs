@@ -7,7 +7,8 @@ use std::process::Stdio;
 
 use regatta_scenario::random::Random;
 
-use super::arm::{Arm, IN_TURNS, NamedFigures, TRIAL_TIMEOUT, Trial, TrialError, figures_of};
+use super::arm::{Arm, IN_TURNS, NamedFigures, TRIAL_TIMEOUT, Trial, figures_of};
+use crate::error::TrialError;
 
 /// Runs one trial of each arm and returns their figures, in the order of `arms`. After an error no process is left.
 pub(crate) fn run<const N: usize>(

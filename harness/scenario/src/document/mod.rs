@@ -20,7 +20,7 @@ pub use processes::{ProcessExit, ProcessWait};
 pub use response_times::{Interval, Percentiles, merge, read_log, write_log};
 pub use timeline::{Stretch, Timeline};
 
-use crate::Vocabulary;
+use crate::vocabulary::Vocabulary;
 
 /// The format and its version, which changes when readers must change.
 pub const SCHEMA: &str = "regatta.run/1";

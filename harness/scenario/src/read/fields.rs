@@ -13,10 +13,10 @@ use serde_json::{Map, Value as Json, json};
 
 use super::declared::Names;
 use super::schema;
-use super::vocabulary::Vocabulary;
 use crate::diagnostic::{Problem, nearest, suggestion};
 use crate::model::Capability;
 use crate::tree::{Entry, Node, Problems, Span, Table, Text, Value};
+use crate::vocabulary::Vocabulary;
 
 /// What all readers of one file share.
 pub(super) struct Context<'a> {

@@ -35,14 +35,12 @@ mod step;
 mod text;
 pub(crate) mod units;
 mod values;
-mod vocabulary;
 
 pub use behaviour::behaviours;
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
 pub use matrix::CELLS_MAX;
 pub use text::{FILE_BYTES_MAX, load, load_fault, load_str, read_text};
-pub use vocabulary::Vocabulary;
 
 #[cfg(test)]
 mod tests;

@@ -1,12 +1,12 @@
 use std::time::Duration;
 
 use super::*;
-use crate::Capability;
 use crate::diagnostic::Diagnostics;
 use crate::model::{
     Action, Actor, Address, Amount, Connect, Effect, FaultKind, Heal, LoadModel, Point, Round, Rule,
     Scenario, Sides, World,
 };
+use crate::{Capability, Vocabulary};
 
 fn check(text: &str) -> Result<Vec<Scenario>, Diagnostics> {
     load_str("area/file.toml", text, &Vocabulary::default())

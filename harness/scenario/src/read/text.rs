@@ -10,11 +10,12 @@ use super::declared::Names;
 use super::decode::{Decoded, decode};
 use super::fields::{Context, Fields};
 use super::file::{self, Source};
-use super::{Vocabulary, fault, matrix};
+use super::{fault, matrix};
 use crate::diagnostic::{Diagnostic, Diagnostics, Problem};
 use crate::model::{Fault, Scenario};
 use crate::printable::name_text;
 use crate::tree::{Problems, Table, parse};
+use crate::vocabulary::Vocabulary;
 
 /// The largest scenario file, in bytes.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;

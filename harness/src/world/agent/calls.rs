@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta::Runtime;
 
-use super::dispatch::Agent;
 use crate::world::view::LongCall;
 
 /// How often they are looked for, and how long a process must have waited to be noticed.
@@ -14,13 +14,12 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct Calls(Mutex<(Option<Duration>, Vec<LongCall>)>);
 
-impl Agent {
+impl Calls {
     /// The calls that processes have waited for long.
-    pub(super) fn long_calls(&self) -> Vec<LongCall> {
-        let now = self.context.shared.recorder.now();
-        let mut last = self.calls.0.lock();
+    pub(super) fn long(&self, runtime: &Runtime, now: Duration) -> Vec<LongCall> {
+        let mut last = self.0.lock();
         if last.0.is_none_or(|at| now >= at + LOOK_EVERY) {
-            let callers = self.node.runtime().callers(LOOK_EVERY);
+            let callers = runtime.callers(LOOK_EVERY);
             let found = callers.iter().filter_map(|caller| LongCall::of(caller, now));
             let found =
                 found.map(|call| last.1.iter().find(|known| known.is(&call)).cloned().unwrap_or(call));

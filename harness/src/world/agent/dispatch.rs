@@ -62,7 +62,7 @@ pub(crate) struct Agent {
     slices: Slices,
     /// Whether the fault `cpu-hog` is active.
     hog: Arc<AtomicBool>,
-    pub(super) calls: Calls,
+    calls: Calls,
     checks: Arc<Checks>,
     /// The last view, and the node's count of changes when it was taken.
     last: Mutex<Option<(u64, Arc<NodeView>)>>,
@@ -119,7 +119,8 @@ impl Agent {
         let mut last = self.last.lock();
         // Read first, so that a change during the rest is noticed next time.
         let changes = *self.node.changes().borrow();
-        let counted = Counted { calls: self.long_calls(), ..Counted::of(&self.node, parts) };
+        let calls = self.calls.long(self.node.runtime(), self.context.shared.recorder.now());
+        let counted = Counted { calls, ..Counted::of(&self.node, parts) };
         let view = match last.take().filter(|(before, _)| *before == changes) {
             Some((_, view)) if view.counted == counted => view,
             Some((_, mut view)) => {

@@ -9,7 +9,6 @@ use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, ConnectionError, StreamId};
 use rustc_hash::FxHashMap;
 
-use super::contest::Contest;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
@@ -296,4 +295,13 @@ pub(super) fn live(
 ) -> Option<&mut PeerConnection> {
     let connection = connections.get_mut(id.index as usize)?.as_deref_mut()?;
     (connection.id == id && connection.phase == Phase::Live).then_some(connection)
+}
+
+/// An opening that waits for a sign of life of another start.
+#[derive(Debug)]
+pub(crate) struct Contest {
+    pub(super) since: Instant,
+    pub(super) check_at: Instant,
+    /// The message that the peer has sent.
+    pub(super) message: Option<control::ControlBody>,
 }

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::connection::{PeerConnection, Phase, Side, Stop};
+use super::connection::{Contest, PeerConnection, Phase, Side, Stop};
 use super::heartbeats::update_last_heard;
 use super::state::Engine;
 use crate::connection::close::{CloseCode, CloseReason};
@@ -18,15 +18,6 @@ use crate::wire::control::{ControlBody, Welcome};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two looks for its answer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
-
-/// An opening that waits for a sign of life of another start.
-#[derive(Debug)]
-pub(crate) struct Contest {
-    since: Instant,
-    pub(super) check_at: Instant,
-    /// The message that the peer has sent.
-    message: Option<ControlBody>,
-}
 
 impl Engine {
     /// Returns the message if it can be handled now.

@@ -55,6 +55,9 @@ impl Job {
             let mut first = once();
             if repeats && first.outcome == Outcome::Pass {
                 let second = once();
+                if second.outcome == Outcome::Interrupted {
+                    return second;
+                }
                 if first.digest == second.digest {
                     first.artifacts = first.artifacts.filter(|_| options.explain);
                 } else {

@@ -622,3 +622,19 @@ fn a_simulation_with_retry_tokens_repeats_at_another_real_time() {
     std::thread::sleep(Duration::from_secs(1));
     assert_eq!(digest(), Some(first.expect("a simulation has one")));
 }
+
+#[test]
+fn a_repetition_that_is_interrupted_is_not_taken_for_another_run() {
+    let (stop, stopped) = watch::channel(false);
+    let (mut behaviours, is_second) = (Behaviours::default(), watch::Sender::new(false));
+    behaviours.add("counter", move |_, _| {
+        stop.send_replace(is_second.send_replace(true));
+        async {}
+    });
+    let text = format!("{TWO}{COUNTER}[[step]]\n{UP}\n");
+    let scenario =
+        Arc::new(load_str("x.toml", &text, &Vocabulary::default()).expect("no mistake").swap_remove(0));
+    let job = super::Job { scenario, world: World::Sim, seed: 1, twice: true };
+    let report = job.run(&RunOptions { behaviours, stop: Some(stopped), ..RunOptions::default() });
+    assert_eq!(report.outcome, Outcome::Interrupted, "{:#?}", report.findings);
+}

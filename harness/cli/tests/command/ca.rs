@@ -206,3 +206,14 @@ fn a_rotation_does_not_go_on_while_a_node_is_behind() {
         ca(folder, "status", 0, &["Step 1 of 3"]);
     });
 }
+
+#[test]
+fn a_damaged_folder_does_not_keep_a_revocation_from_the_others() {
+    let folder = tempfile::tempdir().expect("a folder");
+    ca(folder.path(), "init a b c", 0, &[]);
+    let list = |node: &str| folder.path().join(format!("certs/nodes/{node}/crl.pem"));
+    let before = std::fs::read(list("b")).expect("a list");
+    std::fs::remove_file(list("a")).and_then(|()| std::fs::create_dir(list("a"))).expect("replaced");
+    assert!(!command(folder.path(), "revoke c").output().expect("it starts").status.success());
+    assert_ne!(std::fs::read(list("b")).expect("a list"), before);
+}

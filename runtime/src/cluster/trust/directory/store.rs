@@ -197,21 +197,22 @@ impl CaDirectory {
         // First, because a certificate that is not in the ledger cannot be revoked.
         self.ledger.save()?;
         let (roots, lists) = self.trust()?;
-        let mut changed = Vec::new();
-        for holder in self.holders() {
+        let write = |holder: IssuedCertificate| {
             let folder = self.folder(&holder);
             let Some(identity) = identities.get(&holder.name) else {
                 atomic::remove(&folder)?;
-                continue;
+                return Ok(None);
             };
             files::make_dir(&folder).map_err(IdentityError::io(&folder))?;
             let mut has_changed = false;
             for (name, text, mode) in identity.with_roots(&roots, Some(&lists))?.files() {
                 has_changed |= atomic::replace(&folder.join(name), text, mode)?;
             }
-            changed.extend(has_changed.then_some(holder));
-        }
-        Ok(changed)
+            Ok(has_changed.then_some(holder))
+        };
+        // All are tried: one damaged folder must not keep a revocation from the others.
+        let written: Vec<_> = self.holders().into_iter().map(write).collect();
+        written.into_iter().filter_map(Result::transpose).collect()
     }
 
     /// The texts of `roots.pem` and `crl.pem`. Serial numbers are random, so each CA can list all of them.

@@ -79,7 +79,11 @@ impl Engine {
         };
         let connected = self.peers.live_connections().filter_map(peer);
         let connected = connected.filter(|peer| self.members.is_voter(&peer.id.name));
-        Electorate { voters, reach: connected.count() + usize::from(self.members.votes()) }
+        Electorate {
+            voters,
+            unverified: self.members.unverified_voters(),
+            reach: connected.count() + usize::from(self.members.votes()),
+        }
     }
 
     pub(super) fn apply_actions(&mut self, now: Instant, actions: Vec<ClaimantAction>, host: &mut impl Host) {

@@ -42,8 +42,10 @@ pub(crate) enum ClaimantAction {
 /// The number of voters.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Electorate {
-    /// All voters that this node knows.
+    /// All voters that this node has been connected to.
     pub(crate) voters: usize,
+    /// Further ones that peers have reported.
+    pub(crate) unverified: usize,
     /// Those that it can reach now.
     pub(crate) reach: usize,
 }
@@ -65,6 +67,8 @@ struct Claim {
     policy: ConflictPolicy,
     token: u64,
     state: State,
+    /// The number of voters, verified or not, when the name was confirmed.
+    voters_at_start: Option<usize>,
     /// The latest rounds, oldest first.
     rounds: VecDeque<Round>,
     /// When to request votes again.
@@ -72,6 +76,13 @@ struct Claim {
 }
 
 impl Claim {
+    /// The number of voters of which it needs a majority. Unverified ones count, because a node that restarts
+    /// behind a cut knows the other side only from gossip. Later gossip cannot take a name from its holder.
+    fn voters(&self, electorate: Electorate) -> usize {
+        let all = electorate.voters + electorate.unverified;
+        self.voters_at_start.map_or(all, |then| then.clamp(electorate.voters, all))
+    }
+
     fn next_due(&self) -> Instant {
         match self.state {
             State::Trying { deadline, .. } => self.due.min(deadline),
@@ -111,10 +122,10 @@ struct Round {
 impl Round {
     /// Whether some of the grants are a majority of the voters that this node and each of their senders know. A voter
     /// that exaggerates the number thus only devalues its own grant.
-    fn has_majority(&self, quorum: Quorum, electorate: Electorate) -> bool {
+    fn has_majority(&self, quorum: Quorum, own_count: usize) -> bool {
         let mut known: Vec<usize> = self.granted.values().copied().collect();
         known.sort_unstable();
-        (1..).zip(known).any(|(grants, voters)| grants >= needed(quorum, electorate.voters.max(voters)))
+        (1..).zip(known).any(|(grants, voters)| grants >= needed(quorum, own_count.max(voters)))
     }
 }
 
@@ -163,7 +174,10 @@ impl Claimant {
         let state =
             State::Trying { call, deadline, contender: None, is_stale: false, collisions: 0, granted: 0 };
         let rounds = VecDeque::new();
-        self.claims.insert(name, Claim { serial, quorum, policy, token: 0, state, rounds, due: now });
+        self.claims.insert(
+            name,
+            Claim { serial, quorum, policy, token: 0, state, voters_at_start: None, rounds, due: now },
+        );
         self.next = Some(now);
     }
 
@@ -279,7 +293,7 @@ impl Claimant {
         let claim = &self.claims[name];
         // If a voter knows more voters than this node, its number counts.
         let heard = claim.rounds.iter().flat_map(|round| round.granted.values()).max().copied().unwrap_or(0);
-        needed(claim.quorum, electorate.voters.max(heard))
+        needed(claim.quorum, claim.voters(electorate).max(heard))
     }
 
     /// Handles a vote. `voters` is the number of voters that the sender knows.
@@ -323,7 +337,7 @@ impl Claimant {
         let round = claim.rounds.iter().find(|round| round.number == vote.round).expect("just found");
         let begins = if planted!(LeaseFromAnswer) { now } else { round.asked_at };
         let until = begins + self.lease;
-        if !round.has_majority(claim.quorum, electorate) {
+        if !round.has_majority(claim.quorum, claim.voters(electorate)) {
             let answered = round.granted.len() + round.refused.len();
             if let State::Trying { is_stale, .. } = claim.state
                 && is_stale
@@ -345,6 +359,7 @@ impl Claimant {
             State::Trying { call, .. } => {
                 let call = *call;
                 claim.state = State::Held { until };
+                claim.voters_at_start = Some(claim.voters(electorate));
                 claim.due = round.asked_at + self.lease / RENEWALS;
                 self.next = self.next.map(|next| next.min(claim.due));
                 let (serial, policy, token) =

@@ -180,7 +180,7 @@ impl World {
 
     fn electorate(&self, node: usize) -> Electorate {
         let reach = self.side.iter().filter(|side| **side == self.side[node]).count();
-        Electorate { voters: self.nodes.len(), reach }
+        Electorate { voters: self.nodes.len(), unverified: 0, reach }
     }
 
     fn say(&mut self, from: usize, to: usize, said: Said) {

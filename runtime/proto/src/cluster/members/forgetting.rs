@@ -79,6 +79,13 @@ impl Members {
         others.count() + usize::from(self.votes())
     }
 
+    /// Number of members that are known only from gossip, and would vote.
+    pub(crate) fn unverified_voters(&self) -> usize {
+        let unverified =
+            self.entries.values().filter(|entry| !entry.is_verified && entry.status != MemberStatus::Left);
+        unverified.filter(|entry| !entry.hidden && !entry.sparse).count()
+    }
+
     /// Whether this node is connected to more than half of the voters.
     pub(super) fn reaches_majority(&self) -> bool {
         let others = self.entries.values().filter(|entry| entry.votes() && entry.left_at.is_none());

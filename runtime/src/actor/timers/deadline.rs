@@ -101,7 +101,10 @@ impl Future for Deadline<'_> {
         if let Some(cell) = own {
             this.show_call(cell, now);
         }
-        let at = *this.at.get_or_insert(now + this.timeout.min(NEVER));
+        if this.timeout >= NEVER {
+            return Poll::Pending;
+        }
+        let at = *this.at.get_or_insert(now + this.timeout);
         if at <= now {
             return Poll::Ready(());
         }

@@ -128,28 +128,26 @@ fn a_restarted_node_with_a_shared_identity_connects_at_once() {
 }
 
 #[test]
-#[ignore = "a known fault: not all three nodes are found within 10 s"]
 fn restarted_nodes_are_found_at_each_others_addresses() {
-    let (ca, mut mesh) = (ca(), mesh(1));
-    let names = ["a", "b", "c", "d"];
-    let ids = names.map(|name| issue(&ca, name));
-    for (index, name) in names.iter().enumerate() {
-        mesh.add(engine(name, 1 + index as u64, &ids[index], Limits::default()));
+    for moved in 2..=5 {
+        let (ca, mut mesh) = (ca(), mesh(1));
+        let start = |node: usize, incarnation: u64| {
+            let name = format!("n{node}");
+            engine(&name, incarnation + node as u64, &issue(&ca, &name), Limits::default())
+        };
+        for node in 0..=moved {
+            mesh.add(start(node, 1));
+        }
+        (1..=moved).for_each(|to| connect(&mut mesh, 0, to));
+        mesh.run_for(SOON);
+        // Each gets the address of the next one, and knows no other node.
+        (1..moved).for_each(|node| mesh.swap_addresses(node, node + 1));
+        (1..=moved).for_each(|node| mesh.restart(node, start(node, 10)));
+        let found = |mesh: &Mesh| {
+            mesh.nodes[0].engine.connections().filter(|new| new.peer.incarnation.raw() > 10).count()
+        };
+        assert!(mesh.run_until(2 * SOON, |mesh| found(mesh) == moved), "{} of {moved}", found(&mesh));
     }
-    for to in 1..names.len() {
-        connect(&mut mesh, 0, to);
-    }
-    mesh.run_for(SOON);
-    // Each gets the address of the next one, and knows no other node.
-    mesh.swap_addresses(1, 2);
-    mesh.swap_addresses(2, 3);
-    for node in 1..names.len() {
-        mesh.restart(node, engine(names[node], 10 + node as u64, &ids[node], Limits::default()));
-    }
-    let found = |mesh: &Mesh| {
-        mesh.nodes[0].engine.connections().filter(|new| new.peer.incarnation.raw() > 10).count()
-    };
-    assert!(mesh.run_until(2 * SOON, |mesh| found(mesh) == 3));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Which members this node dials, and when.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -29,8 +30,9 @@ impl Members {
                 self.remove(&name);
                 continue;
             }
+            let moved_to = self.vacated_for(&name);
             let entry = self.entries.get_mut(&name).expect("every due name has an entry");
-            let mut candidates = entry.candidates();
+            let mut candidates = [moved_to, entry.candidates()].concat();
             candidates.retain(|addr| self.families.has(addr));
             if candidates.is_empty() {
                 self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
@@ -97,17 +99,28 @@ impl Members {
         std::mem::take(&mut self.failed_dials)
     }
 
-    /// A member was found at `addr`, and no longer at `before`. Another that was expected at `addr` may have taken its
-    /// place, so it is looked for there.
-    pub(super) fn displaced(&mut self, addr: SocketAddr, before: SocketAddr, now: Instant) {
-        let lost = self.entries.values_mut().filter(|entry| entry.connection.is_none());
-        let expected = lost.filter(|entry| entry.candidates().contains(&addr));
-        let names: Vec<NodeName> = expected
-            .map(|entry| {
-                entry.reported_addr = Some((before, now));
-                entry.id.name.clone()
-            })
-            .collect();
+    /// The addresses of the connected members.
+    fn occupied(&self) -> BTreeSet<SocketAddr> {
+        let connected = self.entries.values().filter(|entry| entry.connection.is_some());
+        connected.filter_map(|entry| entry.last_addr).collect()
+    }
+
+    /// Where to look for a member whose address another one has taken: at the addresses that members have left.
+    fn vacated_for(&self, name: &NodeName) -> Vec<SocketAddr> {
+        let Some(entry) = self.entries.get(name).filter(|entry| entry.is_verified) else { return Vec::new() };
+        let occupied = self.occupied();
+        if !entry.is_displaced(&occupied) {
+            return Vec::new();
+        }
+        let left = self.entries.values().filter_map(|other| other.former_addr);
+        left.filter(|addr| !occupied.contains(addr)).collect()
+    }
+
+    /// A member has left an address: looks there for the members whose addresses are taken.
+    pub(super) fn dial_displaced(&mut self, now: Instant) {
+        let occupied = self.occupied();
+        let displaced = self.entries.values().filter(|entry| entry.is_displaced(&occupied));
+        let names: Vec<NodeName> = displaced.map(|entry| entry.id.name.clone()).collect();
         for name in names {
             self.dial_soon(&name, now);
         }
@@ -116,6 +129,7 @@ impl Members {
     /// A dial ended, with or without a connection; `refused` if the other end rejected it or was another node.
     pub(crate) fn dial_ended(&mut self, name: &NodeName, refused: bool, now: Instant) {
         self.dialing.remove(name);
+        let refused = refused && self.vacated_for(name).is_empty();
         let Some(entry) = self.entries.get_mut(name) else { return };
         // Its other addresses are tried soon.
         let refused =

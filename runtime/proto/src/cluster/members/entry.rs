@@ -1,5 +1,6 @@
 //! The table entry of one member, and the gossip row it is updated from.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,8 @@ pub(super) struct Entry {
     pub(super) sparse: bool,
     /// Remote address of its latest connection.
     pub(super) last_addr: Option<SocketAddr>,
+    /// The address that it had before it moved.
+    pub(super) former_addr: Option<SocketAddr>,
     /// Address at which another member last reported a connection to it.
     pub(super) reported_addr: Option<(SocketAddr, Instant)>,
     /// Whether a node of this name has been connected to this one.
@@ -67,6 +70,7 @@ impl Entry {
             hidden: false,
             sparse: false,
             last_addr: None,
+            former_addr: None,
             reported_addr: None,
             is_verified: false,
             source: None,
@@ -98,6 +102,11 @@ impl Entry {
             }
         }
         all
+    }
+
+    /// Whether it is lost, and another member is connected at its last address.
+    pub(super) fn is_displaced(&self, occupied: &BTreeSet<SocketAddr>) -> bool {
+        self.connection.is_none() && self.last_addr.is_some_and(|addr| occupied.contains(&addr))
     }
 
     /// Whether it votes on confirmed names.

@@ -131,12 +131,13 @@ impl Members {
         (entry.newer_start, entry.reported_addr) = (None, None);
         (entry.wanted, entry.retry_after, entry.dial_not_before) = (None, None, None);
         let has_moved = before.is_some() && before != entry.last_addr;
-        self.set_due(&id.name, None);
-        if let (true, Some(before)) = (has_moved, before) {
+        if has_moved {
+            entry.former_addr = before;
             // Members that lost it may not find it at its announced addresses.
             self.announce(&id.name, &id.name, now);
-            self.displaced(addr, before, now);
+            self.dial_displaced(now);
         }
+        self.set_due(&id.name, None);
     }
 
     /// Removes a client whose connection ended. Returns `false` for a member.

@@ -1,15 +1,17 @@
 //! Counts what a message between two nodes costs: `path [--workers N] [--connections N] [--in-flight N] [--messages N]
-//! [--near-ms MS]`.
+//! [--near-ms MS] [--by-pid 1] [--grants N]`.
 //!
 //! A node exchanges messages by name with one or more others in the same process. The program prints allocations and datagrams
 //! per one-way message. `scripts/path-cost` also runs it under callgrind and strace, each with two numbers of messages, so that
 //! the difference excludes start and end. These tools make round trips up to fifty times as long, so `--near-ms` raises the
-//! limit below which a connection counts as near.
+//! limit below which a connection counts as near. With `--grants`, all nodes have an ACL of that many grants, of which
+//! the last one matches.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use regatta::cluster::Acl;
 use regatta::{ClusterNode, Identity, Limits, Runtime};
 use regatta_harness::load::allocation::{Counting, allocations};
 use tokio::sync::Notify;
@@ -26,11 +28,21 @@ struct Arguments {
     in_flight: u64,
     messages: u64,
     near_ms: u64,
+    by_pid: bool,
+    grants: u64,
 }
 
 impl Arguments {
     fn read() -> Result<Self, String> {
-        let mut read = Self { workers: 0, connections: 1, in_flight: 64, messages: 200_000, near_ms: 1_000 };
+        let mut read = Self {
+            workers: 0,
+            connections: 1,
+            in_flight: 64,
+            messages: 200_000,
+            near_ms: 1_000,
+            by_pid: false,
+            grants: 0,
+        };
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
             let value = words.next().ok_or_else(|| format!("{word}: a number is missing"))?;
@@ -41,9 +53,11 @@ impl Arguments {
                 "--in-flight" => read.in_flight = number,
                 "--messages" => read.messages = number,
                 "--near-ms" => read.near_ms = number,
+                "--by-pid" => read.by_pid = number > 0,
+                "--grants" => read.grants = number,
                 _ => {
                     return Err(format!(
-                        "{word}: one of --workers (0: single-threaded) --connections --in-flight --messages --near-ms"
+                        "{word}: one of --workers (0: single-threaded) --connections --in-flight --messages --near-ms --by-pid --grants"
                     ));
                 }
             }
@@ -65,18 +79,42 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Starts process `own` on `node`, which counts messages and returns each to process `name` of `peer`.
-fn start_echo(node: &ClusterNode, own: &str, peer: String, name: String, received: Arc<Received>) {
+fn start_echo(
+    node: &ClusterNode,
+    own: &str,
+    (peer, name): (ClusterNode, String),
+    by_pid: bool,
+    received: Arc<Received>,
+) {
     let sends = node.clone();
     let process = node.runtime().spawn(move |mut context| async move {
+        let (peer_name, mut pid) = (peer.name(), None);
         while let Some(message) = context.recv().await.message() {
             received.add_one();
+            let sent = if by_pid {
+                context
+                    .send(
+                        *pid.get_or_insert_with(|| peer.runtime().whereis(&name).expect("it runs")),
+                        message,
+                    )
+                    .await
+            } else {
+                sends.send(peer_name, &name, &message).await
+            };
             // An error means that the measurement is over and the peer has shut down.
-            if sends.send(&peer, &name, &message).await.is_err() {
+            if sent.is_err() {
                 break;
             }
         }
     });
     node.runtime().register(own, process.pid()).expect("the name is free");
+}
+
+fn acl(grants: u64) -> Acl {
+    let targets =
+        (1..grants).map(|number| format!("'other-{number}/*'")).chain(["['near-*', 'far-*']".to_owned()]);
+    let grant = |target| format!("[[grant]]\npeer = '*'\nverb = 'send'\ntarget = {target}\n");
+    targets.map(grant).collect::<String>().parse().expect("an ACL")
 }
 
 /// Counts messages up to a total.
@@ -99,7 +137,7 @@ impl Received {
 }
 
 async fn measure(arguments: Arguments) -> Result<(), String> {
-    let Arguments { connections, in_flight, messages, near_ms, .. } = arguments;
+    let Arguments { connections, in_flight, messages, near_ms, by_pid, grants, .. } = arguments;
     let limits = Limits { near_rtt: Duration::from_millis(near_ms), ..Limits::default() };
     let identity = Identity::generate().map_err(|error| error.to_string())?;
     let bind = |name: String| {
@@ -121,10 +159,13 @@ async fn measure(arguments: Arguments) -> Result<(), String> {
         fars.push(far);
     }
     for pair in 0..in_flight {
-        let connection = pair % connections;
+        let far = &fars[(pair % connections) as usize];
         let (ours, theirs) = (format!("near-{pair}"), format!("far-{pair}"));
-        start_echo(&near, &ours, format!("far-{connection}"), theirs.clone(), received.clone());
-        start_echo(&fars[connection as usize], &theirs, "near".to_owned(), ours, ignored.clone());
+        start_echo(&near, &ours, (far.clone(), theirs.clone()), by_pid, received.clone());
+        start_echo(far, &theirs, (near.clone(), ours), by_pid, ignored.clone());
+    }
+    if grants > 0 {
+        fars.iter().chain([&near]).for_each(|node| node.set_acl(acl(grants)));
     }
     let counts = || {
         let theirs: u64 = fars.iter().map(|far| far.stats().datagrams_sent).sum();

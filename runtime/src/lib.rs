@@ -37,6 +37,9 @@ pub use clock::{Clock, SystemClock, Timer};
 #[cfg(feature = "generate")]
 pub use cluster::ClusterCa;
 pub use cluster::{ClusterClient, ClusterNode, Identity, RemoteNode, SpawnRemote};
+#[cfg(feature = "hostile")]
+#[doc(hidden)]
+pub use regatta_proto::hostile;
 pub use regatta_proto::id::{Incarnation, Name, NodeId, NodeName, ParseIdError, Pid, Reference};
 pub use regatta_proto::limits::Limits;
 #[cfg(feature = "planted")]

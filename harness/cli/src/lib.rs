@@ -1,8 +1,10 @@
 //! The command `regatta`: one file per verb.
 //!
 //! `run`, `check`, `replay` and `shrink` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
-//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates.
+//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
+//! `acl` checks access rights.
 
+mod acl;
 mod bench;
 mod ca;
 mod gate;
@@ -33,6 +35,7 @@ enum Verb {
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
     Ca(ca::CaArgs),
+    Acl(acl::AclArgs),
 }
 
 /// Runs the command line `arguments`, whose first is the name of the program, and returns the exit code.
@@ -49,6 +52,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
             Verb::Ca(ca) => return ca.run(terminal),
+            Verb::Acl(acl) => return acl.run(terminal),
         };
         result.unwrap_or_else(|error| output::fail(&error, terminal))
     })

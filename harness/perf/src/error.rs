@@ -35,7 +35,7 @@ impl Error {
     pub const fn exit_code(&self) -> u8 {
         match self {
             Self::Discover(_) | Self::Usage(_) => exit::USAGE,
-            Self::Scenario(_) => exit::BAD_SCENARIO,
+            Self::Scenario(_) => exit::BAD_FILE,
             Self::Trial(TrialError::Interrupted) => exit::INTERRUPTED,
             Self::Trial(_) => exit::UNSUPPORTED,
             Self::Io(_) => exit::INTERNAL,

@@ -13,8 +13,8 @@ pub const INVALID: u8 = 2;
 pub const REGRESSION: u8 = 3;
 /// The command line is wrong.
 pub const USAGE: u8 = 64;
-/// A scenario file is wrong.
-pub const BAD_SCENARIO: u8 = 65;
+/// A scenario file, or another input file, is wrong.
+pub const BAD_FILE: u8 = 65;
 /// The chosen world cannot do what a scenario asks of it.
 pub const UNSUPPORTED: u8 = 69;
 /// The harness itself failed; the scenario is neither met nor unmet.
@@ -25,7 +25,7 @@ pub const INTERRUPTED: u8 = 130;
 /// Every code, the one that matters most first: after an interruption the rest is unknown, a broken harness hides every
 /// outcome, and a failure hides what could not be judged.
 const PRIORITY: [u8; 8] =
-    [INTERRUPTED, INTERNAL, BAD_SCENARIO, EXPECTATION_FAILED, REGRESSION, INVALID, UNSUPPORTED, PASS];
+    [INTERRUPTED, INTERNAL, BAD_FILE, EXPECTATION_FAILED, REGRESSION, INVALID, UNSUPPORTED, PASS];
 
 /// The code that stands for all of `codes`: the first of 130, 70, 65, 1, 3, 2, 69 and 0 that occurs among them.
 ///
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn the_worst_code_speaks_for_all_whatever_the_order() {
-        let ascending = [PASS, UNSUPPORTED, INVALID, REGRESSION, EXPECTATION_FAILED, BAD_SCENARIO, INTERNAL];
+        let ascending = [PASS, UNSUPPORTED, INVALID, REGRESSION, EXPECTATION_FAILED, BAD_FILE, INTERNAL];
         for (index, &expected) in ascending.iter().enumerate() {
             assert_eq!(combine(ascending[..=index].iter().copied()), expected);
             assert_eq!(combine(ascending[..=index].iter().rev().copied()), expected);

@@ -240,7 +240,7 @@ impl Inbox {
                 if self.ended_monitors.contains(&reference) {
                     self.tally.lock().uninvited += 1;
                 }
-                if !matches!(reason, ExitReason::NoConnection | ExitReason::NoProc) {
+                if !matches!(reason, ExitReason::NoConnection | ExitReason::NoProc | ExitReason::Denied) {
                     self.senders.entry(pid).and_modify(|sequence| sequence.has_ended = true);
                 }
                 self.shared.notified(me, pid, "monitor", &reason, Some(reference));
@@ -259,8 +259,9 @@ impl Inbox {
 
     /// Verifies, counts and records a message. Does a [job](Kind::Job) at once.
     async fn verify(&mut self, bytes: Bytes) -> Option<Message> {
+        let is_hostile = bytes.starts_with(regatta::hostile::BODY_START);
         let Some(message) = Message::read(bytes) else {
-            self.tally.lock().corrupt += 1;
+            self.tally.lock().corrupt += u64::from(!is_hostile);
             return None;
         };
         match message.kind {

@@ -207,6 +207,7 @@ impl SharedState {
 /// A reason as conditions write it: a text is itself, and a byte that is not UTF-8 is written as `\xff`.
 pub(super) fn reason_text(reason: &ExitReason) -> String {
     match reason {
+        ExitReason::Denied => "denied".to_owned(),
         ExitReason::NoProc => "noproc".to_owned(),
         ExitReason::NoConnection => "noconnection".to_owned(),
         ExitReason::Panic(text) => format!("panic: {text}"),

@@ -48,6 +48,6 @@ impl Check {
             return Ok(exit::PASS);
         }
         writeln!(terminal.out, "{} in {bad} of {all}", plural(mistakes, "mistake"));
-        Ok(exit::BAD_SCENARIO)
+        Ok(exit::BAD_FILE)
     }
 }

@@ -141,7 +141,7 @@ impl Run {
         if !wrong.is_empty() {
             let count = plural(wrong.len(), "scenario file");
             writeln!(terminal.err, "error: {count} with the mistakes above could not be run");
-            codes.push(exit::BAD_SCENARIO);
+            codes.push(exit::BAD_FILE);
         }
         if reports.len() < jobs.len() {
             codes.push(exit::INTERRUPTED);

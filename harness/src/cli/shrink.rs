@@ -92,7 +92,7 @@ impl Shrink {
             return Ok((kept.scenario, seed, planted.or(kept.manifest.planted)));
         }
         let cells = regatta_scenario::load(&self.what, vocabulary)
-            .map_err(|wrong| Failure { code: exit::BAD_SCENARIO, message: wrong.render(false) })?;
+            .map_err(|wrong| Failure { code: exit::BAD_FILE, message: wrong.render(false) })?;
         let all: Vec<String> = cells.iter().map(Scenario::full_title).collect();
         let filter = self.filter.as_deref().unwrap_or_default();
         let mut chosen = cells.into_iter().filter(|cell| cell.full_title().contains(filter));

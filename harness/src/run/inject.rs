@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
@@ -14,6 +15,9 @@ use super::session::{Session, finding};
 use crate::fault::network::{Key, Pairs, Rule};
 use crate::history::EventKind;
 use crate::world::{NodeCommand, NodeError, index_of};
+
+/// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
+const EXPIRES_AFTER: Duration = Duration::from_secs(2);
 
 /// Starts and ends the faults of a run.
 pub(super) struct FaultInjector {
@@ -79,7 +83,9 @@ impl FaultInjector {
                 cluster.start_fault(node, NodeCommand::Clock { offset_ms, drift }).await
             }
             NodeFault::Rebind => cluster.rebind(node).await,
-            NodeFault::Expire | NodeFault::Revoke => Err(NodeError::new("this fault is not supported yet")),
+            NodeFault::Expire => cluster.renew(node, Some(EXPIRES_AFTER)).await,
+            NodeFault::Revoke => cluster.revoke(node).await,
+            NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
         }
     }
 
@@ -100,11 +106,13 @@ impl FaultInjector {
                 NodeFault::Pause if runs => cluster.pause(node, false).await?,
                 NodeFault::Crash if !runs => cluster.start(node).await?,
                 NodeFault::CpuHog if runs => {
-                    cluster.end_fault(node, NodeCommand::Hog { on: false }).await?;
+                    cluster.tell(node, NodeCommand::Hog { on: false }).await?;
                 }
                 NodeFault::Clock { .. } if runs => {
-                    cluster.end_fault(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
+                    cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
                 }
+                NodeFault::Expire | NodeFault::Revoke => cluster.renew(node, None).await?,
+                NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await?,
                 _ => {}
             }
         }

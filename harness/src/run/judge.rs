@@ -99,7 +99,10 @@ pub(super) fn judge_always(session: &Session) {
         }
     }
     let views = session.cluster.views();
-    let losses = views.values().map(|view| view.counted.connections_down + view.counted.messages_dropped);
+    let losses = views
+        .values()
+        .map(|view| &view.counted)
+        .map(|counted| counted.connections_down + counted.messages_dropped + counted.requests_denied);
     if session.cluster.ended() + losses.sum::<u64>() == 0 && !session.has_findings() {
         for (label, counts) in received.iter().filter(|(_, counts)| counts.gaps > 0) {
             let message = format!(

@@ -87,6 +87,7 @@ fn node(described: &Node, view: Option<&NodeView>, label: impl Fn(Pid) -> String
         ("groups", map(groups)),
         ("processes", list(processes)),
         ("handshakes_refused", number(counted.handshakes_refused)),
+        ("requests_denied", number(counted.requests_denied)),
         ("messages_dropped", number(counted.messages_dropped)),
     ])
 }

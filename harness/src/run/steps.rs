@@ -136,7 +136,19 @@ impl ScenarioRunner {
                 return self.attach(from.as_deref(), to, query, expect).await;
             }
             Action::Barrier => self.barrier().await,
-            other => return Err(format!("{other:?} is not supported yet").into()),
+            Action::Rotate(nodes) => {
+                for node in nodes {
+                    cluster.renew(node, None).await?;
+                }
+            }
+            Action::Revoke(nodes) => {
+                for node in nodes {
+                    cluster.revoke(node).await?;
+                }
+            }
+            Action::Sleep(_) | Action::Load(_) | Action::Await { .. } | Action::Snapshot(_) => {
+                unreachable!("done by `step`")
+            }
         }
         Ok(OK)
     }

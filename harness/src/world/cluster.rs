@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -13,7 +14,7 @@ use regatta_scenario::model::Connect;
 use super::backend::{Backend, Capture, NodeHandle, NodeLaunch};
 use super::command::NodeCommand;
 use super::context::RunContext;
-use super::error::{Cause, NodeError};
+use super::error::{Cause, NodeError, StartError};
 use super::identities::Identities;
 use super::tasks::Task;
 use super::view::NodeView;
@@ -31,6 +32,8 @@ pub(crate) struct Cluster {
 
 struct State {
     identities: Identities,
+    /// Identities for running nodes. A paused node reads its folder late.
+    identity_folders: Vec<tempfile::TempDir>,
     running: BTreeMap<String, Running>,
     /// The nodes in the order of their first start: a node dials those that started before it.
     started: Vec<String>,
@@ -64,7 +67,8 @@ impl Cluster {
         let rules = own_rules(&scenario.network, |name| index_of(scenario, name));
         let locks = scenario.nodes.iter().map(|node| (node.name.clone(), tokio::sync::Mutex::default()));
         let state = State {
-            identities: Identities::new(context.settings.seed),
+            identities: Identities::new(context.clone()),
+            identity_folders: Vec::new(),
             running: BTreeMap::new(),
             started: Vec::new(),
             launches: BTreeMap::new(),
@@ -169,10 +173,7 @@ impl Cluster {
     fn prepare(&self, index: NodeIndex) -> Result<(NodeLaunch, Identity), NodeError> {
         let node = &self.context.scenario.nodes[index];
         let mut state = self.state.lock();
-        let trust = &self.context.scenario.trust[&node.trust];
-        let identity = state.identities.of(node, trust, self.context.clock.unix_us());
-        let identity =
-            identity.map_err(|error| wrong_state(&node.name, &format!("gets no identity: {error}")))?;
+        let identity = state.identities.of(&node.name).map_err(no_identity(&node.name))?;
         let launches = state.launches.entry(index).or_default();
         let before = std::mem::replace(launches, *launches + 1);
         let last = state.network.addresses.iter().rev().find(|(_, node)| *node == index);
@@ -263,12 +264,11 @@ impl Cluster {
         self.unpaused(name)?.ask(command).await
     }
 
-    /// Lets a node carry out the end of a fault. A paused node does so when it goes on, and is not waited
-    /// for. A fault ends with its node.
+    /// Lets a node carry out a command if it runs. A paused node does so when it goes on, and is not waited for.
     ///
     /// # Errors
     /// If the node fails to.
-    pub(crate) async fn end_fault(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
+    pub(crate) async fn tell(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
         let Ok(node) = self.running(name) else { return Ok(()) };
         let ended = node.handle.ask::<()>(command);
@@ -295,6 +295,44 @@ impl Cluster {
         }
         self.send_network().await;
         Ok(())
+    }
+
+    /// Gives a node a new certificate, with its usual validity unless `valid_for` is given.
+    ///
+    /// # Errors
+    /// If it has a shared key, or refuses the certificate.
+    pub(crate) async fn renew(&self, name: &str, valid_for: Option<Duration>) -> Result<(), NodeError> {
+        self.state.lock().identities.issue(name, valid_for).map_err(no_identity(name))?;
+        self.send_identity(name).await
+    }
+
+    /// Revokes the certificates of a node, and tells all other nodes.
+    ///
+    /// # Errors
+    /// If it has a shared key.
+    pub(crate) async fn revoke(&self, name: &str) -> Result<(), NodeError> {
+        let revoked = self.state.lock().identities.revoke(name);
+        revoked.map_err(|error| wrong_state(name, &format!("cannot be revoked: {error}")))?;
+        for other in self.nodes().iter().filter(|other| other.name != name) {
+            self.send_identity(&other.name).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a node load its current identity, if it runs and that has not expired.
+    async fn send_identity(&self, name: &str) -> Result<(), NodeError> {
+        let folder = tempfile::Builder::new().prefix("regatta-").tempdir().map_err(NodeError::new)?;
+        let command = NodeCommand::Identity { folder: folder.path().to_owned() };
+        {
+            let mut state = self.state.lock();
+            let identity = state.identities.of(name).map_err(no_identity(name))?;
+            if identity.check(state.identities.now()).is_err() {
+                return Ok(());
+            }
+            identity.save(&folder).map_err(NodeError::new)?;
+            state.identity_folders.push(folder);
+        }
+        self.tell(name, command).await
     }
 
     /// Nodes that have ended so far.
@@ -387,6 +425,10 @@ impl Cluster {
 /// A node is not in the state that an operation needs or leads to.
 fn wrong_state(name: &str, state: &str) -> NodeError {
     NodeError::new(format!("node `{name}` {state}"))
+}
+
+fn no_identity(name: &str) -> impl FnOnce(StartError) -> NodeError {
+    move |error| wrong_state(name, &format!("gets no identity: {error}"))
 }
 
 fn add_counts(all: &mut BTreeMap<Key, Counts>, more: impl IntoIterator<Item = (Key, Counts)>) {

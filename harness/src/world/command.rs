@@ -2,6 +2,7 @@
 //! between two.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use regatta::Pid;
@@ -62,6 +63,10 @@ pub(crate) enum NodeCommand {
     Rebind,
     /// Keep every worker busy, or stop doing so.
     Hog { on: bool },
+    /// Send frames with random content to all peers, or stop doing so.
+    Hostile { on: bool },
+    /// Load the identity in this folder.
+    Identity { folder: PathBuf },
     /// Set the wall clock off.
     Clock { offset_ms: i64, drift: f64 },
     /// Shut down gracefully. Replies what was left, a `Vec<String>`.

@@ -109,6 +109,9 @@ pub(super) fn node_builder(
     if let Trust::Issued { claims: Some(name), .. } = &context.scenario.trust[&node.trust] {
         builder = builder.announce(name);
     }
+    if let Some(acl) = &node.acl {
+        builder = builder.acl(acl.clone());
+    }
     if context.settings.records {
         builder = builder.key_log(context.keys.clone());
     }

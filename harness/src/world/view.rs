@@ -49,6 +49,8 @@ pub(crate) struct Counted {
     pub(crate) connections_down: u64,
     /// Dials to it that failed.
     pub(crate) handshakes_refused: u64,
+    /// Requests of peers that it denied.
+    pub(crate) requests_denied: u64,
     /// Messages that it dropped.
     pub(crate) messages_dropped: u64,
     /// Groups and their members, sorted by name. A process is listed as often as it has joined.
@@ -154,6 +156,7 @@ impl Counted {
             nodes_down: stats.nodes_down,
             connections_down: stats.connections_down,
             handshakes_refused: stats.handshakes_refused,
+            requests_denied: stats.requests_denied,
             messages_dropped: stats.signals_dropped
                 + stats.datagrams_dropped
                 + runtime.refused_full

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+use crate::access::{Denial, Principal};
 use crate::connection::budget::SendBudget;
 use crate::connection::close::DisconnectReason;
 use crate::id::{Name, NodeId, NodeName, Pid, Reference};
@@ -39,6 +40,18 @@ pub trait Host {
 
     /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.
     fn wall_ms(&self) -> u64;
+
+    /// Whether a local process has a name that `matches`.
+    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool;
+
+    /// A number that changes whenever a live process loses a name.
+    fn names_epoch(&self) -> u64;
+
+    /// The factory of a local process, if `peer` has spawned it.
+    fn factory_of(&self, serial: u64, peer: &Principal) -> Option<Name>;
+
+    /// The live processes that `peer` has spawned here, plus its requests that have no reply yet.
+    fn children(&self, peer: &Principal) -> usize;
 }
 
 /// Why a dial made no connection. Nothing that was meant for the connection has been sent.
@@ -239,10 +252,24 @@ pub enum Event {
     PeerRejected {
         /// The peer's address.
         addr: SocketAddr,
+        /// The kind of cause, as the audit log names it.
+        reason: &'static str,
         /// Why it was rejected, by either end.
         detail: String,
         /// What an operator can do about it.
         remedy: Option<&'static str>,
+    },
+    /// A request of a peer was refused, for lack of a right or because of a limit.
+    Denied(Denial),
+    /// The sender of a denied signal waits for this answer. Queue it with
+    /// [`Outgoing::signal`](crate::connection::outgoing::Outgoing::signal).
+    SignalDenied {
+        /// Serial of the local process that the signal was for; 0 if it was sent to a name.
+        target: u64,
+        /// The process that sent it.
+        sender: Pid,
+        /// The answer.
+        answer: Signal,
     },
     /// A connection whose queue was full accepts messages again.
     Writable {
@@ -326,6 +353,8 @@ pub enum Event {
         caller: Pid,
         /// The request.
         request: SpawnRequest,
+        /// The peer, if it may spawn. Otherwise the refusal to reply with.
+        admitted: Result<Principal, SpawnRefusal>,
     },
     /// A message arrived whose sender wants an acknowledgement. Reply with
     /// [`Outgoing::ack`](crate::connection::outgoing::Outgoing::ack).

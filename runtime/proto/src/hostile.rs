@@ -16,6 +16,9 @@ use crate::wire::control::{self, ControlBody};
 use crate::wire::frame::{self, BulkKind};
 use crate::wire::heartbeat::{Heartbeat, ProbeReply};
 
+/// The start of every body, so that a test can tell it from a damaged message of an honest process.
+pub const BODY_START: &[u8] = b"hostile";
+
 /// The source of the content. Equal seeds and engines produce equal frames.
 #[derive(Debug)]
 pub struct Hostile {
@@ -107,7 +110,7 @@ impl Hostile {
     fn frame(&mut self) -> BytesMut {
         let (mut out, name) = (BytesMut::new(), self.name());
         let (from, to, number) = (self.number(), self.number(), self.number());
-        let body = Bytes::from(self.some(|this| this.random.u8(..)));
+        let body = Bytes::from([BODY_START, &self.some(|this| this.random.u8(..))].concat());
         let target = [TargetRef::Serial(to), TargetRef::Name(name.as_str()), TargetRef::Group(name.as_str())]
             [self.random.usize(..3)];
         match self.random.u8(..16) {
@@ -122,6 +125,7 @@ impl Hostile {
                     factory: name,
                     register: self.some(Self::name).pop(),
                     link: self.random.bool(),
+                    bound: self.random.bool(),
                     monitor: self.number().checked_sub(1).map(Reference::from_raw),
                     deadline: Duration::from_millis(self.number()),
                     args: body,

@@ -70,6 +70,7 @@ enum Reason {
     NoProc,
     Panic(String),
     Custom(Vec<u8>),
+    Denied,
 }
 
 impl Serialize for ExitReason {
@@ -80,6 +81,7 @@ impl Serialize for ExitReason {
             Self::Shutdown => Reason::Shutdown,
             Self::NoConnection => Reason::NoConnection,
             Self::NoProc => Reason::NoProc,
+            Self::Denied => Reason::Denied,
             Self::Panic(text) => Reason::Panic(text.to_string()),
             Self::Custom(payload) => Reason::Custom(payload.to_vec()),
         };
@@ -95,6 +97,7 @@ impl<'de> Deserialize<'de> for ExitReason {
             Reason::Shutdown => Self::Shutdown,
             Reason::NoConnection => Self::NoConnection,
             Reason::NoProc => Self::NoProc,
+            Reason::Denied => Self::Denied,
             Reason::Panic(text) => Self::Panic(text.into()),
             Reason::Custom(payload) => Self::Custom(payload.into()),
         })

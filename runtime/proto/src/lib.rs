@@ -21,11 +21,12 @@ macro_rules! planted {
     };
 }
 
+pub mod access;
 pub(crate) mod cluster;
 pub mod connection;
 pub mod engine;
 pub mod host;
-#[cfg(feature = "testing")]
+#[cfg(feature = "hostile")]
 pub mod hostile;
 pub mod id;
 mod id_serde;

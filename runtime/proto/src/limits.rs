@@ -72,8 +72,8 @@ pub struct Limits {
     /// How long a peer with unfinished large bodies may send no signal data at all. Default 30 s.
     pub reassembly_timeout: Duration,
     /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, and
-    /// queues above their high-water marks. Above it, the connection that holds the most is closed.
-    /// Default 1 GiB.
+    /// queues above their high-water marks. Above it, the certificate that holds the most loses its largest
+    /// connection. Default 1 GiB.
     pub held_bytes_max: usize,
     /// High-water mark of a connection's queue: above it, senders wait. Default 4 MiB.
     pub queue_bytes_high: usize,
@@ -132,7 +132,7 @@ pub struct Limits {
     pub watches_per_connection_max: usize,
     /// Known other nodes, connected or not. Default 4,096.
     pub members_max: usize,
-    /// Connected clients. One certificate is enough for any number of them. Default 1,024.
+    /// Connected clients that use the same certificate. Default 1,024.
     pub clients_max: usize,
     /// Global names and group memberships of one peer, together; each join counts. Default 262,144.
     pub names_per_peer_max: usize,

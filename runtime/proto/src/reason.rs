@@ -20,6 +20,8 @@ pub enum ExitReason {
     Panic(Arc<str>),
     /// A reason defined by the program.
     Custom(Arc<[u8]>),
+    /// Its node has denied the link or monitor. The process may be running, or may not exist.
+    Denied,
 }
 
 impl ExitReason {
@@ -30,6 +32,16 @@ impl ExitReason {
     #[must_use]
     pub fn custom(payload: impl AsRef<[u8]>) -> Self {
         Self::Custom(payload.as_ref().into())
+    }
+
+    /// The length of its text or payload, in bytes.
+    #[must_use]
+    pub fn payload_len(&self) -> usize {
+        match self {
+            Self::Panic(text) => text.len(),
+            Self::Custom(payload) => payload.len(),
+            _ => 0,
+        }
     }
 
     /// Cuts the text or payload to at most `max` bytes.
@@ -56,6 +68,7 @@ impl fmt::Display for ExitReason {
             Self::Shutdown => f.write_str("shutdown"),
             Self::NoConnection => f.write_str("no connection"),
             Self::NoProc => f.write_str("no process"),
+            Self::Denied => f.write_str("denied"),
             Self::Panic(text) => write!(f, "panic: {}", text.escape_debug()),
             Self::Custom(payload) => {
                 f.write_str("custom: ")?;

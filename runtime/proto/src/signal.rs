@@ -113,6 +113,10 @@ pub enum ReplyError {
     NoProc,
     /// The reply could not be encoded, or was too large.
     BadReply,
+    /// The caller's node has no right to call the process.
+    Denied,
+    /// The caller's node has exceeded its rate limit.
+    Limited,
 }
 
 /// A [`Target`] with borrowed names, as it stands in a frame.
@@ -135,4 +139,6 @@ pub enum Delivery {
     NoProc,
     /// The receiver's mailbox is full and rejects messages.
     MailboxFull,
+    /// The sender's node has no right to send to the process.
+    Denied,
 }

@@ -18,6 +18,8 @@ pub struct SpawnRequest {
     pub register: Option<Name>,
     /// Whether to link the child to the caller before it starts.
     pub link: bool,
+    /// Whether the child is killed when the connection ends.
+    pub bound: bool,
     /// The caller's monitor on the child, set before it starts.
     pub monitor: Option<Reference>,
     /// How long the caller waits for the reply, counted from when the request was queued.
@@ -29,12 +31,15 @@ pub struct SpawnRequest {
 /// Why a remote spawn started no process.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SpawnRefusal {
-    /// There is no factory of this name, or the caller may not use it. The reply does not tell which.
-    #[error("no such factory, or no permission to use it")]
+    /// There is no factory of this name.
+    #[error("no such factory")]
     NoFactory,
-    /// The factory already runs as many processes as it may.
-    #[error("the factory has reached its limit of processes")]
-    Busy,
+    /// The caller's node has no right to use the factory, or to register the name. The factory may not exist.
+    #[error("access denied")]
+    Denied,
+    /// The caller's node has exceeded its rate of spawns, or its quota of processes.
+    #[error("the rate limit or the quota of processes is exceeded; try again later")]
+    Limited,
     /// The factory rejected its arguments.
     #[error("the factory rejected its arguments: {0}")]
     BadArgs(String),

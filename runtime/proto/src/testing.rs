@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 
+use crate::access::Principal;
 use crate::connection::outgoing::Outgoing;
 use crate::engine::{Engine, EngineConfig};
 use crate::host::{ConnectError, Event, Host, NodeChange, PeerConnectionId};
-use crate::id::{NodeId, Pid};
+use crate::id::{Name, NodeId, Pid};
 use crate::signal::{Delivery, Signal, Target, TargetRef};
 
 /// A host that records everything.
@@ -22,6 +23,8 @@ pub struct RecordingHost {
     pub delivered: Vec<(Pid, Target, Signal)>,
     /// Serials of processes that do not exist here. Signals to them are recorded as well.
     pub missing: BTreeSet<u64>,
+    /// The names of processes, by serial.
+    pub names: BTreeMap<u64, String>,
     /// Every event, in order.
     pub events: Vec<Event>,
     /// State changes of other nodes as this node sees them, in order, with the elapsed time.
@@ -50,6 +53,22 @@ impl Host for RecordingHost {
 
     fn wall_ms(&self) -> u64 {
         u64::try_from(self.elapsed.as_millis()).expect("a test does not take that long")
+    }
+
+    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool {
+        self.names.get(&serial).map(String::as_str).is_some_and(matches)
+    }
+
+    fn names_epoch(&self) -> u64 {
+        0
+    }
+
+    fn factory_of(&self, _: u64, _: &Principal) -> Option<Name> {
+        None
+    }
+
+    fn children(&self, _: &Principal) -> usize {
+        0
     }
 }
 

@@ -15,6 +15,7 @@ use rustc_hash::FxHashMap;
 
 use super::cell::ProcessCell;
 use super::context::Context;
+use super::runtime::Runtime;
 use crate::sync::RwLock;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
@@ -82,6 +83,13 @@ impl Aliases {
         let released: Vec<_> = held.iter().filter_map(|serial| aliases.remove(serial)).collect();
         drop(aliases);
         drop(released);
+    }
+}
+
+impl Runtime {
+    /// The serial of the process that has this alias. Any other serial is returned as it is.
+    pub(crate) fn resolve_alias(&self, serial: u64) -> u64 {
+        self.inner.aliases.table.read().get(&serial).map_or(serial, |alias| alias.owner.serial())
     }
 }
 

@@ -400,10 +400,20 @@ impl State {
         }
     }
 
-    /// Puts a signal into the mailbox, whatever its limits.
+    /// Puts a signal into the mailbox, whatever its limits. Ends the process if peers have sent it too many.
     pub(crate) fn push_signal(&mut self, cell: &Arc<ProcessCell>, signal: Received) -> Wakeup {
         if let Phase::Ended(_) = self.phase {
             return Wakeup::None;
+        }
+        let bytes = signal.bytes_from_peer(cell.runtime.incarnation());
+        if bytes > 0 {
+            let (pushed, max) = (self.mailbox.pushed(), self.mailbox.peer_signal_bytes_max());
+            let unread = self
+                .relations_mut()
+                .map(|my| my.peer_signals.get_or_insert_default().add(bytes, pushed, &cell.own.handled));
+            if unread > Some(max) {
+                return self.stop(cell, ExitReason::custom(OVERFLOW));
+            }
         }
         self.mailbox.push_signal(signal);
         self.arrived(cell)

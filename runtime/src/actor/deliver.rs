@@ -77,6 +77,14 @@ impl Runtime {
         }
     }
 
+    /// Answers a signal that the node has denied. A link that the local process has made itself stays.
+    pub(crate) fn answer_denied(&self, target: u64, sender: Pid, answer: Signal) {
+        let is_linked = || self.inner.table.find(target).is_some_and(|cell| links::has(&cell, sender));
+        if !(matches!(answer, Signal::LinkExit(_)) && is_linked()) {
+            self.signal(target, sender, answer);
+        }
+    }
+
     /// Delivers a notification of the node to a local process.
     pub(crate) fn notify(&self, pid: Pid, what: Received) {
         if let Some(cell) = self.local(pid) {

@@ -32,6 +32,13 @@ pub enum SendError {
         /// The limit in bytes.
         max: usize,
     },
+    /// This node has no right to send to the receiver, which may not exist. Only calls and acknowledged messages
+    /// report this; the receiver's node drops other messages.
+    #[error("access denied by the receiver's node")]
+    Denied,
+    /// This node has exceeded the rate of calls that the receiver's node allows it. A later call may succeed.
+    #[error("the rate limit of the receiver's node is exceeded; try again later")]
+    Limited,
     /// The name is not valid: it must have 1 to 255 bytes and no control characters.
     #[error("invalid name: use 1 to 255 bytes without control characters")]
     BadName,

@@ -42,7 +42,10 @@ pub enum OverflowPolicy {
     ExitReceiver,
 }
 
-/// The limits of a mailbox. Exits and `Down`s are accepted above them.
+/// The limits of a mailbox. Exits, `Down`s and notifications are accepted above them.
+///
+/// Other nodes can cause exits and notifications at will. If a process leaves 64 MiB of those unread, or `bytes_max` if
+/// that is more, it ends with the custom reason `mailbox overflow`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MailboxLimits {
     /// Maximum number of entries. Default 1,000,000.
@@ -127,6 +130,26 @@ impl Handled {
     }
 }
 
+/// The unread exits and notifications that peers have caused.
+#[derive(Debug, Default)]
+pub(super) struct PeerSignals {
+    /// For each, the number of entries that were pushed before it, and its bytes.
+    unread: VecDeque<(u64, u64)>,
+    bytes: u64,
+}
+
+impl PeerSignals {
+    /// Adds one after `pushed` entries. Returns the bytes of all.
+    pub(super) fn add(&mut self, bytes: u64, pushed: u64, handled: &Handled) -> u64 {
+        while let Some((_, read)) = self.unread.pop_front_if(|(before, _)| *before < handled.count()) {
+            self.bytes -= read;
+        }
+        self.unread.push_back((pushed, bytes));
+        self.bytes += bytes;
+        self.bytes
+    }
+}
+
 /// The inbox. It is under the cell's lock.
 #[derive(Debug)]
 pub(crate) struct Mailbox {
@@ -168,6 +191,10 @@ impl Mailbox {
             self.handled = handled.count();
         }
         self.pushed - self.handled < PACKET_SLICES_MAX
+    }
+
+    pub(super) fn peer_signal_bytes_max(&self) -> u64 {
+        self.limits.bytes_max.max(MailboxLimits::default().bytes_max)
     }
 
     pub(crate) fn policy(&self) -> OverflowPolicy {

@@ -1,7 +1,7 @@
 //! What a process can receive.
 
 use bytes::Bytes;
-use regatta_proto::id::{Name, Pid, Reference};
+use regatta_proto::id::{Incarnation, Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::registry::FencingToken;
 
@@ -64,6 +64,24 @@ pub enum Received {
 }
 
 impl Received {
+    /// The memory that it holds, if another node than `here` can cause any number of its kind. Otherwise 0.
+    pub(super) fn bytes_from_peer(&self, here: Incarnation) -> u64 {
+        let (cause, bytes) = match self {
+            Self::Exit { from, reason } => (Some(from), reason.payload_len()),
+            Self::NameConflict { name, other, .. } => (Some(other), name.as_str().len()),
+            Self::GroupJoined { pids, .. } | Self::GroupLeft { pids, .. } => {
+                (pids.first(), size_of_val(&pids[..]))
+            }
+            Self::Message(_) | Self::Down { .. } | Self::NameLost { .. } => return 0,
+        };
+        // Besides its box, there is its place in the queue.
+        if cause.is_some_and(|pid| pid.incarnation() != here) {
+            (2 * size_of::<Self>() + bytes) as u64
+        } else {
+            0
+        }
+    }
+
     /// The message, if this is one.
     #[must_use]
     pub fn message(self) -> Option<Bytes> {

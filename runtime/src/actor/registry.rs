@@ -14,11 +14,14 @@ use super::cell::ProcessCell;
 use super::error::RegisterError;
 use super::runtime::Runtime;
 use crate::sync::RwLock;
+use crate::sync::atomic::{AtomicU64, Ordering};
 
 /// The names of one runtime.
 #[derive(Default)]
 pub(crate) struct Registry {
     names: RwLock<HashMap<Name, Arc<ProcessCell>, RandomState>>,
+    /// Counts the names that were unregistered.
+    epoch: AtomicU64,
 }
 
 impl Registry {
@@ -51,6 +54,7 @@ impl Registry {
         if let Some(my) = cell.lock().relations_if_any() {
             my.names.remove(name);
         }
+        self.epoch.fetch_add(1, Ordering::Release);
         let entry = names.remove(name);
         drop(names);
         drop(entry);
@@ -95,6 +99,20 @@ impl Runtime {
     #[must_use]
     pub fn whereis(&self, name: impl AsRef<str>) -> Option<Pid> {
         self.inner.registry.find(name.as_ref()).filter(|cell| cell.is_alive()).map(|cell| cell.pid())
+    }
+
+    /// Whether the process with this serial or alias has a name that `matches`.
+    pub(crate) fn has_name(&self, serial: u64, mut matches: impl FnMut(&str) -> bool) -> bool {
+        let Some(cell) = self.inner.table.find(self.resolve_alias(serial)) else {
+            return false;
+        };
+        cell.lock().relations_if_any().is_some_and(|my| my.names.iter().any(|name| matches(name.as_str())))
+    }
+
+    /// A number that changes whenever a live process loses a name.
+    #[inline]
+    pub(crate) fn names_epoch(&self) -> u64 {
+        self.inner.registry.epoch.load(Ordering::Acquire)
     }
 
     /// All names and their processes, in the order of the names.

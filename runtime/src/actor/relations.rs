@@ -7,6 +7,7 @@ use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 
 use super::group_table::Grouped;
+use super::mailbox::PeerSignals;
 
 /// The relations of a live process.
 #[derive(Default)]
@@ -23,6 +24,7 @@ pub(crate) struct Relations {
     pub(crate) aliases: BTreeSet<u64>,
     /// The groups that it is a member of, and those that it monitors.
     pub(crate) grouped: Option<Box<Grouped>>,
+    pub(super) peer_signals: Option<Box<PeerSignals>>,
     pub(crate) label: Option<Arc<str>>,
     /// Its parent, if that is on another node.
     pub(crate) parent: Option<Pid>,

@@ -94,6 +94,9 @@ impl Core {
             engine.query(now, peer.connection, call, &query, self.call_timeout, host);
         });
         match outcome.await.unwrap_or(Err(CallError::ConnectionLost))? {
+            CallOutcome::Queried(QueryReply { kind: Some(QueryReplyKind::Denied(denied)) }) => {
+                Err(if denied.limited { AttachError::Limited } else { AttachError::Denied })
+            }
             CallOutcome::Queried(answer) => Ok((peer.peer.incarnation, answer)),
             CallOutcome::Spawned(_) | CallOutcome::Delivery(_) => Err(AttachError::BadReply),
         }

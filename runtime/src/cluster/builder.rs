@@ -1,6 +1,7 @@
 //! Configures and starts a node.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -14,6 +15,7 @@ use rustls::{KeyLog, NoKeyLog};
 use tokio::runtime::Handle;
 use tracing::Instrument as _;
 
+use super::access::{Acl, AuditLog, read_acl};
 use super::core::Core;
 use super::discovery::{self, Discovery};
 use super::driven::DrivenNode;
@@ -35,6 +37,9 @@ pub struct ClusterNodeBuilder {
     name: String,
     runtime: Runtime,
     identity: Identity,
+    acl: Option<Acl>,
+    acl_file: Option<PathBuf>,
+    audit: Option<AuditLog>,
     limits: Limits,
     membership: MembershipConfig,
     spin: Option<Duration>,
@@ -54,6 +59,9 @@ impl ClusterNodeBuilder {
             name,
             runtime,
             identity,
+            acl: None,
+            acl_file: None,
+            audit: None,
             limits: Limits::default(),
             membership: MembershipConfig::default(),
             spin: None,
@@ -77,6 +85,32 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Sets what peers may do on this node; everything else is denied. Without an ACL, they may do all that their
+    /// kind of certificate allows. [`ClusterNode::set_acl`] replaces it later.
+    #[must_use]
+    pub fn acl(mut self, acl: Acl) -> Self {
+        (self.acl, self.acl_file) = (Some(acl), None);
+        self
+    }
+
+    /// Reads the [`acl`](Self::acl) from a file, and again within a second of each change.
+    ///
+    /// The node does not start if the file is missing or invalid. If that happens later, the node logs it and keeps
+    /// the ACL that it has.
+    #[must_use]
+    pub fn acl_file(mut self, path: impl Into<PathBuf>) -> Self {
+        let path = path.into();
+        self.acl_file = Some(std::path::absolute(&path).unwrap_or(path));
+        self
+    }
+
+    /// Writes the requests and handshakes that the node refuses to an audit log.
+    #[must_use]
+    pub fn audit(mut self, log: AuditLog) -> Self {
+        self.audit = Some(log);
         self
     }
 
@@ -231,6 +265,7 @@ impl ClusterNodeBuilder {
         if let Some(current) = folder.as_mut().and_then(FolderWatch::start) {
             self.identity = current;
         }
+        let acl = self.acl_file.as_ref().map(read_acl).transpose()?.or(self.acl.take());
         let name = self.node_name()?;
         self.identity
             .check(SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us()))?;
@@ -255,12 +290,17 @@ impl ClusterNodeBuilder {
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !socket.may_fragment(),
         });
-        let core = Core::new(id, runtime.clone(), engine, addr, advertised, credentials);
+        let core = Core::new(id, runtime.clone(), engine, addr, advertised, credentials, self.audit);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }
         tracing::info!(node = %core.id.name, incarnation = %core.id.incarnation, %addr, "node started");
         core.check_certificate(runtime.clock().now());
+        if let Some(acl) = &acl {
+            core.set_acl(acl.clone());
+        } else if !core.id.is_client() {
+            tracing::info!(node = %core.id.name, "no ACL: every member may use all processes and factories of this node");
+        }
         if identity.is_shared() {
             tracing::warn!(
                 node = %core.id.name,
@@ -282,7 +322,10 @@ impl ClusterNodeBuilder {
         }
         runtime.run(driver.instrument(span.clone()));
         if let Some(folder) = folder {
-            runtime.run(reload::watch(&core, folder).instrument(span.clone()));
+            runtime.run(reload::watch_identity(&core, folder).instrument(span.clone()));
+        }
+        if let Some(path) = self.acl_file {
+            runtime.run(reload::watch_acl(&core, path, acl).instrument(span.clone()));
         }
         if let Some(Search(discovery)) = self.discovery {
             runtime.run(discovery::Search::new(&core, discovery).run().instrument(span));

@@ -45,7 +45,7 @@ fn list(errors: &[(SocketAddr, ConnectError)]) -> String {
 /// It connects to all members, as a node does, and dials lost ones again. Members never dial a client, so it
 /// needs no address that they can reach. Any identity of the cluster will do, also that of a running node,
 /// and any number of clients can use the same one. With that of an [operator](super::Role::Operator), a program
-/// can only be a client.
+/// can only be a client, and can only observe: nodes deny its messages, calls and spawns.
 ///
 /// Its [`runtime`](Self::runtime) offers everything that works by pid or with a
 /// [`ServerRef`](crate::ServerRef): calls, links, monitors, groups, and processes of the client's own.

@@ -25,6 +25,7 @@ use regatta_proto::wire::control::Query;
 use rustc_hash::FxHashMap;
 use tokio::sync::{oneshot, watch};
 
+use super::access::{AuditLog, Children, Principal};
 use super::conflict::Resolvers;
 use super::driven::Batch;
 use super::events::Events;
@@ -42,7 +43,7 @@ use crate::actor::{Runtime, SendError, current, foreign};
 #[derive(Debug)]
 pub(crate) enum Work {
     /// Run a factory for a peer.
-    Spawn { connection: PeerConnectionId, caller: Pid, request: SpawnRequest },
+    Spawn { connection: PeerConnectionId, spawner: Principal, caller: Pid, request: SpawnRequest },
     /// Answer a peer's query.
     AnswerQuery { connection: PeerConnectionId, stream: u64, query: Query },
     /// A local process lost a global name.
@@ -73,6 +74,7 @@ pub(crate) struct Core {
     pub(crate) runtime: Runtime,
     pub(crate) peers: Peers,
     pub(crate) factories: Factories,
+    pub(super) children: Mutex<Children>,
     /// Global names as this node sees them, readable without the engine's lock.
     pub(crate) names: RwLock<NameTable>,
     /// Resolvers of name conflicts, by the local process that holds the name.
@@ -95,6 +97,9 @@ pub(crate) struct Core {
     pub(crate) call_timeout: Duration,
     /// Limits the log lines about refused connections.
     pub(crate) rejections: Mutex<LogLimit>,
+    /// Limits the log lines about denied requests.
+    pub(super) denials: Mutex<LogLimit>,
+    pub(super) audit: Option<AuditLog>,
     /// The node's identity. Replaced only under the engine's lock.
     pub(super) credentials: Mutex<NodeCredentials>,
     /// When the node's certificate expires.
@@ -135,6 +140,7 @@ impl Core {
         addr: SocketAddr,
         advertised: Vec<SocketAddr>,
         credentials: NodeCredentials,
+        audit: Option<AuditLog>,
     ) -> Arc<Self> {
         let is_sparse = engine.is_sparse();
         Arc::new(Self {
@@ -142,6 +148,7 @@ impl Core {
             runtime,
             peers: Peers::default(),
             factories: Factories::default(),
+            children: Mutex::default(),
             names: RwLock::default(),
             resolvers: Resolvers::default(),
             dials: Mutex::default(),
@@ -154,6 +161,8 @@ impl Core {
             calls_max: engine.limits().calls_max,
             call_timeout: engine.limits().call_timeout,
             rejections: Mutex::default(),
+            denials: Mutex::default(),
+            audit,
             expiry: Mutex::new(Expiry::new(credentials.identity().validity())),
             credentials: Mutex::new(credentials),
             engine: Mutex::new(engine),
@@ -224,7 +233,9 @@ impl Core {
     pub(super) fn perform(&self, work: Vec<Work>) {
         for item in work {
             match item {
-                Work::Spawn { connection, caller, request } => self.run_factory(connection, caller, &request),
+                Work::Spawn { connection, spawner, caller, request } => {
+                    self.run_factory(connection, &spawner, caller, &request);
+                }
                 Work::AnswerQuery { connection, stream, query } => {
                     let answer = self.answer_to(&query);
                     self.with_engine(|_, engine, _| engine.reply(connection, stream, &answer));

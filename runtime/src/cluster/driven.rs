@@ -97,6 +97,7 @@ impl Driven for DrivenNode {
             let mut resolvers = Vec::new();
             for serial in batch.ended.drain(..) {
                 engine.process_ended(now, serial, host);
+                core.children.lock().remove(serial);
                 resolvers.extend(core.resolvers.take(serial));
             }
             resolvers

@@ -10,6 +10,7 @@ use thiserror::Error;
 
 pub use regatta_proto::host::ConnectError;
 
+use super::access::AclFileError;
 use super::trust::CertificateError;
 use crate::actor::SendError;
 use crate::supervisor::Restart;
@@ -40,6 +41,9 @@ pub enum BindError {
     /// The node's certificate has expired or is revoked, or its CA is not among the node's roots.
     #[error("{0}; start the node with a valid certificate")]
     Certificate(#[from] CertificateError),
+    /// The file of the ACL cannot be used.
+    #[error(transparent)]
+    Acl(#[from] AclFileError),
     /// TLS cannot use the identity.
     #[error("the identity cannot be used: {0}")]
     Tls(String),
@@ -185,6 +189,12 @@ pub enum AttachError {
     /// [`Limits::calls_max`](crate::Limits::calls_max) calls are pending.
     #[error("too many calls to other nodes are pending")]
     TooManyCalls,
+    /// The node's ACL does not grant `attach:observe` to this certificate.
+    #[error("access denied: the node's ACL must grant `attach:observe`")]
+    Denied,
+    /// This certificate has exceeded the rate of queries that the node allows it.
+    #[error("the node's rate limit for queries is exceeded; try again later")]
+    Limited,
     /// The node refused, with this text.
     #[error("the node refused: {0}")]
     Refused(String),

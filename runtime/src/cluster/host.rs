@@ -2,13 +2,15 @@
 
 use std::time::Instant;
 
+use regatta_proto::access::{Denial, Principal};
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::host::{Event, Host, PeerConnectionId};
-use regatta_proto::id::Pid;
+use regatta_proto::id::{Name, Pid};
 use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 
+use super::access::Refusal;
 use super::core::{Core, Work};
 use super::events::NodeEvent;
 use super::outbox::Outbox;
@@ -40,6 +42,20 @@ impl<'a> NodeHost<'a> {
     fn rejected(&self, what: std::fmt::Arguments<'_>, remedy: &str) {
         if let Some(left_out) = self.core.rejections.lock().admit(self.now) {
             tracing::warn!(node = %self.core.id.name, remedy, left_out, "{what}");
+        }
+    }
+
+    fn denied(&self, denial: &Denial) {
+        if let Some(left_out) = self.core.denials.lock().admit(self.now) {
+            let Denial { peer, verb, target, reason, .. } = denial;
+            tracing::warn!(node = %self.core.id.name, left_out, "denied `{verb}` on {target:?} to {peer}: {reason}");
+        }
+        self.audit(&Refusal::Request(denial));
+    }
+
+    fn audit(&self, refusal: &Refusal<'_>) {
+        if let Some(log) = &self.core.audit {
+            log.record(&self.core.id.name, &**self.core.runtime.clock(), refusal);
         }
     }
 
@@ -76,6 +92,24 @@ impl Host for NodeHost<'_> {
     fn wall_ms(&self) -> u64 {
         self.core.runtime.clock().unix_us() / 1_000
     }
+
+    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool {
+        self.core.runtime.has_name(serial, matches)
+    }
+
+    #[inline]
+    fn names_epoch(&self) -> u64 {
+        self.core.runtime.names_epoch()
+    }
+
+    fn factory_of(&self, serial: u64, peer: &Principal) -> Option<Name> {
+        let serial = self.core.runtime.resolve_alias(serial);
+        self.core.children.lock().factory_of(serial, peer)
+    }
+
+    fn children(&self, peer: &Principal) -> usize {
+        self.core.children.lock().count(peer)
+    }
 }
 
 impl NodeHost<'_> {
@@ -99,6 +133,7 @@ impl NodeHost<'_> {
                 tracing::info!(%node, %peer, generation, %cause, "connection down");
                 let left = core.peers.down(connection).and_then(|peer| peer.close());
                 self.abandoned.extend(left.map(|outgoing| (connection, outgoing)));
+                core.kill_bound(connection);
                 self.changed();
             }
             Event::NodeChanged { node, change } => {
@@ -121,7 +156,12 @@ impl NodeHost<'_> {
                 }
                 self.changed();
             }
-            Event::PeerRejected { addr, detail, remedy } => {
+            Event::Denied(denial) => self.denied(&denial),
+            Event::SignalDenied { target, sender, answer } => {
+                core.runtime.answer_denied(target, sender, answer);
+            }
+            Event::PeerRejected { addr, reason, detail, remedy } => {
+                self.audit(&Refusal::Handshake { addr, reason, detail: &detail });
                 let what = format_args!("a connection from {addr} was not accepted: {detail}");
                 self.rejected(what, remedy.unwrap_or("none is needed if this is rare"));
                 self.changed();
@@ -162,8 +202,12 @@ impl NodeHost<'_> {
             Event::ConfirmationLost { name, serial, token, policy } => {
                 self.work.push(Work::NameUnconfirmed { name, serial, token, policy });
             }
-            Event::SpawnRequested { connection, caller, request } => {
-                self.work.push(Work::Spawn { connection, caller, request });
+            Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) } => {
+                core.children.lock().reserve(&spawner);
+                self.work.push(Work::Spawn { connection, spawner, caller, request });
+            }
+            Event::SpawnRequested { connection, caller, request, admitted: Err(refusal) } => {
+                core.reply_to_spawn(connection, caller, &request, Err(refusal));
             }
             Event::AckRequested { connection, call, delivery } => {
                 if let Some(peer) = core.peers.by_connection(connection) {

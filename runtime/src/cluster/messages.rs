@@ -121,6 +121,13 @@ impl ClusterNode {
         outbox.ready().await;
         core.send_by_name(&outbox, name, payload)
     }
+
+    /// Sends each peer a frame with random content, to test them.
+    #[cfg(feature = "hostile")]
+    #[doc(hidden)]
+    pub fn send_hostile(&self, hostile: &mut crate::hostile::Hostile) {
+        self.core().with_engine(|_, engine, _| hostile.send(engine));
+    }
 }
 
 impl Core {
@@ -174,6 +181,7 @@ impl Core {
             CallOutcome::Delivery(Delivery::Delivered) => Ok(()),
             CallOutcome::Delivery(Delivery::NoProc) => Err(SendError::NoProc.into()),
             CallOutcome::Delivery(Delivery::MailboxFull) => Err(SendError::MailboxFull.into()),
+            CallOutcome::Delivery(Delivery::Denied) => Err(SendError::Denied.into()),
             // The peer acknowledged something else: nothing is known about this message.
             _ => Err(AckError::ConnectionLost),
         }

@@ -43,6 +43,11 @@ impl ClusterNode {
                 node.handshakes_refused,
                 "Peers refused during the handshake",
             ),
+            (
+                "regatta_requests_denied_total",
+                node.requests_denied,
+                "Requests of peers that were denied or limited",
+            ),
             ("regatta_connections_up_total", node.connections_up, "Connections that were established"),
             ("regatta_connections_down_total", node.connections_down, "Connections that ended"),
             (

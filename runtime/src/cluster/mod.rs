@@ -11,13 +11,14 @@
 //! | `confirmed`, `unique` | global names that a majority confirms, and cluster singletons |
 //! | `spawn`, `remote_child` | processes on other nodes, also as children of a supervisor |
 //! | `attach` | asks other nodes for their processes and identities |
-//! | `reload` | replaces the identity of a running node |
+//! | `reload` | replaces the identity or the ACL of a running node |
 //! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
 //! | `discovery`, `events` | finds the first nodes to connect to; reports which come and go |
 //! | `metrics` | counters and gauges for exporters |
 //! | `error` | why these operations fail |
 //! | `builder` | configures and starts a node |
 //! | `trust` | who a node is, and which peers it accepts |
+//! | `access` | what those peers may do, and the audit log |
 //!
 //! Inside a node:
 //!
@@ -31,14 +32,17 @@
 //! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
 //! | `name_table` | global names as the node sees them, with a digest |
 //! | `expiry` | warns before the node's certificate expires |
+//! | `debounce` | tells when watched files have changed |
 //! | `log_limit` | limits how fast strangers can fill the log |
 
+mod access;
 mod attach;
 mod builder;
 mod client;
 mod confirmed;
 mod conflict;
 mod core;
+mod debounce;
 mod dialing;
 mod discovery;
 mod driven;
@@ -61,6 +65,10 @@ mod spawn;
 mod trust;
 mod unique;
 
+pub use access::{
+    Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal,
+    UnknownVerb, Verb, read_acl,
+};
 pub use attach::RemoteProcess;
 pub use builder::ClusterNodeBuilder;
 pub use client::{ClientError, ClusterClient};

@@ -1,15 +1,18 @@
-//! Replaces the identity of a running node, on request or when its files change.
+//! Replaces the identity or the ACL of a running node, on request or when their files change.
 
 use std::future::{Future, poll_fn};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::access::{Acl, read_acl};
 use super::core::{Core, Life};
+use super::debounce::Debounce;
 use super::expiry::Expiry;
 use super::node::ClusterNode;
 use super::trust::{FolderWatch, Identity, SetIdentityError};
 
-/// Time between two reads of an identity's files. A change takes effect at the second read.
+/// Time between two reads of the files. A change takes effect at the second read.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 impl ClusterNode {
@@ -30,9 +33,22 @@ impl ClusterNode {
     pub fn set_identity(&self, identity: &Identity) -> Result<(), SetIdentityError> {
         self.core().set_identity(identity)
     }
+
+    /// Replaces the node's ACL, or sets its first one. It applies to the next request of every peer.
+    ///
+    /// Global names and group memberships that a peer may no longer have are removed from this node's view at once.
+    /// Those that it may now have appear within 2 s. Links, monitors and spawned processes stay.
+    pub fn set_acl(&self, acl: Acl) {
+        self.core().set_acl(acl);
+    }
 }
 
 impl Core {
+    pub(super) fn set_acl(&self, acl: Acl) {
+        self.with_engine(|_, engine, host| engine.set_acl(acl, host));
+        tracing::info!(node = %self.id.name, "ACL loaded");
+    }
+
     pub(super) fn identity(&self) -> Identity {
         self.credentials.lock().identity().clone()
     }
@@ -54,14 +70,65 @@ impl Core {
     }
 }
 
-/// Reloads the node's identity whenever its files change, until the node shuts down.
-pub(super) fn watch(core: &Arc<Core>, mut folder: FolderWatch) -> impl Future<Output = ()> + use<> {
+/// Reloads the node's identity whenever its files change.
+pub(super) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl Future<Output = ()> + use<> {
+    let dir = folder.dir.clone();
+    // An identity that was refused is tried again: this node's clock may be behind.
+    let mut pending = None;
+    poll_files(
+        core,
+        move || folder.poll(),
+        move |core, change| {
+            let is_new = change.is_some();
+            let error = match change.or(pending.take().map(Ok)) {
+                None => return,
+                Some(Err(error)) => error.to_string(),
+                Some(Ok(identity)) => {
+                    let Err(error) = core.set_identity(&identity) else { return };
+                    pending = Some(identity);
+                    error.to_string()
+                }
+            };
+            if is_new {
+                let (node, dir) = (&core.id.name, dir.display());
+                let remedy = "copy all files of this node from the CA again, and check the clock";
+                tracing::warn!(%node, %dir, error, remedy, "the identity was not reloaded; the node keeps its current one");
+            }
+        },
+    )
+}
+
+/// Reloads the node's ACL whenever its file changes.
+pub(super) fn watch_acl(
+    core: &Arc<Core>,
+    path: PathBuf,
+    in_use: Option<Acl>,
+) -> impl Future<Output = ()> + use<> {
+    let mut changes = Debounce::new(in_use);
+    poll_files(
+        core,
+        move || changes.poll(read_acl(&path)),
+        |core, change| match change {
+            None => {}
+            Some(Ok(acl)) => core.set_acl(acl),
+            Some(Err(error)) => {
+                tracing::warn!(node = %core.id.name, %error, "the ACL was not reloaded; the node keeps its current one");
+            }
+        },
+    )
+}
+
+/// Calls `read` regularly on a thread that may block, and `apply` with its result, until the node shuts down.
+fn poll_files<T, R, A>(core: &Arc<Core>, mut read: R, mut apply: A) -> impl Future<Output = ()> + use<T, R, A>
+where
+    T: Send + 'static,
+    R: FnMut() -> T + Send + 'static,
+    A: FnMut(&Core, T),
+{
     let (mut life, clock) = (core.life.subscribe(), core.runtime.clock().clone());
     let core = Arc::downgrade(core);
     async move {
         let mut timer = clock.timer();
-        // An identity that was refused is tried again: this node's clock may be behind.
-        let mut pending = None;
         loop {
             timer.set(clock.now() + POLL_INTERVAL);
             tokio::select! {
@@ -69,24 +136,10 @@ pub(super) fn watch(core: &Arc<Core>, mut folder: FolderWatch) -> impl Future<Ou
                 _ = life.wait_for(|life| *life > Life::Running) => return,
                 () = poll_fn(|cx| timer.poll(cx)) => {}
             }
-            let polled = tokio::task::spawn_blocking(move || (folder.poll(), folder)).await;
-            let (Ok((change, returned)), Some(core)) = (polled, core.upgrade()) else { return };
-            folder = returned;
-            let is_new = change.is_some();
-            let error = match change.or(pending.take().map(Ok)) {
-                None => continue,
-                Some(Err(error)) => error.to_string(),
-                Some(Ok(identity)) => {
-                    let Err(error) = core.set_identity(&identity) else { continue };
-                    pending = Some(identity);
-                    error.to_string()
-                }
-            };
-            if is_new {
-                let (node, dir) = (&core.id.name, folder.dir.display());
-                let remedy = "copy all files of this node from the CA again, and check the clock";
-                tracing::warn!(%node, %dir, error, remedy, "the identity was not reloaded; the node keeps its current one");
-            }
+            let polled = tokio::task::spawn_blocking(move || (read(), read)).await;
+            let (Ok((result, returned)), Some(core)) = (polled, core.upgrade()) else { return };
+            read = returned;
+            apply(&core, result);
         }
     }
 }

@@ -9,11 +9,13 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use regatta_proto::host::{CallError, CallOutcome, PeerConnectionId};
 use regatta_proto::id::{Name, Pid, Reference};
+use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
 use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 
+use super::access::{Child, Principal};
 use super::conflict::OnConflict;
 use super::core::{CallResult, Core};
 use super::error::SpawnError;
@@ -30,6 +32,9 @@ pub struct SpawnRemote {
     pub link: bool,
     /// Monitors the child from the calling process. Ignored outside of a process. Default `false`.
     pub monitor: bool,
+    /// Binds the child to the connection: its node kills it when the connection to this node ends. Unlike a link, this
+    /// cannot be trapped, and outlasts the calling process. Default `false`.
+    pub bound: bool,
     /// Registers the child under this global name before it runs. Default `None`.
     pub register: Option<String>,
     /// How long the call may take. Default: [`Limits::call_timeout`](crate::Limits::call_timeout), 5 s.
@@ -136,6 +141,7 @@ impl Core {
             factory: Name::new(factory).map_err(SendError::from)?,
             register: options.register.map(Name::new).transpose().map_err(SendError::from)?,
             link: options.link && caller != 0,
+            bound: options.bound,
             monitor,
             deadline: within.saturating_sub(begun.elapsed()),
             args: args.into(),
@@ -196,34 +202,64 @@ impl Core {
     }
 
     /// Runs a factory for a peer and replies.
-    pub(crate) fn run_factory(&self, connection: PeerConnectionId, caller: Pid, request: &SpawnRequest) {
-        let Some(peer) = self.peers.by_connection(connection) else { return };
-        let started = self.start(caller, request);
-        let (child, result) = match started {
-            Ok(child) => (child.serial(), Ok(())),
-            Err(refusal) => (0, Err(refusal)),
-        };
-        // If the connection is lost, the caller's side of links and monitors has been undone with it. This
-        // undoes the child's.
-        let answered =
-            self.answer(&peer, |outgoing| Ok(outgoing.spawn_reply(child, caller, request, &result)));
-        if child != 0 {
-            if answered.is_err() && request.link {
-                let pid = Pid::new(self.id.incarnation, child);
-                let gone = Signal::LinkExit(regatta_proto::reason::ExitReason::NoConnection);
-                let _ = self.runtime.deliver(caller, pid.serial(), gone);
+    pub(crate) fn run_factory(
+        &self,
+        connection: PeerConnectionId,
+        spawner: &Principal,
+        caller: Pid,
+        request: &SpawnRequest,
+    ) {
+        let bound_to = request.bound.then_some(connection);
+        let entry = Child { spawner: spawner.clone(), factory: request.factory.clone(), bound_to };
+        let started =
+            self.peers.by_connection(connection).map(|_| self.start(connection, caller, request, entry));
+        self.children.lock().release(spawner);
+        let Some(started) = started else { return };
+        let is_sent = self.reply_to_spawn(connection, caller, request, started.clone());
+        let Ok(child) = started else { return };
+        // The connection has ended, and with it the caller's side of link and monitor. This undoes the child's.
+        if !is_sent {
+            if request.link {
+                let _ =
+                    self.runtime.deliver(caller, child.serial(), Signal::LinkExit(ExitReason::NoConnection));
             }
-            if answered.is_err()
-                && let Some(reference) = request.monitor
-            {
-                self.runtime.forget_remote_watcher(child, caller, reference);
+            if let Some(reference) = request.monitor {
+                self.runtime.forget_remote_watcher(child.serial(), caller, reference);
             }
-            self.runtime.release(Pid::new(self.id.incarnation, child));
+            self.kill_bound(connection);
+        }
+        self.runtime.release(child);
+    }
+
+    /// Queues the reply to a peer's spawn. Returns `false` if the connection has ended.
+    pub(super) fn reply_to_spawn(
+        &self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: &SpawnRequest,
+        started: Result<Pid, SpawnRefusal>,
+    ) -> bool {
+        let Some(peer) = self.peers.by_connection(connection) else { return false };
+        let (child, result) = (started.as_ref().map_or(0, |child| child.serial()), started.map(drop));
+        self.answer(&peer, |outgoing| Ok(outgoing.spawn_reply(child, caller, request, &result))).is_ok()
+    }
+
+    /// Kills the children that are bound to a connection.
+    pub(super) fn kill_bound(&self, connection: PeerConnectionId) {
+        let bound = self.children.lock().bound_to(connection);
+        for serial in bound {
+            self.runtime.kill(Pid::new(self.id.incarnation, serial));
         }
     }
 
     /// Starts the child with the caller's link, monitor and name. The child is held at its first poll.
-    fn start(&self, caller: Pid, request: &SpawnRequest) -> Result<Pid, SpawnRefusal> {
+    fn start(
+        &self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: &SpawnRequest,
+        entry: Child,
+    ) -> Result<Pid, SpawnRefusal> {
         let factory =
             self.factories.registered.read().get(&request.factory).cloned().ok_or(SpawnRefusal::NoFactory)?;
         let args = Vec::from(request.args.clone());
@@ -231,16 +267,29 @@ impl Core {
         // It may have been replaced in the meantime.
         foreign::discard([factory]);
         let (child, mut held) = made.map_err(|panic| SpawnRefusal::Panicked(panic.to_string()))?;
+        let is_new = held.contains(&child);
         // Other processes that the factory spawned may run at once.
         held.retain(|pid| *pid != child);
         for other in held {
             self.runtime.release(other);
         }
+        if is_new {
+            self.children.lock().insert(child.serial(), entry);
+            if !self.runtime.track(child) {
+                self.children.lock().remove(child.serial());
+            }
+        } else {
+            self.with_engine(|now, engine, host| {
+                engine.check_existing(now, connection, request, child.serial(), host)
+            })?;
+        }
         if let Some(name) = &request.register
             && self.register_global(name.clone(), child, OnConflict::default()).is_err()
         {
-            self.runtime.kill(child);
-            self.runtime.release(child);
+            if is_new {
+                self.runtime.kill(child);
+                self.runtime.release(child);
+            }
             return Err(SpawnRefusal::NameTaken);
         }
         if request.link {

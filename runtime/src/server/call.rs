@@ -335,6 +335,8 @@ fn unanswered(why: ReplyError) -> CallError {
         ReplyError::NoServer => CallError::NoServer,
         ReplyError::MailboxFull => CallError::NotDelivered(SendError::MailboxFull),
         ReplyError::NoProc => CallError::NotDelivered(SendError::NoProc),
+        ReplyError::Denied => CallError::NotDelivered(SendError::Denied),
+        ReplyError::Limited => CallError::NotDelivered(SendError::Limited),
         ReplyError::BadRequest => CallError::BadRequest,
         ReplyError::BadReply => CallError::BadReply,
     }

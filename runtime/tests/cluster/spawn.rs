@@ -90,6 +90,7 @@ fn spawn_watched(
 
 fn watched(register: Option<&str>) -> SpawnRemote {
     SpawnRemote {
+        bound: false,
         link: true,
         monitor: true,
         register: register.map(str::to_owned),

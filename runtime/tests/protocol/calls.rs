@@ -15,6 +15,7 @@ use super::world::{EVENTUALLY, SOON, certified, connect, connected_pair, pid, re
 
 fn request(call: u64) -> SpawnRequest {
     SpawnRequest {
+        bound: false,
         call,
         factory: "worker".parse().expect("a name"),
         register: None,
@@ -31,7 +32,7 @@ fn ask(mesh: &mut Mesh, call: u64) -> (PeerConnectionId, regatta::Pid, SpawnRequ
     mesh.send(0, "b", |out| assert!(out.spawn(1, &wanted).is_ok()));
     let asked = |node: &Node| {
         node.host.events.iter().find_map(|event| match event {
-            Event::SpawnRequested { connection, caller, request } if request.call == call => {
+            Event::SpawnRequested { connection, caller, request, .. } if request.call == call => {
                 Some((*connection, *caller, request.clone()))
             }
             _ => None,

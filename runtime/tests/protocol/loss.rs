@@ -44,6 +44,7 @@ fn entangle(mesh: &mut Mesh) {
     });
     mesh.send(0, "b", |out| {
         let request = SpawnRequest {
+            bound: false,
             call: 100,
             factory: "worker".parse().expect("a name"),
             register: None,

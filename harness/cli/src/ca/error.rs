@@ -2,7 +2,8 @@
 
 use std::io;
 
-use regatta::cluster::{CaDirectoryError, CertificateError, ClientError, IdentityError};
+use regatta::NodeName;
+use regatta::cluster::{CaDirectoryError, CertificateError, ClientError, IdentityError, Principal};
 use thiserror::Error;
 
 #[derive(Debug, Error)]
@@ -17,6 +18,10 @@ pub(super) enum Error {
     Client(#[from] ClientError),
     #[error("cannot look up `{addr}`: {source}; expected a host and a port, such as 10.0.0.7:4000")]
     Address { addr: String, source: io::Error },
+    #[error(
+        "node {node} denies its status; add this to its ACL:\n\n[[grant]]\npeer   = \"{peer}\"\nverb   = \"attach:observe\"\ntarget = \"*\""
+    )]
+    Denied { node: NodeName, peer: Principal },
     #[error("cannot start a client: {0}")]
     Tokio(io::Error),
     #[error("the copy failed for {}; `regatta ca renew --copy COMMAND` copies all files again", .0.join(", "))]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 
-use regatta::cluster::IdentitySummary;
+use regatta::cluster::{AttachError, IdentitySummary};
 use regatta::{ClusterClient, Identity, NodeName};
 
 use super::error::Error;
@@ -23,12 +23,17 @@ pub(super) fn ask(addrs: &[String], operator: &Identity) -> Result<Running, Erro
         let mut queries = tokio::task::JoinSet::new();
         for member in client.members() {
             let (client, name) = (client.clone(), member.id.name);
-            queries
-                .spawn(async move { client.remote_identity(name.as_str()).await.map(|found| (name, found)) });
+            queries.spawn(async move { (client.remote_identity(name.as_str()).await, name) });
         }
-        let running = queries.join_all().await.into_iter().flatten().collect();
+        let replies = queries.join_all().await;
         client.close().await;
-        Ok(running)
+        // One denial is no error: an intruder must not be able to stop a rotation.
+        if let Some((_, node)) = replies.iter().find(|(reply, _)| *reply == Err(AttachError::Denied))
+            && replies.iter().all(|(reply, _)| reply.is_err())
+        {
+            return Err(Error::Denied { node: node.clone(), peer: operator.certificate().principal() });
+        }
+        Ok(replies.into_iter().filter_map(|(reply, name)| Some((name, reply.ok()?))).collect())
     })
 }
 

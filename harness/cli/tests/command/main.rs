@@ -1,5 +1,6 @@
 //! The command `regatta` as its users call it: a process with arguments, files, output and an exit code.
 
+mod acl;
 mod ca;
 mod check;
 mod docs;

@@ -78,6 +78,7 @@ const NODE: Shape = Shape::Record(
         ("connections_down", Shape::Number),
         ("memory_kib", Shape::Number),
         ("handshakes_refused", Shape::Number),
+        ("requests_denied", Shape::Number),
         ("messages_dropped", Shape::Number),
     ],
 );

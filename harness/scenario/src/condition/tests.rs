@@ -20,7 +20,7 @@ fn three_nodes() -> Observation {
             "name": name, "trust": "member", "running": true, "members": members, "connections": [],
             "names": { "svc/echo": "n2" }, "names_count": 1, "names_digest": "d1", "groups": {}, "processes": [],
             "view": "n1 n2; cut: n1/n3", "nodes_down": 1, "connections_down": 0, "memory_kib": 0,
-            "handshakes_refused": 0, "messages_dropped": 0,
+            "handshakes_refused": 0, "requests_denied": 0, "messages_dropped": 0,
         })
     };
     let json = json!({

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use regatta_proto::access::Acl;
+
 use crate::words::words;
 
 /// How a node proves who it is.
@@ -31,6 +33,8 @@ pub struct Node {
     pub group: String,
     /// Its entry of [`Scenario::trust`](crate::Scenario::trust).
     pub trust: String,
+    /// What its peers may do on it; everything if absent.
+    pub acl: Option<Acl>,
     /// When it starts.
     pub start: StartMode,
     /// The nodes that it dials when it starts.

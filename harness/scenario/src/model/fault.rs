@@ -106,17 +106,27 @@ pub enum NodeFault {
         /// How much faster they run, as a share: 0.01 gains 10 ms a second.
         drift: f64,
     },
-    /// Their certificates expire.
+    /// Their certificates expire within three seconds. They get new ones when the fault ends.
     Expire,
-    /// Their certificates are revoked.
+    /// Their certificates are revoked. They get new ones when the fault ends.
     Revoke,
+    /// They send their peers well-formed frames with random content.
+    Hostile,
 }
 
 impl FaultKind {
     /// Whether it can keep nodes from hearing of each other.
     #[must_use]
     pub const fn keeps_apart(&self) -> bool {
-        matches!(self, Self::Partition { .. } | Self::Isolate(_) | Self::Nodes(NodeFault::Pause, _))
+        matches!(
+            self,
+            Self::Partition { .. }
+                | Self::Isolate(_)
+                | Self::Nodes(
+                    NodeFault::Pause | NodeFault::Expire | NodeFault::Revoke | NodeFault::Hostile,
+                    _
+                )
+        )
     }
 
     /// The nodes that something happens to, once they are chosen; empty for a fault of the network.

@@ -69,7 +69,7 @@ pub struct Scenario {
 }
 
 /// Something that a world must be able to do: a choice that the file made, by what it is and its word, such as
-/// `("verb", "rotate")` or `("fault kind", "cpu-hog")`.
+/// `("query", "run")` or `("fault kind", "cpu-hog")`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Capability(pub &'static str, pub &'static str);
 

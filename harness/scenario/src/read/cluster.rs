@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use regatta_proto::access::Acl;
 use regatta_proto::id::NodeName;
 
 use super::choice::Choice;
@@ -46,6 +47,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         name: String::new(),
         group: name.required(),
         trust: f.trust("trust").or("member".to_owned()),
+        acl: acl(f),
         start: f.word("start").or_default(),
         connect: f.nodes_or("connect", "nodes", &words, Connect::To).or(Connect::First),
         pin: f.flag("pin").or(false),
@@ -61,6 +63,14 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         node
     };
     (0..count.unwrap_or(1)).map(one).collect()
+}
+
+fn acl(f: &Fields<'_>) -> Option<Acl> {
+    let text = f
+        .text("acl", "grant = []")
+        .about("What peers may do on the node: the text of an ACL file.")
+        .optional()?;
+    text.parse().map_err(|error| f.report("acl", format!("in this ACL, {error}"), None)).ok()
 }
 
 /// Reports a name that the runtime refuses, or that chooses nodes elsewhere in the file.

@@ -62,6 +62,9 @@ const FAULTS: &[Choice<FaultKind>] = &[
     }),
     Choice::keys("expire", "Expires the certificates of nodes.", |f, key| nodes(f, key, NodeFault::Expire)),
     Choice::keys("revoke", "Revokes the certificates of nodes.", |f, key| nodes(f, key, NodeFault::Revoke)),
+    Choice::keys("hostile", "Makes nodes send frames with random content.", |f, key| {
+        nodes(f, key, NodeFault::Hostile)
+    }),
 ];
 
 /// The largest whole number of a fault.

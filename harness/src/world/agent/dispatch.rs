@@ -3,12 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use regatta::cluster::ConnectError;
-use regatta::{ClusterNode, Pid};
+use regatta::{ClusterNode, Identity, Pid};
 use regatta_scenario::document::Figures;
 use regatta_scenario::model::AttachList;
 use serde_json::Value;
@@ -57,11 +57,13 @@ pub(crate) struct Agent {
     /// What the node's processes start with, but for label and arguments.
     pub(super) setup: Setup,
     clock: Arc<NodeClock>,
-    platform: Arc<dyn NodePlatform>,
+    pub(super) platform: Arc<dyn NodePlatform>,
     /// The slices of loads that have not measured all of them.
     slices: Slices,
     /// Whether the fault `cpu-hog` is active.
     hog: Arc<AtomicBool>,
+    /// Counts the starts and ends of the fault `hostile`.
+    pub(super) hostile_changes: Arc<AtomicU64>,
     calls: Calls,
     checks: Arc<Checks>,
     /// The last view, and the node's count of changes when it was taken.
@@ -107,6 +109,7 @@ impl Agent {
             platform,
             slices: Slices::default(),
             hog: Arc::default(),
+            hostile_changes: Arc::default(),
             calls: Calls::default(),
             checks,
             last: Mutex::default(),
@@ -174,6 +177,14 @@ impl Agent {
             NodeCommand::Hog { on } => {
                 self.hog(on);
                 reply(())
+            }
+            NodeCommand::Hostile { on } => {
+                self.set_hostile(on);
+                reply(())
+            }
+            NodeCommand::Identity { folder } => {
+                let identity = Identity::load(folder).map_err(NodeError::new)?;
+                reply(self.node.set_identity(&identity).map_err(NodeError::new)?)
             }
             NodeCommand::Clock { offset_ms, drift } => {
                 self.clock.set(offset_ms, drift);

@@ -5,6 +5,7 @@
 mod calls;
 mod checks;
 mod dispatch;
+mod hostile;
 mod names;
 mod processes;
 mod traffic;

@@ -45,6 +45,7 @@ impl Agent {
         let options = SpawnRemote {
             link: spawn.link,
             monitor: spawn.monitor,
+            bound: false,
             register: spawn.global,
             deadline: Some(within),
         };

@@ -60,11 +60,6 @@ impl PeerTable {
         self.peers.get(name).and_then(|peer| peer.live)
     }
 
-    /// The peers with a live connection or an answered hello.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = &NodeId> + Clone {
-        self.peers.values().map(|peer| &peer.id)
-    }
-
     /// All live connections, by the peer's name.
     pub(crate) fn live_connections(&self) -> impl Iterator<Item = ConnectionIndex> {
         self.peers.values().filter_map(|peer| peer.live)
@@ -158,7 +153,7 @@ mod tests {
     fn greeted(name: &str, incarnation: u64, certified: bool) -> VerifiedPeer {
         let id =
             NodeId { name: NodeName::new(name).unwrap(), incarnation: Incarnation::from_raw(incarnation) };
-        VerifiedPeer { id, certified, message_bytes_max: 1 }
+        VerifiedPeer { id, principal: crate::access::Principal::Shared, certified, message_bytes_max: 1 }
     }
 
     fn proceed(connected: bool) -> Decision {

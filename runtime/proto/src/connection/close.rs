@@ -47,6 +47,20 @@ impl CloseCode {
         Self::NotHeard,
     ];
 
+    /// The audit log's word for a handshake that this node ends with this code. `None` if the peer is not at fault.
+    pub(crate) const fn rejection_reason(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Shutdown | Self::DuplicateConnection => return None,
+            Self::BadHello => "bad_hello",
+            Self::IdentityMismatch | Self::SelfDial => "wrong_name",
+            Self::Protocol => "protocol",
+            Self::Limit => "limit",
+            Self::HandshakeTimeout | Self::NotHeard => "timeout",
+            Self::Revoked => "revoked",
+            Self::Expired => "expired",
+        })
+    }
+
     /// The code with this number, if it is known.
     #[must_use]
     pub fn from_number(number: u64) -> Option<Self> {

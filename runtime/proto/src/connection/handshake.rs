@@ -4,6 +4,7 @@
 //! there is no such name, and the hello's name is accepted. A client's name follows from its incarnation, so any
 //! certificate of the cluster will do.
 
+use crate::access::Principal;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::id::{ClusterName, Incarnation, LABEL_BYTES_MAX, NodeId, NodeName};
 use crate::wire::control::Hello;
@@ -11,27 +12,12 @@ use crate::wire::control::Hello;
 /// The protocol version that this engine speaks.
 pub const PROTOCOL_VERSION: u32 = 1;
 
-/// What the peer's certificate proves.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PeerIdentity {
-    /// The node's name.
-    Certified(NodeName),
-    /// The name of an operator, which may connect as a client only.
-    Operator(NodeName),
-    /// Only that the peer has the cluster's shared key.
-    Shared,
-}
-
-impl PeerIdentity {
-    pub(crate) fn name(self) -> Option<NodeName> {
-        if let Self::Certified(name) = self { Some(name) } else { None }
-    }
-}
-
 /// A peer whose hello was accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct VerifiedPeer {
-    pub(crate) id: NodeId,
+pub struct VerifiedPeer {
+    /// The node that it has announced.
+    pub id: NodeId,
+    pub(crate) principal: Principal,
     /// Whether a certificate proves the name.
     pub(crate) certified: bool,
     /// The largest message that the peer accepts, in bytes.
@@ -39,9 +25,12 @@ pub(crate) struct VerifiedPeer {
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
-pub(crate) fn verify(
+///
+/// # Errors
+/// The reason to close the connection with.
+pub fn verify(
     hello: &Hello,
-    proven: &PeerIdentity,
+    proven: &Principal,
     me: &NodeId,
     cluster: &ClusterName,
 ) -> Result<VerifiedPeer, CloseReason> {
@@ -66,7 +55,7 @@ pub(crate) fn verify(
     };
     let id = NodeId { name, incarnation: Incarnation::from_raw(hello.incarnation) };
     let (is_client, NodeId { name, incarnation }) = (id.is_client(), &id);
-    if let PeerIdentity::Certified(certified) = proven
+    if let Principal::Node(certified) = proven
         && certified != name
         && !is_client
     {
@@ -75,7 +64,7 @@ pub(crate) fn verify(
             format!("the peer announced \"{name}\", but its certificate says \"{certified}\""),
         );
     }
-    if let PeerIdentity::Operator(operator) = proven
+    if let Principal::Operator(operator) = proven
         && !is_client
     {
         return refuse(
@@ -91,9 +80,9 @@ pub(crate) fn verify(
     if *name == me.name {
         return refuse(CloseCode::IdentityMismatch, format!("both ends are called \"{name}\""));
     }
-    let certified = matches!(proven, PeerIdentity::Certified(_)) && !is_client;
+    let certified = matches!(proven, Principal::Node(_)) && !is_client;
     let message_bytes_max = usize::try_from(hello.message_bytes_max).unwrap_or(usize::MAX);
-    Ok(VerifiedPeer { id, certified, message_bytes_max })
+    Ok(VerifiedPeer { id, principal: proven.clone(), certified, message_bytes_max })
 }
 
 #[cfg(test)]
@@ -116,21 +105,21 @@ mod tests {
         }
     }
 
-    fn verdict(hello: &Hello, proven: &PeerIdentity) -> Result<VerifiedPeer, CloseCode> {
+    fn verdict(hello: &Hello, proven: &Principal) -> Result<VerifiedPeer, CloseCode> {
         verify(hello, proven, &me(), &ClusterName::new("main").unwrap()).map_err(|refusal| refusal.code)
     }
 
     #[test]
     fn a_hello_that_matches_the_certificate_is_accepted() {
-        let proven = PeerIdentity::Certified(NodeName::new("n2").unwrap());
+        let proven = Principal::Node(NodeName::new("n2").unwrap());
         let verified = verdict(&hello(), &proven).expect("welcome");
         assert_eq!((verified.id.to_string().as_str(), verified.certified), ("n2.2", true));
-        assert!(!verdict(&hello(), &PeerIdentity::Shared).expect("welcome").certified);
+        assert!(!verdict(&hello(), &Principal::Shared).expect("welcome").certified);
     }
 
     #[test]
     fn each_invalid_hello_has_its_close_code() {
-        let shared = PeerIdentity::Shared;
+        let shared = Principal::Shared;
         let with = |change: fn(&mut Hello)| {
             let mut hello = hello();
             change(&mut hello);
@@ -142,13 +131,13 @@ mod tests {
         assert_eq!(verdict(&with(|h| h.node = "x".repeat(1 << 20)), &shared), Err(CloseCode::BadHello));
         assert_eq!(verdict(&with(|h| h.incarnation = 1), &shared), Err(CloseCode::SelfDial));
         assert_eq!(verdict(&with(|h| h.node = "n1".into()), &shared), Err(CloseCode::IdentityMismatch));
-        let other = PeerIdentity::Certified(NodeName::new("n3").unwrap());
+        let other = Principal::Node(NodeName::new("n3").unwrap());
         assert_eq!(verdict(&hello(), &other), Err(CloseCode::IdentityMismatch));
     }
 
     #[test]
     fn a_client_needs_no_certificate_of_its_own_name() {
-        let proven = PeerIdentity::Certified(NodeName::new("n1").unwrap());
+        let proven = Principal::Node(NodeName::new("n1").unwrap());
         let client = NodeId::client(Incarnation::from_raw(2));
         let with = |node: &str| Hello { node: node.into(), ..hello() };
         let verified = verdict(&with(client.name.as_str()), &proven).expect("n1's own certificate will do");
@@ -161,7 +150,7 @@ mod tests {
         let mut hello = hello();
         hello.cluster = "a\u{1b}[2J\n".into();
         let refusal =
-            verify(&hello, &PeerIdentity::Shared, &me(), &ClusterName::new("main").unwrap()).unwrap_err();
+            verify(&hello, &Principal::Shared, &me(), &ClusterName::new("main").unwrap()).unwrap_err();
         assert!(!refusal.to_string().chars().any(char::is_control), "{refusal}");
     }
 }

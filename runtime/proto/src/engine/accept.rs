@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quinn_proto::{ConnectionHandle, EndpointEvent, Incoming};
+use quinn_proto::{ConnectionError, ConnectionHandle, EndpointEvent, Incoming};
 
 use super::connection::{Phase, Side};
 use super::state::Engine;
@@ -41,7 +41,7 @@ impl Engine {
         {
             let transmit = self.endpoint.refuse(incoming, &mut response);
             self.stateless.push_back((transmit, response));
-            return self.rejected(addr, "too many half-open connections".to_owned(), None, host);
+            return self.rejected(addr, "limit", "too many half-open connections".to_owned(), None, host);
         }
         let (transport, observer) = transport::config(&self.limits, now);
         let mut server = self.server.clone();
@@ -52,7 +52,7 @@ impl Engine {
             }
             Err(error) => {
                 self.stateless.extend(error.response.map(|transmit| (transmit, response)));
-                self.rejected(addr, error.cause.to_string(), None, host);
+                self.rejected(addr, rejection_reason(&error.cause), error.cause.to_string(), None, host);
             }
         }
     }
@@ -79,18 +79,36 @@ impl Engine {
         // Without a close frame: a closing connection would keep its memory for seconds.
         self.connections[index] = None;
         self.endpoint.handle_event(ConnectionHandle(index), EndpointEvent::drained());
-        self.rejected(addr, "its handshake was slow, and there are too many".to_owned(), None, host);
+        self.rejected(addr, "limit", "its handshake was slow, and there are too many".to_owned(), None, host);
         true
     }
 
     pub(super) fn rejected(
         &mut self,
         addr: SocketAddr,
+        reason: &'static str,
         detail: String,
         remedy: Option<&'static str>,
         host: &mut impl Host,
     ) {
         self.stats.handshakes_refused += 1;
-        host.event(Event::PeerRejected { addr, detail, remedy });
+        host.event(Event::PeerRejected { addr, reason, detail, remedy });
+    }
+}
+
+/// The audit log's word for the error that ended a handshake.
+pub(super) fn rejection_reason(error: &ConnectionError) -> &'static str {
+    match error {
+        // 0x100 plus a TLS alert (RFC 9001, section 4.8).
+        ConnectionError::TransportError(error) => match u64::from(error.code) {
+            0x174 => "no_cert",
+            0x130 => "unknown_ca",
+            0x12c => "revoked",
+            0x12d => "expired",
+            0x12a | 0x12b | 0x12e | 0x133 => "bad_cert",
+            _ => "protocol",
+        },
+        ConnectionError::TimedOut => "timeout",
+        _ => "closed_by_peer",
     }
 }

@@ -15,7 +15,7 @@ use crate::wire::control::ControlBody;
 
 impl Engine {
     /// Replaces the node's credentials. Peers are shown the new certificate, and those that are no longer
-    /// trusted are disconnected.
+    /// trusted are disconnected. Lost members are dialled soon, because one side may have refused the other.
     pub fn set_credentials(&mut self, now: Instant, credentials: Box<dyn Credentials>, host: &mut impl Host) {
         // The key of retry tokens stays, so that handshakes in progress succeed.
         self.server.crypto = credentials.server().crypto;
@@ -24,6 +24,7 @@ impl Engine {
             connection.certificates.check_at_ms = 0;
             connection.certificates.owes_renewal = true;
         }
+        self.members.dial_lost(now);
         self.check_certificates(now, host);
     }
 
@@ -54,12 +55,14 @@ impl PeerConnection {
     ) -> Result<(), CloseReason> {
         let (state, session, side) = (&mut self.certificates, self.quic.crypto_session(), self.quic.side());
         if let Some(offered) = &state.offered
-            && let Ok(expiry_ms) = credentials.check(session, !side, Some(offered))
+            && let Ok(checked) = credentials.check(session, !side, Some(offered))
         {
-            (state.accepted, state.check_at_ms) = (state.offered.take(), expiry_ms);
+            state.accepted = state.offered.take();
+            (state.check_at_ms, self.access.serial) = checked;
         }
         if wall_ms >= state.check_at_ms {
-            state.check_at_ms = credentials.check(session, !side, state.accepted.as_deref())?;
+            (state.check_at_ms, self.access.serial) =
+                credentials.check(session, !side, state.accepted.as_deref())?;
         }
         if std::mem::take(&mut state.owes_renewal) {
             let renewal = credentials.renewal(session, side);

@@ -2,14 +2,15 @@
 
 use std::any::Any;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quinn_proto::crypto::Session;
 use quinn_proto::{ClientConfig, EndpointConfig, ServerConfig, Side};
 
+use crate::access::Principal;
 use crate::cluster::members::{AddressFamilies, MembershipConfig};
 use crate::connection::close::CloseReason;
-use crate::connection::handshake::PeerIdentity;
 use crate::host::PeerConnectionId;
 use crate::id::{ClusterName, NodeId};
 use crate::limits::Limits;
@@ -27,14 +28,18 @@ pub trait Credentials: Send {
     ///
     /// # Errors
     /// A message for operators if the certificate does not name a node of this cluster.
-    fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String>;
+    fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<Principal, String>;
     /// Checks the certificate of the peer at `side` of an established session: `renewal`, or else that of the
-    /// handshake. Returns when it expires, in milliseconds since 1970.
+    /// handshake. Returns when it expires, in milliseconds since 1970, and its serial number.
     ///
     /// # Errors
     /// The certificate is revoked, expired or not trusted, or the renewal is not the peer's.
-    fn check(&self, session: &dyn Session, side: Side, renewal: Option<&Renewal>)
-    -> Result<u64, CloseReason>;
+    fn check(
+        &self,
+        session: &dyn Session,
+        side: Side,
+        renewal: Option<&Renewal>,
+    ) -> Result<(u64, Arc<str>), CloseReason>;
     /// The certificate of this node, which is at `side` of an established session, and the proof of its key.
     fn renewal(&self, session: &dyn Session, side: Side) -> Renewal;
 }
@@ -66,6 +71,8 @@ pub struct NodeStats {
     /// Connections refused before they were established: untrusted certificate, wrong name or version,
     /// timeout, or too many.
     pub handshakes_refused: u64,
+    /// Requests of peers that were refused, for lack of a right or because of a limit in the ACL.
+    pub requests_denied: u64,
     /// Connections established.
     pub connections_up: u64,
     /// Connections ended.

@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, ConnectionError, StreamId};
 use rustc_hash::FxHashMap;
 
+use super::access::PeerAccess;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
@@ -104,6 +105,7 @@ pub(crate) struct PeerConnection {
     /// The peer, once its hello or welcome is verified.
     pub(crate) peer: Option<VerifiedPeer>,
     pub(crate) certificates: Certificates,
+    pub(crate) access: PeerAccess,
     pub(crate) sender: Sender,
     pub(crate) receiver: Receiver,
     pub(crate) control: Deframer,
@@ -174,6 +176,7 @@ impl PeerConnection {
             wanted: None,
             peer: None,
             certificates: Certificates::default(),
+            access: PeerAccess::default(),
             sender: Sender::new(budget),
             receiver: Receiver::new(limits.message_bytes_max, limits.reassembly_bytes_max),
             control: Deframer::default(),

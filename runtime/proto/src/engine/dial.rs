@@ -79,7 +79,8 @@ impl Engine {
         let by = connection.open_by.take().unwrap_or(now);
         connection.close(now, CloseCode::DuplicateConnection, "another connection stays");
         // The peer may have dropped the dial before it introduced itself. Then its certificate tells its name.
-        let proven = || self.credentials.peer(connection.quic.crypto_session().peer_identity()).ok()?.name();
+        let proven =
+            || self.credentials.peer(connection.quic.crypto_session().peer_identity()).ok()?.node_name();
         let peer = connection.peer.as_ref().map(|verified| verified.id.name.clone()).or_else(proven);
         let (side, addr, wanted) = (connection.side, connection.addr, connection.wanted.take());
         if let Some(peer) = &peer {
@@ -99,13 +100,13 @@ impl Engine {
         self.mark_dirty(index);
     }
 
-    /// A connection ended before it was established.
+    /// A connection ended before it was established. `rejection` is the reason for the audit log, if the peer is at fault.
     pub(super) fn open_failed(
         &mut self,
         now: Instant,
         index: ConnectionIndex,
         error: ConnectError,
-        peers_fault: bool,
+        rejection: Option<&'static str>,
         host: &mut impl Host,
     ) {
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
@@ -129,11 +130,11 @@ impl Engine {
                 );
                 self.members.dial_ended(&wanted, no, now);
             }
-            Side::Acceptor if peers_fault => {
+            Side::Acceptor => {
+                let Some(reason) = rejection else { return };
                 let addr = connection.addr;
-                self.rejected(addr, error.to_string(), error.remedy(), host);
+                self.rejected(addr, reason, error.to_string(), error.remedy(), host);
             }
-            Side::Acceptor => {}
         }
     }
 

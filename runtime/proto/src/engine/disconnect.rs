@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use quinn_proto::ConnectionError;
 
+use super::accept::rejection_reason;
 use super::connection::Phase;
 use super::dial::{self, connect_error};
 use super::failures::EndedConnection;
@@ -34,8 +35,9 @@ impl Engine {
             if duplicate {
                 return self.dial_superseded(now, index, host);
             }
+            let rejection = Some(rejection_reason(&reason));
             let error = connect_error(reason, connection.addr);
-            return self.open_failed(now, index, error, true, host);
+            return self.open_failed(now, index, error, rejection, host);
         }
         let cause = match reason {
             ConnectionError::TimedOut => DisconnectReason::Silence,
@@ -95,10 +97,8 @@ impl Engine {
                 (_, Some(refusal)) => dial::refused(refusal, connection.addr),
                 (cause, None) => ConnectError::Lost(cause.to_string()),
             };
-            let peers_fault = goodbye.is_some_and(|refusal| {
-                !matches!(refusal.code, CloseCode::Shutdown | CloseCode::DuplicateConnection)
-            });
-            self.open_failed(now, index, error, peers_fault, host);
+            let rejection = goodbye.and_then(|refusal| refusal.code.rejection_reason());
+            self.open_failed(now, index, error, rejection, host);
             self.mark_dirty(index);
             return None;
         }

@@ -8,6 +8,7 @@ use quinn_proto::{Dir, ReadError, StreamId};
 
 use super::connection::{Dial, Exchange, PeerConnection, Phase, Side, Stop};
 use super::state::Engine;
+use crate::access::{Request, Rights};
 use crate::cluster::peers::{ConnectionIndex, Decision};
 use crate::connection::close::{CloseCode, CloseReason, DisconnectReason};
 use crate::connection::handshake::{self, PROTOCOL_VERSION, VerifiedPeer};
@@ -84,9 +85,9 @@ impl Engine {
         if connection.sender.control_stream() == Some(stream) {
             self.read_control(now, connection, stream, host)
         } else if stream.dir() == Dir::Uni {
-            self.read_signals(connection, stream, host)
+            self.read_signals(now, connection, stream, host)
         } else {
-            self.read_query_stream(connection, stream, host)
+            self.read_query_stream(now, connection, stream, host)
         }
     }
 
@@ -118,6 +119,12 @@ impl Engine {
         host: &mut impl Host,
     ) -> Result<(), Stop> {
         let Some(body) = self.contest(now, connection, body, host)? else { return Ok(()) };
+        let body = if connection.phase == Phase::Live {
+            self.screen(now, connection, body, host)
+        } else {
+            Some(body)
+        };
+        let Some(body) = body else { return Ok(()) };
         match (connection.side, connection.phase, body) {
             (Side::Acceptor, Phase::Opening, ControlBody::Hello(hello)) => {
                 self.handle_hello(now, connection, &hello, host)
@@ -162,19 +169,7 @@ impl Engine {
                 Ok(())
             }
             (_, _, body) => {
-                let kind = match body {
-                    ControlBody::Hello(_) => "hello",
-                    ControlBody::Welcome(_) => "welcome",
-                    ControlBody::Confirm(_) => "confirm",
-                    ControlBody::Names(_) => "names",
-                    ControlBody::Members(_) => "members",
-                    ControlBody::NamesRequest(_) => "names request",
-                    ControlBody::Connections(_) => "connections",
-                    ControlBody::Yielded(_) => "yielded",
-                    ControlBody::Ballots(_) => "ballots",
-                    ControlBody::Votes(_) => "votes",
-                    ControlBody::Renewal(_) => "renewal",
-                };
+                let kind = Request::of_control(&body).name();
                 Err(CloseReason::protocol(format_args!("unexpected control message: {kind}")).into())
             }
         }
@@ -243,6 +238,9 @@ impl Engine {
         // The credentials may have been replaced during the handshake.
         connection.update_certificates(&*self.credentials, host.wall_ms())?;
         let peer = connection.peer.clone().expect("set before the connection goes live");
+        if !peer.id.is_client() {
+            self.evict_impostors(now, &peer.id, host);
+        }
         connection.phase = Phase::Live;
         connection.open_by = None;
         self.stats.connections_up += 1;
@@ -253,6 +251,8 @@ impl Engine {
             budget: connection.sender.budget.clone(),
             message_bytes_max: peer.message_bytes_max.min(self.limits.message_bytes_max),
         });
+        connection.access.rights = Rights::new(self.access.acl.as_ref(), &peer.principal);
+        connection.access.principal = peer.principal;
         self.member_connected(now, connection, host)?;
         self.send_missing_names(connection)?;
         let addr = connection.addr;
@@ -308,29 +308,60 @@ impl Engine {
             .peer(identity)
             .map_err(|detail| CloseReason::new(CloseCode::IdentityMismatch, detail))?;
         let verified = handshake::verify(hello, &proven, &self.me, &self.cluster)?;
-        self.check_among_peers(&verified.id)?;
+        self.check_among_peers(&verified)?;
         Ok(verified)
     }
 
     /// Checks a new peer against those that are connected, or about to be.
-    fn check_among_peers(&self, id: &NodeId) -> Result<(), CloseReason> {
-        let others = self.peers.ids().filter(|other| other.name != id.name);
-        // Pids are routed by their incarnation alone.
-        if let Some(other) = others.clone().find(|other| other.incarnation == id.incarnation) {
-            let detail = format!("\"{}\" announced the incarnation of {other}", id.name);
+    fn check_among_peers(&self, peer: &VerifiedPeer) -> Result<(), CloseReason> {
+        let VerifiedPeer { id, principal, .. } = peer;
+        let others = self
+            .open_peers()
+            .map(|(_, other)| other)
+            .filter(|other| (&other.id, &other.principal) != (id, principal));
+        // Pids are routed by their incarnation alone. A member has priority over a client.
+        let is_taken = |other: &VerifiedPeer| {
+            other.id.incarnation == id.incarnation && (id.is_client() || !other.id.is_client())
+        };
+        if others.clone().any(is_taken) || id.is_client() && self.members.has_incarnation(id.incarnation) {
+            let detail = format!(
+                "\"{}\" announced the incarnation {}, which another peer has",
+                id.name, id.incarnation
+            );
             return Err(CloseReason::new(CloseCode::IdentityMismatch, detail));
         }
-        if id.is_client() {
-            let (clients, max) =
-                (1 + others.filter(|other| other.is_client()).count(), self.limits.clients_max);
-            if clients > max {
-                return Err(CloseReason::new(
-                    CloseCode::Limit,
-                    format_args!("{clients} clients exceed the limit of {max}"),
-                ));
-            }
+        let clients =
+            1 + others.filter(|other| other.principal == *principal && other.id.is_client()).count();
+        if id.is_client() && clients > self.limits.clients_max {
+            let detail =
+                format!("{clients} clients of {principal} exceed the limit of {}", self.limits.clients_max);
+            return Err(CloseReason::new(CloseCode::Limit, detail));
         }
         Ok(())
+    }
+
+    /// Disconnects a client that took a member's incarnation before this node knew the member.
+    fn evict_impostors(&mut self, now: Instant, member: &NodeId, host: &mut impl Host) {
+        let impostors = self
+            .open_peers()
+            .filter(|(_, other)| other.id.incarnation == member.incarnation && other.id != *member);
+        for index in impostors.map(|(index, _)| index).collect::<Vec<_>>() {
+            let refusal = CloseReason::new(
+                CloseCode::IdentityMismatch,
+                format_args!("its incarnation is that of {member}"),
+            );
+            self.end(now, index, (&refusal).into(), Some(&refusal), host);
+        }
+    }
+
+    /// The peers that are connected, or about to be.
+    fn open_peers(&self) -> impl Iterator<Item = (ConnectionIndex, &VerifiedPeer)> + Clone {
+        let open = self
+            .connections
+            .iter()
+            .flatten()
+            .filter(|other| matches!(other.phase, Phase::Confirming | Phase::Live));
+        open.filter_map(|other| Some((other.id.index, other.peer.as_ref()?)))
     }
 
     fn hello(&self) -> Hello {

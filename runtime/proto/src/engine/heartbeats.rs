@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use quinn_proto::FrameStats;
 
+use super::access::Authorizer;
 use super::connection::{PeerConnection, Phase, RecentMessages, Stop};
 use super::state::Engine;
+use crate::access::Request;
 use crate::cluster::detector::Detector;
 use crate::cluster::health::STALL;
 use crate::cluster::peers::ConnectionIndex;
@@ -25,6 +27,7 @@ const COMPARISONS_MAX: u32 = 2;
 impl Engine {
     /// Sends a heartbeat to every peer.
     pub(super) fn send_heartbeats(&mut self, now: Instant, due: Instant) {
+        self.access.remove_full_buckets(now);
         let view = self.topology.digest();
         let (names_version, names_digest) = self.names.announced();
         let datagram = Heartbeat { view, names_version, names_digest, ..Heartbeat::default() }.datagram();
@@ -58,12 +61,18 @@ impl Engine {
             if connection.phase != Phase::Live {
                 continue;
             }
-            match datagram::read(&datagram).map_err(CloseReason::protocol)? {
+            let datagram = datagram::read(&datagram).map_err(CloseReason::protocol)?;
+            let request = Request::of_datagram(&datagram);
+            match datagram {
                 Datagram::Heartbeat(heartbeat) => self.heartbeat(now, connection, &heartbeat, host)?,
                 Datagram::Message { from, to, body } => {
-                    let peer = connection.peer_id();
+                    let from = Pid::new(connection.peer_id().incarnation, from);
                     self.stats.signals_received += 1;
-                    host.deliver(Pid::new(peer.incarnation, from), to, Signal::Message(body));
+                    let mut authorizer =
+                        Authorizer { now, node: &mut self.access, peer: &mut connection.access };
+                    if authorizer.check(request, to, host).is_ok() {
+                        host.deliver(from, to, Signal::Message(body));
+                    }
                 }
                 Datagram::Skipped => {}
             }

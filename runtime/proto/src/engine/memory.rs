@@ -1,5 +1,6 @@
 //! Limits on the memory that peers make this node hold, and on how long.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::connection::{PeerConnection, Phase};
@@ -40,11 +41,17 @@ impl Engine {
         Ok(())
     }
 
-    /// Closes the connection that holds the most, because all together hold too much.
+    /// Closes the largest connection of the certificate that holds the most, because all together hold too much.
     #[cold]
     pub(super) fn close_largest(&mut self, now: Instant, host: &mut impl Host) {
         let live = self.connections.iter().flatten().filter(|connection| connection.phase == Phase::Live);
-        let Some(largest) = live.max_by_key(|connection| connection.held_bytes) else { return };
+        let mut sums = BTreeMap::new();
+        for connection in live.clone() {
+            *sums.entry(&connection.access.principal).or_insert(0) += connection.held_bytes;
+        }
+        let largest =
+            live.max_by_key(|connection| (sums[&connection.access.principal], connection.held_bytes));
+        let Some(largest) = largest else { return };
         let (all, max, own) = (self.held_bytes, self.limits.held_bytes_max, largest.held_bytes);
         let detail =
             format!("{all} bytes held for all peers exceed the limit of {max}; this one holds {own}");

@@ -13,6 +13,8 @@
 //!   runs are reproducible.
 
 mod accept;
+mod access;
+mod acl;
 mod certificates;
 mod config;
 mod confirmed;
@@ -28,7 +30,7 @@ mod members;
 mod memory;
 mod names;
 mod queries;
-#[cfg(feature = "testing")]
+#[cfg(feature = "hostile")]
 mod raw;
 mod receive;
 mod send;
@@ -37,7 +39,7 @@ mod state;
 
 pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 pub use self::confirmed::ConfirmRequest;
-#[cfg(feature = "testing")]
+#[cfg(feature = "hostile")]
 pub use self::raw::RawConnection;
 pub use self::state::Engine;
 pub use crate::cluster::members::{AddressFamilies, MemberInfo, MemberStatus, MembershipConfig};

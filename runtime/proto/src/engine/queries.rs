@@ -6,14 +6,17 @@ use bytes::{Bytes, BytesMut};
 use prost::Message;
 use quinn_proto::{Dir, ReadError, StreamId, VarInt};
 
+use super::access::Authorizer;
 use super::connection::{Exchange, PeerConnection, Stop, live};
 use super::state::Engine;
+use crate::access::{Rate, Request};
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::writer::Writer;
 use crate::host::{CallError, CallOutcome, Event, Host, PeerConnectionId};
 use crate::limits::{CONTROL_FRAME_BYTES_MAX, NEVER};
+use crate::signal::TargetRef;
 use crate::wire::codec::Deframer;
-use crate::wire::control::{self, Query, QueryReply};
+use crate::wire::control::{self, Query, QueryDenied, QueryReply, QueryReplyKind};
 
 impl Engine {
     /// Sends a query to a peer. The result arrives as [`Event::CallEnded`] with the same `call`, at the
@@ -46,8 +49,7 @@ impl Engine {
         let Some(Exchange::Replying(writer)) = entry.exchanges.get_mut(&id) else { return };
         let mut bytes = encode(reply);
         if bytes.len() > CONTROL_FRAME_BYTES_MAX {
-            let refused =
-                control::QueryReplyKind::Refused("the reply exceeds the size limit of a frame".to_owned());
+            let refused = QueryReplyKind::Refused("the reply exceeds the size limit of a frame".to_owned());
             bytes = encode(&QueryReply { kind: Some(refused) });
         }
         writer.push(bytes);
@@ -58,6 +60,7 @@ impl Engine {
     /// A query stream has data.
     pub(super) fn read_query_stream(
         &mut self,
+        now: Instant,
         connection: &mut PeerConnection,
         id: StreamId,
         host: &mut impl Host,
@@ -100,15 +103,34 @@ impl Engine {
                 host.event(Event::CallEnded { call, result: answered(answer) });
             }
         } else {
-            connection.exchanges.insert(id, Exchange::Replying(Writer::new(id)));
             let query = Query::decode(&frame[..]).map_err(CloseReason::protocol)?;
-            host.event(Event::QueryReceived {
-                connection: connection.id,
-                stream: VarInt::from(id).into_inner(),
-                query,
-            });
+            self.handle_query(now, connection, id, query, host);
         }
         Ok(())
+    }
+
+    /// Passes a query to the host, or denies it.
+    fn handle_query(
+        &mut self,
+        now: Instant,
+        connection: &mut PeerConnection,
+        id: StreamId,
+        query: Query,
+        host: &mut impl Host,
+    ) {
+        let mut reply = Writer::new(id);
+        let (request, node) =
+            (Request::of_query(query.kind.as_ref()), TargetRef::Name(self.me.name.as_str()));
+        let mut authorizer = Authorizer { now, node: &mut self.access, peer: &mut connection.access };
+        if let Err(reason) = authorizer.check_with_rate(request, Rate::Queries, node, host) {
+            let denied = QueryReplyKind::Denied(QueryDenied { limited: reason.is_limit() });
+            reply.push(encode(&QueryReply { kind: Some(denied) }));
+            connection.writing.insert(id);
+        } else {
+            let stream = VarInt::from(id).into_inner();
+            host.event(Event::QueryReceived { connection: connection.id, stream, query });
+        }
+        connection.exchanges.insert(id, Exchange::Replying(reply));
     }
 }
 
@@ -124,9 +146,7 @@ fn read_end(connection: &mut PeerConnection, id: StreamId) -> Result<(), Stop> {
 
 fn answered(reply: QueryReply) -> Result<CallOutcome, CallError> {
     match &reply.kind {
-        Some(control::QueryReplyKind::Refused(reason)) => {
-            Err(CallError::Refused(reason.escape_debug().to_string()))
-        }
+        Some(QueryReplyKind::Refused(reason)) => Err(CallError::Refused(reason.escape_debug().to_string())),
         Some(_) => Ok(CallOutcome::Queried(reply)),
         None => Err(CallError::Refused("the reply is of an unknown kind".to_owned())),
     }

@@ -1,13 +1,15 @@
 //! Received signals, from the bytes of their lanes to the host.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quinn_proto::{ReadError, StreamId};
 use rustc_hash::FxHashMap;
 
+use super::access::Authorizer;
 use super::connection::{PeerConnection, Stop};
 use super::state::Engine;
+use crate::access::{DenialReason, Rate, Request};
 use crate::cluster::calls::PendingCalls;
 use crate::cluster::watch::{PendingSpawns, SpawnWatch, Watches};
 use crate::connection::close::{CloseCode, CloseReason};
@@ -15,7 +17,8 @@ use crate::connection::receiver::{Ready, ReceiveError, Stream};
 use crate::host::{CallOutcome, Event, Host, PeerConnectionId};
 use crate::id::{NodeId, Pid};
 use crate::limits::{FORGED_REPLIES_MAX, MTU_MAX, PENDING_ACKS_MAX};
-use crate::signal::{Signal, TargetRef};
+use crate::reason::ExitReason;
+use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
 use crate::wire::frame::{self, Frame, FrameBody};
 
@@ -23,12 +26,13 @@ impl Engine {
     /// A lane or the stream of a large body has data.
     pub(super) fn read_signals(
         &mut self,
+        now: Instant,
         connection: &mut PeerConnection,
         id: StreamId,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
         connection.streams_idle = Duration::ZERO;
-        self.read_stream(connection, id, false, host)?;
+        self.read_stream(now, connection, id, false, host)?;
         while connection.receiver.all_fences_reached() {
             // Streams that were blocked by a fence get no new `Readable` event.
             let lane = |(id, stream): (&StreamId, &Stream)| match stream {
@@ -38,7 +42,7 @@ impl Engine {
             let mut lanes: Vec<(u8, StreamId)> = connection.streams.iter().filter_map(lane).collect();
             lanes.sort_unstable();
             for (_, id) in lanes {
-                self.read_stream(connection, id, true, host)?;
+                self.read_stream(now, connection, id, true, host)?;
             }
         }
         Ok(())
@@ -47,6 +51,7 @@ impl Engine {
     /// Reads a stream as far as possible; `resumes` if a fence had blocked it.
     fn read_stream(
         &mut self,
+        now: Instant,
         connection: &mut PeerConnection,
         id: StreamId,
         resumes: bool,
@@ -60,6 +65,7 @@ impl Engine {
         let mut inbox = Inbox {
             host,
             peer,
+            authorizer: Authorizer { now, node: &mut self.access, peer: &mut connection.access },
             connection: connection.id,
             watches: &mut connection.watches,
             calls: &mut self.calls,
@@ -135,6 +141,7 @@ fn refusal(error: &ReceiveError) -> CloseReason {
 struct Inbox<'a, H> {
     host: &'a mut H,
     peer: &'a NodeId,
+    authorizer: Authorizer<'a>,
     connection: PeerConnectionId,
     watches: &'a mut Watches,
     calls: &'a mut PendingCalls,
@@ -152,7 +159,7 @@ impl<H: Host> Inbox<'_, H> {
         let (frame, body) = match ready {
             Ready::Message { from, to, body, ordered } => {
                 let from = Pid::new(self.peer.incarnation, from);
-                self.signal(from, to, Signal::Message(body), ordered);
+                self.message(from, to, body, ordered);
                 return Ok(());
             }
             Ready::Frame { frame, body } => (frame, body),
@@ -160,13 +167,16 @@ impl<H: Host> Inbox<'_, H> {
         let Frame { from, body: content } = frame::read(&frame)?;
         let from = Pid::new(self.peer.incarnation, from);
         match content {
-            FrameBody::Signal { to, signal } => self.signal(from, to, signal, true),
+            FrameBody::Signal { to, signal } => self.signal(from, to, signal),
             FrameBody::Bulk { to, bulk_kind, .. } => {
                 let body: Bytes = body.expect("a stub is ready with its body");
-                self.signal(from, to, bulk_kind.with(body), true);
+                self.signal(from, to, bulk_kind.with(body));
             }
             FrameBody::Spawn(request) => {
-                self.host.event(Event::SpawnRequested { connection: self.connection, caller: from, request });
+                let checked = self.authorizer.check_spawn(&request, self.host);
+                let admitted = checked.map(|()| self.authorizer.peer.principal.clone()).map_err(Into::into);
+                let connection = self.connection;
+                self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
             }
             FrameBody::SpawnReply { call, result } => self.spawned(call, result.map(|()| from)),
             FrameBody::AckRequest { call } => self.ack_requested(from.serial(), call)?,
@@ -184,9 +194,33 @@ impl<H: Host> Inbox<'_, H> {
         Ok(())
     }
 
-    fn signal(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, ordered: bool) {
+    fn message(&mut self, from: Pid, to: TargetRef<'_>, body: Bytes, ordered: bool) {
         self.signals += 1;
-        if let (TargetRef::Serial(to), false) = (to, matches!(signal, Signal::Message(_)))
+        let delivery = match self.authorizer.check(Request::Message, to, self.host) {
+            Ok(()) => self.host.deliver(from, to, Signal::Message(body)),
+            Err(_) => Delivery::Denied,
+        };
+        if (ordered || planted!(AckOfAnother))
+            && !self.pending_acks.is_empty()
+            && let Some(call) = self.pending_acks.remove(&from.serial())
+        {
+            self.host.event(Event::AckRequested { connection: self.connection, call, delivery });
+        }
+    }
+
+    fn signal(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) {
+        if let Signal::Message(body) = signal {
+            return self.message(from, to, body, true);
+        }
+        self.signals += 1;
+        let checked = match Request::of_signal(&signal) {
+            Request::Call => self.authorizer.check_with_rate(Request::Call, Rate::Calls, to, self.host),
+            request => self.authorizer.check(request, to, self.host),
+        };
+        if let Err(reason) = checked {
+            return self.denied(from, to, &signal, reason);
+        }
+        if let TargetRef::Serial(to) = to
             && !self.watches.received(from.serial(), to, &signal)
         {
             if let Signal::Reply { reference, .. } | Signal::Down { reference, .. } = signal {
@@ -195,15 +229,23 @@ impl<H: Host> Inbox<'_, H> {
             }
             return;
         }
-        let message = matches!(signal, Signal::Message(_));
-        let delivery = self.host.deliver(from, to, signal);
-        if message
-            && (ordered || planted!(AckOfAnother))
-            && !self.pending_acks.is_empty()
-            && let Some(call) = self.pending_acks.remove(&from.serial())
-        {
-            self.host.event(Event::AckRequested { connection: self.connection, call, delivery });
-        }
+        self.host.deliver(from, to, signal);
+    }
+
+    /// Answers a denied signal whose sender would otherwise wait. The answer does not show whether the process exists.
+    #[cold]
+    fn denied(&mut self, sender: Pid, to: TargetRef<'_>, signal: &Signal, reason: DenialReason) {
+        let answer = match *signal {
+            Signal::Request { reference: Some(reference), .. } => {
+                let error = if reason.is_limit() { ReplyError::Limited } else { ReplyError::Denied };
+                Signal::Reply { reference, result: Err(error) }
+            }
+            Signal::Link => Signal::LinkExit(ExitReason::Denied),
+            Signal::Monitor { reference } => Signal::Down { reference, reason: ExitReason::Denied },
+            _ => return,
+        };
+        let target = if let TargetRef::Serial(serial) = to { serial } else { 0 };
+        self.host.event(Event::SignalDenied { target, sender, answer });
     }
 
     /// The requested message follows directly, because both keep the sender's order; a large body takes

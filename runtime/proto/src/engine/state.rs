@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use quinn_proto::{Endpoint, ServerConfig, Transmit};
 
+use super::access::Access;
 use super::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 use super::connection::{PeerConnection, Side};
 use crate::cluster::calls::PendingCalls;
@@ -30,6 +31,7 @@ pub struct Engine {
     pub(super) cluster: ClusterName,
     pub(super) limits: Limits,
     pub(super) credentials: Box<dyn Credentials>,
+    pub(super) access: Access,
     /// Template for accepted connections.
     pub(super) server: ServerConfig,
     pub(super) endpoint: Endpoint,
@@ -147,6 +149,7 @@ impl Engine {
             cluster,
             limits,
             credentials,
+            access: Access::default(),
             server,
             endpoint,
             connections: Vec::new(),
@@ -181,7 +184,7 @@ impl Engine {
     /// Counters since the engine was created.
     #[must_use]
     pub fn stats(&self) -> NodeStats {
-        self.stats
+        NodeStats { requests_denied: self.access.denied, ..self.stats }
     }
 
     /// The live connections, ordered by peer name.

@@ -473,7 +473,7 @@ pub struct IdentityReply {
 #[derive(Clone, PartialEq, Message)]
 pub struct QueryReply {
     /// The reply; `None` if its kind is unknown.
-    #[prost(oneof = "QueryReplyKind", tags = "1, 2, 3")]
+    #[prost(oneof = "QueryReplyKind", tags = "1, 2, 3, 4")]
     pub kind: Option<QueryReplyKind>,
 }
 
@@ -489,6 +489,17 @@ pub enum QueryReplyKind {
     /// The node's identity.
     #[prost(message, tag = "3")]
     Identity(IdentityReply),
+    /// The node's ACL does not allow the query.
+    #[prost(message, tag = "4")]
+    Denied(QueryDenied),
+}
+
+/// Why a query is not allowed.
+#[derive(Clone, PartialEq, Message)]
+pub struct QueryDenied {
+    /// Whether the sender has the right, but has exceeded its rate limit.
+    #[prost(bool, tag = "1")]
+    pub limited: bool,
 }
 
 /// Appends a message with its length in front.

@@ -13,6 +13,7 @@
 use std::fmt;
 use std::time::SystemTime;
 
+use regatta_proto::access::Principal;
 use regatta_proto::id::{ClusterName, NodeName, ParseIdError, RESERVED_LABEL};
 use thiserror::Error;
 
@@ -27,7 +28,7 @@ pub const TRUST_DOMAIN: &str = "regatta.internal";
 pub enum Role {
     /// A member, or a [client](crate::ClusterClient).
     Node,
-    /// Only a [client](crate::ClusterClient).
+    /// Only a [client](crate::ClusterClient), which can observe nodes but cannot use their processes.
     Operator,
 }
 
@@ -67,6 +68,16 @@ impl PeerCertificate {
         match &self.name {
             Some(name) => format!("spiffe://{TRUST_DOMAIN}/{}/{}/{name}", self.cluster, self.role),
             None => format!("spiffe://{TRUST_DOMAIN}/{}/{SHARED}", self.cluster),
+        }
+    }
+
+    /// The holder, as an ACL names it.
+    #[must_use]
+    pub fn principal(&self) -> Principal {
+        match (self.name.clone(), self.role) {
+            (None, _) => Principal::Shared,
+            (Some(name), Role::Node) => Principal::Node(name),
+            (Some(name), Role::Operator) => Principal::Operator(name),
         }
     }
 

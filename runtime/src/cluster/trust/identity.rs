@@ -47,6 +47,21 @@ impl IdentitySummary {
     }
 }
 
+impl PeerCertificate {
+    /// Reads the first certificate of a PEM file, or of `node.pem` in a folder. Checks its profile, but neither its
+    /// signature nor its validity.
+    ///
+    /// # Errors
+    /// The file cannot be read, or has no certificate of a node or an operator.
+    pub fn load(path: impl AsRef<Path>) -> Result<Self, IdentityError> {
+        let path = path.as_ref();
+        let file = PemFile::read(if path.is_dir() { path.join(NODE_FILE) } else { path.to_owned() })?;
+        let chain = file.certificates()?;
+        let read = X509::parse(&chain[0]).map_err(Into::into).and_then(|x509| certificate::read(&x509));
+        read.map_err(|source| IdentityError::Certificate { path: file.path, source })
+    }
+}
+
 pub(super) struct Inner {
     pub(super) cluster: ClusterName,
     /// `None` for a shared identity.

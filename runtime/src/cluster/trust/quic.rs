@@ -10,15 +10,15 @@ use quinn_proto::{
     ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, HashedConnectionIdGenerator,
     ServerConfig, Side, TimeSource,
 };
+use regatta_proto::access::Principal;
 use regatta_proto::connection::close::{CloseCode, CloseReason};
-use regatta_proto::connection::handshake::PeerIdentity;
 use regatta_proto::engine::Credentials;
 use regatta_proto::id::NodeName;
 use regatta_proto::wire::control::Renewal;
 use ring::{hkdf, hmac};
 use rustls::pki_types::CertificateDer;
 
-use super::certificate::{CertificateError, Role};
+use super::certificate::{CertificateError, hex};
 use super::error::SetIdentityError;
 use super::identity::Identity;
 use super::renewal;
@@ -62,23 +62,24 @@ impl NodeCredentials {
         self.tls.identity()
     }
 
-    /// The last second in which a peer's certificate is valid, since 1970.
+    /// The last second in which a peer's certificate is valid, since 1970, and its serial number.
     fn valid_until(
         &self,
         session: &dyn Session,
         side: Side,
         renewal: Option<&Renewal>,
-    ) -> Result<i64, CertificateError> {
+    ) -> Result<(i64, String), CertificateError> {
         let mut leaf = leaf(session.peer_identity())?;
         if let Some(renewal) = renewal {
             renewal::verify(self.identity(), session, side, &leaf, renewal)?;
             leaf = renewal.certificate.clone().into();
         }
-        let end = self.identity().roots().valid_until(&X509::parse(&leaf)?, self.tls.now())?;
+        let x509 = X509::parse(&leaf)?;
+        let end = self.identity().roots().valid_until(&x509, self.tls.now())?;
         if renewal.is_some() || self.is_replacement {
             self.tls.verify_issuer(&leaf)?;
         }
-        Ok(end)
+        Ok((end, hex(x509.serial)))
     }
 }
 
@@ -111,14 +112,9 @@ impl Credentials for NodeCredentials {
         self.tls.server_name.clone()
     }
 
-    fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<PeerIdentity, String> {
+    fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<Principal, String> {
         let certificate = leaf(identity).and_then(|leaf| self.identity().judge(&leaf));
-        let certificate = certificate.map_err(|error| error.to_string())?;
-        Ok(match (certificate.name, certificate.role) {
-            (None, _) => PeerIdentity::Shared,
-            (Some(name), Role::Node) => PeerIdentity::Certified(name),
-            (Some(name), Role::Operator) => PeerIdentity::Operator(name),
-        })
+        certificate.map(|certificate| certificate.principal()).map_err(|error| error.to_string())
     }
 
     fn check(
@@ -126,13 +122,13 @@ impl Credentials for NodeCredentials {
         session: &dyn Session,
         side: Side,
         renewal: Option<&Renewal>,
-    ) -> Result<u64, CloseReason> {
-        let end = self.valid_until(session, side, renewal).map_err(|error| {
+    ) -> Result<(u64, Arc<str>), CloseReason> {
+        let (end, serial) = self.valid_until(session, side, renewal).map_err(|error| {
             let is_expired = matches!(error, CertificateError::Expired { .. });
             let code = if is_expired { CloseCode::Expired } else { CloseCode::Revoked };
             CloseReason { code, detail: error.to_string() }
         })?;
-        Ok((end.unsigned_abs() + 1) * 1_000)
+        Ok(((end.unsigned_abs() + 1) * 1_000, serial.into()))
     }
 
     fn renewal(&self, session: &dyn Session, side: Side) -> Renewal {

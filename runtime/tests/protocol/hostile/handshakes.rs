@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use prost::Message;
 use quinn_proto::{ClientConfig, Dir};
 use regatta::{Incarnation, Limits, NodeId};
 use regatta_proto::host::Event;
@@ -13,7 +12,7 @@ use regatta_proto::wire::control::{Confirm, Control, ControlBody, Hello};
 
 use super::cluster::{STEP, addr};
 use super::dialer::Dialer;
-use super::frames::{MESSAGE, frame};
+use super::frames::{MESSAGE, frame, with_length};
 use crate::protocol::world::{ca, connect, engine, issue, mesh};
 
 /// Enough for a few round trips.
@@ -29,7 +28,7 @@ fn world(limits: &Limits) -> (Mesh, ClientConfig) {
     (mesh, engine("x", 9, &issue(&ca, "x"), Limits::default()).credentials.client())
 }
 
-fn hello(node: &str, incarnation: u64) -> Hello {
+pub(super) fn hello(node: &str, incarnation: u64) -> Hello {
     Hello {
         version_min: 1,
         version_max: 1,
@@ -45,10 +44,8 @@ fn open(mesh: &mut Mesh, config: &ClientConfig, hello: Hello) -> (Dialer, Option
     let mut dialer = Dialer::new(mesh, config.clone(), addr(1));
     assert_eq!(dialer.run_for(mesh, MOMENT), None);
     let stream = dialer.quic.streams().open(Dir::Bi).expect("the control stream is allowed");
-    let frames = [ControlBody::Hello(hello), ControlBody::Confirm(Confirm::default())].map(|body| {
-        let bytes = Control { body: Some(body), required: true }.encode_to_vec();
-        [&(bytes.len() as u32).to_le_bytes()[..], &bytes].concat()
-    });
+    let frames = [ControlBody::Hello(hello), ControlBody::Confirm(Confirm::default())]
+        .map(|body| with_length(&Control { body: Some(body), required: true }));
     dialer.quic.send_stream(stream).write(&frames.concat()).expect("it is open");
     let code = dialer.run_for(mesh, MOMENT);
     (dialer, code)

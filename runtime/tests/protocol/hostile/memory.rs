@@ -8,7 +8,7 @@ use regatta_proto::limits::{BIDI_STREAMS, SHORT_REASON_BYTES};
 
 use super::allocator;
 use super::cluster::{Cluster, STEP, idle_process};
-use super::frames::{BULK, MESSAGE, MONITOR, PADDING, begin_body, frame};
+use super::frames::{BULK, EXIT, MESSAGE, MONITOR, PADDING, begin_body, frame};
 use crate::protocol::world::SOON;
 
 const HELD: &str = "(0x15): bodies and frames held for the peer exceed";
@@ -173,4 +173,21 @@ async fn above_the_total_limit_the_peer_that_holds_the_most_is_closed() {
     cluster.b.runtime().send(cluster.leader, vec![0; 100_000]).await.expect("they are connected");
     cluster.assert_unharmed(Some("held for all peers exceed the limit of 1048576")).await;
     assert_eq!(mailbox_depth(&cluster), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_that_traps_exits_and_never_reads_them_ends_at_64_mib() {
+    let mut cluster = Cluster::new().await;
+    let trapper = cluster.a.runtime().spawn(|ctx| async move {
+        ctx.trap_exit(true);
+        std::future::pending::<()>().await;
+    });
+    cluster.run_for(STEP).await;
+    let exits =
+        frame(EXIT, &[1, trapper.pid().serial()], &[&[6, 0, 16][..], &[0; 4_096]].concat()).repeat(250);
+    cluster.flood(60, |_, raw| raw.lane(&exits)).await;
+    assert!(cluster.a.runtime().is_alive(trapper.pid()));
+    cluster.flood(8, |_, raw| raw.lane(&exits)).await;
+    assert!(!cluster.a.runtime().is_alive(trapper.pid()));
+    assert_eq!(trapper.join().await, ExitReason::custom("mailbox overflow"));
 }

@@ -119,8 +119,17 @@ impl Members {
     /// A member has left an address: looks there for the members whose addresses are taken.
     pub(super) fn dial_displaced(&mut self, now: Instant) {
         let occupied = self.occupied();
-        let displaced = self.entries.values().filter(|entry| entry.is_displaced(&occupied));
-        let names: Vec<NodeName> = displaced.map(|entry| entry.id.name.clone()).collect();
+        self.dial_all(now, |entry| entry.is_displaced(&occupied));
+    }
+
+    /// Dials the lost members without waiting for their backoff.
+    pub(crate) fn dial_lost(&mut self, now: Instant) {
+        self.dial_all(now, |entry| entry.is_verified && entry.connection.is_none());
+    }
+
+    fn dial_all(&mut self, now: Instant, which: impl Fn(&Entry) -> bool) {
+        let entries = self.entries.values().filter(|entry| which(entry));
+        let names: Vec<NodeName> = entries.map(|entry| entry.id.name.clone()).collect();
         for name in names {
             self.dial_soon(&name, now);
         }

@@ -251,6 +251,11 @@ impl Members {
         self.entries.get(name).map(|entry| (&entry.id, entry.status))
     }
 
+    /// Whether a member has this incarnation.
+    pub(crate) fn has_incarnation(&self, incarnation: Incarnation) -> bool {
+        self.entries.values().any(|entry| entry.id.incarnation == incarnation && !entry.id.is_client())
+    }
+
     /// Whether this is the latest known incarnation of a member.
     pub(crate) fn knows(&self, name: &str, incarnation: Incarnation) -> bool {
         self.entries.get(name).is_some_and(|entry| {

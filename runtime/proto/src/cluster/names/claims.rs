@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::own::Claim;
+use crate::access::Principal;
 use crate::id::{Name, NodeId};
 
 /// One claim of one owner.
@@ -68,6 +69,16 @@ impl Claimants {
     }
 }
 
+/// Which of its owner's claims a copy lacks on purpose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Omitted {
+    Nothing,
+    /// Those that the owner has no right to. The digests of owner and copy differ, and are not compared.
+    Denied,
+    /// Also some that may be accepted later. Everything is requested again.
+    ForNow,
+}
+
 /// The copy of one node's claims as a whole.
 #[derive(Debug)]
 pub(super) struct OwnerState {
@@ -89,9 +100,17 @@ pub(super) struct OwnerState {
     pub(super) is_syncing: bool,
     /// Heartbeats in a row that announced a different version or digest.
     pub(super) behind: u8,
+    pub(super) omitted: Omitted,
+    /// Whose rights its claims depend on.
+    pub(super) principal: Option<Principal>,
 }
 
 impl OwnerState {
+    /// Whether the owner's digest shows that the copy is wrong.
+    pub(super) fn differs(&self, digest: u64) -> bool {
+        self.omitted == Omitted::Nothing && self.digest != digest
+    }
+
     pub(super) fn new(id: NodeId) -> Self {
         Self {
             id,
@@ -104,6 +123,8 @@ impl OwnerState {
             sync_round: 0,
             is_syncing: false,
             behind: 0,
+            omitted: Omitted::Nothing,
+            principal: None,
         }
     }
 }

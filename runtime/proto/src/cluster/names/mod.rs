@@ -26,6 +26,7 @@ mod change;
 mod claims;
 mod conflict;
 mod groups;
+mod omitted;
 mod own;
 mod sync;
 mod table;
@@ -35,5 +36,6 @@ mod tests;
 mod tests_groups;
 
 pub(crate) use self::change::{Change, TooMany};
+pub(crate) use self::claims::Omitted;
 pub(crate) use self::own::Key;
 pub(crate) use self::table::Names;

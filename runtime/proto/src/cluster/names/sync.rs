@@ -1,7 +1,7 @@
 //! Copies of other nodes' claims, and how they stay exact.
 
 use super::change::{Change, TooMany};
-use super::claims::{ClaimEntry, OwnerState};
+use super::claims::{ClaimEntry, Omitted, OwnerState};
 use super::own::Claim;
 use super::table::{CLOCK_COUNTER_BITS, Names, OWN};
 use crate::id::{Name, NodeId, NodeName};
@@ -99,9 +99,12 @@ impl Names {
         }
         if !message.more && !state.is_syncing {
             // The digest differs from the owner's, so an earlier change was lost or wrong.
-            let is_wrong = repairs() && message.digest != 0 && message.digest != state.digest;
+            let is_wrong = repairs() && message.digest != 0 && state.differs(message.digest);
             if follows && !is_wrong {
-                (state.version, state.behind) = (message.version, 0);
+                state.version = message.version;
+                if state.omitted != Omitted::ForNow {
+                    state.behind = 0;
+                }
             } else {
                 state.version = 0;
             }
@@ -123,7 +126,9 @@ impl Names {
         }
         let number = self.number_or_add(peer, changes);
         let state = self.owner_state_mut(number);
-        let wrong = state.version < version || state.version == version && state.digest != digest;
+        let wrong = state.version < version
+            || state.version == version && state.differs(digest)
+            || state.omitted == Omitted::ForNow;
         if !wrong || state.is_syncing {
             state.behind = 0;
             return false;

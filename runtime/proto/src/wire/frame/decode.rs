@@ -76,6 +76,8 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
                 4 => Err(ReplyError::BadRequest),
                 5 => Err(ReplyError::BadReply),
                 6 => Err(ReplyError::NoProc),
+                7 => Err(ReplyError::Denied),
+                8 => Err(ReplyError::Limited),
                 other => return Err(FrameError::Status(other)),
             };
             signal(Signal::Reply { reference, result })
@@ -103,10 +105,11 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
             let result = match status {
                 0 => Ok(()),
                 1 => Err(SpawnRefusal::NoFactory),
-                2 => Err(SpawnRefusal::Busy),
+                2 => Err(SpawnRefusal::Limited),
                 3 => Err(SpawnRefusal::BadArgs(text())),
                 4 => Err(SpawnRefusal::Panicked(text())),
                 5 => Err(SpawnRefusal::NameTaken),
+                6 => Err(SpawnRefusal::Denied),
                 other => return Err(FrameError::Status(other)),
             };
             data = &[];
@@ -119,6 +122,7 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
                 0 => Delivery::Delivered,
                 1 => Delivery::NoProc,
                 2 => Delivery::MailboxFull,
+                3 => Delivery::Denied,
                 other => return Err(FrameError::Status(other)),
             };
             FrameBody::Ack { call, delivery }
@@ -183,7 +187,8 @@ fn take_spawn(data: &mut &[u8], frame: &Bytes) -> Result<SpawnRequest, FrameErro
     let register = if flags & 4 != 0 { Some(take_name(data)?) } else { None };
     let factory = take_name(data)?;
     let args = frame.slice(frame.len() - data.len()..);
-    Ok(SpawnRequest { call, factory, register, link: flags & 1 != 0, monitor, deadline, args })
+    let (link, bound) = (flags & 1 != 0, flags & 8 != 0);
+    Ok(SpawnRequest { call, factory, register, link, bound, monitor, deadline, args })
 }
 
 fn take_reason(data: &mut &[u8]) -> Result<ExitReason, FrameError> {
@@ -203,6 +208,7 @@ fn take_reason(data: &mut &[u8]) -> Result<ExitReason, FrameError> {
         4 => ExitReason::NoProc,
         5 => ExitReason::Panic(String::from_utf8_lossy(payload).into()),
         6 => ExitReason::Custom(payload.into()),
+        7 => ExitReason::Denied,
         other => return Err(FrameError::Reason(other)),
     })
 }

@@ -79,6 +79,8 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
                 Err(ReplyError::BadRequest) => 4,
                 Err(ReplyError::BadReply) => 5,
                 Err(ReplyError::NoProc) => 6,
+                Err(ReplyError::Denied) => 7,
+                Err(ReplyError::Limited) => 8,
             });
             out.put_slice(result.as_deref().unwrap_or_default());
             start
@@ -112,7 +114,8 @@ pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest) {
     let start = put_number(out, kind::SPAWN, from, TargetRef::Serial(0), request.call);
     let flags = u8::from(request.link)
         | u8::from(request.monitor.is_some()) << 1
-        | u8::from(request.register.is_some()) << 2;
+        | u8::from(request.register.is_some()) << 2
+        | u8::from(request.bound) << 3;
     out.put_u8(flags);
     varint::put(out, u64::try_from(request.deadline.as_millis()).unwrap_or(varint::MAX).min(varint::MAX));
     if let Some(reference) = request.monitor {
@@ -132,10 +135,11 @@ pub(crate) fn put_spawn_reply(out: &mut BytesMut, from: u64, call: u64, result: 
     let (status, text) = match result {
         Ok(()) => (0, ""),
         Err(SpawnRefusal::NoFactory) => (1, ""),
-        Err(SpawnRefusal::Busy) => (2, ""),
+        Err(SpawnRefusal::Limited) => (2, ""),
         Err(SpawnRefusal::BadArgs(text)) => (3, text.as_str()),
         Err(SpawnRefusal::Panicked(text)) => (4, text.as_str()),
         Err(SpawnRefusal::NameTaken) => (5, ""),
+        Err(SpawnRefusal::Denied) => (6, ""),
     };
     out.put_u8(status);
     out.put_slice(cut(text, ExitReason::PAYLOAD_BYTES_MAX).as_bytes());
@@ -155,6 +159,7 @@ pub(crate) fn put_ack(out: &mut BytesMut, call: u64, delivery: Delivery) {
         Delivery::Delivered => 0,
         Delivery::NoProc => 1,
         Delivery::MailboxFull => 2,
+        Delivery::Denied => 3,
     });
     end(out, start);
 }
@@ -246,6 +251,7 @@ fn put_reason(out: &mut BytesMut, reason: &ExitReason) {
         ExitReason::NoProc => 4,
         ExitReason::Panic(_) => 5,
         ExitReason::Custom(_) => 6,
+        ExitReason::Denied => 7,
     });
     out.put_u16_le(payload.len() as u16);
     out.put_slice(payload);

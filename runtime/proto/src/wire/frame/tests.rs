@@ -171,6 +171,7 @@ fn every_signal_round_trips() {
 #[test]
 fn a_spawn_and_its_replies_round_trip() {
     let request = SpawnRequest {
+        bound: false,
         call: 77,
         factory: Name::new("counter").unwrap(),
         register: Some(Name::new("svc/counter").unwrap()),
@@ -185,7 +186,8 @@ fn a_spawn_and_its_replies_round_trip() {
     for result in [
         Ok(()),
         Err(SpawnRefusal::NoFactory),
-        Err(SpawnRefusal::Busy),
+        Err(SpawnRefusal::Limited),
+        Err(SpawnRefusal::Denied),
         Err(SpawnRefusal::BadArgs("no number".into())),
         Err(SpawnRefusal::Panicked("oh".into())),
         Err(SpawnRefusal::NameTaken),

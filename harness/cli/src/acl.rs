@@ -1,0 +1,106 @@
+//! `regatta acl`: checks access rights and audit logs, without a running node.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Arg, Args, Subcommand};
+use regatta::Name;
+use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb, read_acl};
+use regatta_harness::cli::{Output, Terminal};
+use regatta_scenario::exit;
+
+/// Check access rights and audit logs.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exit codes: 0 allowed or intact, 1 denied or broken, 64 wrong command line, 65 unusable file."
+)]
+// Hides the options that choose a test suite.
+#[command(args = ["suite", "profile"].map(|id| Arg::new(id).long(id).global(true).hide(true)))]
+pub(super) struct AclArgs {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    Check(Check),
+    /// Verify the hash chain of an audit log.
+    Verify {
+        /// The audit log.
+        file: PathBuf,
+    },
+}
+
+/// Tell whether an ACL allows the holder of a certificate to do something.
+#[derive(Debug, Args)]
+#[command(after_help = "`regatta ca show` tells whether the certificate is valid.")]
+struct Check {
+    /// The certificate: a PEM file, or a folder with node.pem.
+    cert: PathBuf,
+    /// What its holder wants to do.
+    #[arg(value_parser = PossibleValuesParser::new(Verb::ALL.map(Verb::name)).try_map(|verb| verb.parse::<Verb>()))]
+    verb: Verb,
+    /// The name of a process, group or factory; for attach verbs, of a node.
+    target: Name,
+    /// The file of the ACL.
+    #[arg(long, value_name = "FILE", default_value = "acl.toml")]
+    acl: PathBuf,
+}
+
+/// Whether the answer is yes.
+type Answer = Result<bool, Box<dyn Error>>;
+
+impl AclArgs {
+    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+        let answer = match &self.command {
+            Command::Check(check) => check.run(&mut terminal.out),
+            Command::Verify { file } => verify(file, &mut terminal.out),
+        };
+        match answer {
+            Ok(true) => exit::PASS,
+            Ok(false) => exit::EXPECTATION_FAILED,
+            Err(error) => {
+                writeln!(terminal.err, "error: {error}");
+                exit::BAD_FILE
+            }
+        }
+    }
+}
+
+impl Check {
+    fn run(&self, out: &mut Output<'_>) -> Answer {
+        let (verb, target, file) = (self.verb, self.target.as_str(), self.acl.display());
+        let peer = PeerCertificate::load(&self.cert)?.principal();
+        let decision = read_acl(&self.acl)?.check(&peer, verb, target);
+        match decision {
+            Ok(line) => {
+                writeln!(out, "allowed: {peer} has `{verb}` on {target:?} by the grant at {file}:{line}");
+            }
+            Err(DenialReason::NoGrant) => {
+                writeln!(out, "denied: no grant in {file} matches. This one would:\n");
+                writeln!(out, "[[grant]]\npeer   = \"{peer}\"\nverb   = \"{verb}\"\ntarget = {target:?}");
+            }
+            Err(_) => {
+                let possible: Vec<_> =
+                    Verb::ALL.into_iter().filter(|verb| verb.fits(&peer)).map(Verb::name).collect();
+                writeln!(out, "denied: no ACL can grant `{verb}` to {peer}, only {}", possible.join(", "));
+            }
+        }
+        Ok(decision.is_ok())
+    }
+}
+
+fn verify(file: &Path, out: &mut Output<'_>) -> Answer {
+    let verified = AuditLog::verify(file);
+    let is_intact = verified.is_ok();
+    match verified {
+        Ok(log) => {
+            writeln!(out, "intact: {}", file.display());
+            writeln!(out, "  lines  {}\n  base   {}\n  head   {}", log.lines, log.base, log.head);
+        }
+        Err(error @ AuditError::Broken { .. }) => writeln!(out, "broken: {error}"),
+        Err(error) => return Err(error.into()),
+    }
+    Ok(is_intact)
+}

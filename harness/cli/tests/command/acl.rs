@@ -1,0 +1,49 @@
+//! `regatta acl`, with the file and the transcript of `docs/ACCESS.md`.
+
+use std::fs;
+use std::process::Command;
+
+fn block(language: &str) -> &'static str {
+    let mut blocks = include_str!("../../../../docs/ACCESS.md").split("```");
+    blocks.find_map(|block| block.strip_prefix(language)).expect("the page has such a block").trim_start()
+}
+
+#[test]
+fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let regatta = |line: &str| {
+        let output = Command::new(env!("CARGO_BIN_EXE_regatta"))
+            .args(line.split(' '))
+            .current_dir(&folder)
+            .output()
+            .expect("it starts");
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
+    };
+    regatta("ca init web-1");
+    for (file, text) in
+        [("acl.toml", block("toml")), ("bad.toml", "\n[[grant]]\npeers = '*'"), ("empty.log", "")]
+    {
+        fs::write(folder.path().join(file), text).expect("it is writable");
+    }
+    for (session, code) in block("console").split("$ regatta ").skip(1).zip([0, 1]) {
+        let (line, shown) = session.split_once('\n').expect("a command and its output");
+        assert_eq!(regatta(line), (Some(code), shown.to_owned()));
+    }
+    for (line, code, text) in [
+        (
+            "check certs/nodes/web-1/node.pem attach:trace a",
+            1,
+            "no ACL can grant `attach:trace` to node/web-1",
+        ),
+        ("check certs/nodes/web-1 sned a", 64, "a similar value exists: 'send'"),
+        ("check certs/nodes/web-2 send a", 65, "certs/nodes/web-2"),
+        ("check certs/nodes/web-1 send a --acl bad.toml", 65, "bad.toml, line 3: unknown key \"peers\""),
+        ("check certs/nodes/web-1 send a --acl empty.log", 65, "is empty; to deny everything"),
+        ("verify empty.log", 0, "intact"),
+        ("verify acl.toml", 1, "acl.toml, line 1: the hash chain is broken"),
+        ("verify absent.log", 65, "absent.log"),
+    ] {
+        let (found, shown) = regatta(&format!("acl {line}"));
+        assert!(found == Some(code) && shown.contains(text), "{line}: {found:?} {shown}");
+    }
+}

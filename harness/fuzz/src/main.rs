@@ -1,0 +1,21 @@
+//! The fuzz targets, in one program. The environment variable `TARGET` chooses one.
+//!
+//! Each fails on a panic, an overflow, 1 GiB of memory, 20 s for one input, or a broken property of its own.
+
+#![no_main]
+
+mod member;
+mod parsers;
+
+use std::sync::LazyLock;
+
+static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("TARGET").as_deref() {
+    Ok("frames") => member::frames,
+    Ok("control") => member::control,
+    Ok("hello") => parsers::hello,
+    Ok("certificate") => parsers::certificate,
+    Ok("scenario") => parsers::scenario,
+    other => panic!("TARGET is {other:?}; expected frames, control, hello, certificate or scenario"),
+});
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| TARGET(input));

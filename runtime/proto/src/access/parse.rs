@@ -1,0 +1,166 @@
+//! Reads an ACL from TOML. Unknown keys are errors, because a misspelt limit would otherwise not apply.
+
+use std::str::FromStr;
+
+use thiserror::Error;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::acl::{Acl, Grant, Limit};
+use super::pattern::Pattern;
+use super::principal::Principal;
+use super::rate::Rate;
+use super::verb::{UnknownVerb, Verb};
+use crate::id::{Name, NodeName};
+
+/// The first mistake in the text of an [`Acl`].
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("line {line}: {message}")]
+pub struct ParseAclError {
+    /// Its line, counted from 1.
+    pub line: usize,
+    /// What is wrong, and what is expected.
+    pub message: String,
+}
+
+type Parsed<T> = Result<T, ParseAclError>;
+
+impl FromStr for Acl {
+    type Err = ParseAclError;
+
+    fn from_str(text: &str) -> Parsed<Self> {
+        let newlines: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
+        let table = DeTable::parse(text).map_err(|error| ParseAclError {
+            line: line_at(&newlines, error.span().map_or(0, |span| span.start)),
+            message: error.message().to_owned(),
+        })?;
+        let root = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
+        let root = Item { value: &root, newlines: &newlines };
+        root.check_keys(&["grant", "limit"])?;
+        let tables = |key| root.get(key).into_iter().flat_map(Item::elements);
+        Ok(Self {
+            grants: tables("grant").map(grant).collect::<Parsed<_>>()?,
+            limits: tables("limit").map(limit).collect::<Parsed<_>>()?,
+        })
+    }
+}
+
+fn grant(table: Item<'_>) -> Parsed<Grant> {
+    table.check_keys(&["peer", "verb", "target"])?;
+    let (peers, examples): (Vec<_>, Vec<_>) = table.texts("peer", peer)?.into_iter().unzip();
+    let verbs = table.texts("verb", |text| verbs(text, &examples))?.concat();
+    let target =
+        |text: &str| Name::check(text).map(|_| Pattern::new(text)).map_err(|error| error.to_string());
+    Ok(Grant { line: table.line(), peers, verbs, targets: table.texts("target", target)? })
+}
+
+fn limit(table: Item<'_>) -> Parsed<Limit> {
+    table.check_keys(&[&["peer", "processes"], &Rate::KEYS[..]].concat())?;
+    let number = |key| table.get(key).map(Item::number).transpose();
+    let mut per_second = [None; Rate::COUNT];
+    for (rate, key) in per_second.iter_mut().zip(Rate::KEYS) {
+        *rate = number(key)?;
+    }
+    let peers = table.texts("peer", |text| Ok(peer(text)?.0))?;
+    Ok(Limit { peers, per_second, processes: number("processes")? })
+}
+
+/// A pattern of peers, and an example of the most powerful kind of peer that it matches.
+fn peer(text: &str) -> Result<(Pattern, Principal), String> {
+    let example = |name: &str| {
+        let expected = "lower-case letters, digits, `-` and `*`";
+        NodeName::new(name.replace('*', "x"))
+            .map_err(|_| format!("no certificate has the name {name:?}; use {expected}"))
+    };
+    let example = match text.split_once('/') {
+        Some(("node", name)) => Principal::Node(example(name)?),
+        Some(("operator", name)) => Principal::Operator(example(name)?),
+        None if matches!(text, "*" | "shared") => Principal::Shared,
+        _ => {
+            return Err(format!(
+                r#"unknown peer {text:?}; write "node/NAME", "operator/NAME", "shared" or "*""#
+            ));
+        }
+    };
+    Ok((Pattern::new(text), example))
+}
+
+/// The verbs that a pattern matches. One of the peers must be able to have one of them.
+fn verbs(text: &str, peers: &[Principal]) -> Result<Vec<Verb>, String> {
+    let pattern = Pattern::new(text);
+    let verbs: Vec<Verb> = Verb::ALL.into_iter().filter(|verb| pattern.matches(verb.name())).collect();
+    let fits = |verb: &Verb| peers.iter().any(|peer| verb.fits(peer));
+    if verbs.is_empty() {
+        return Err(UnknownVerb(text.to_owned()).to_string());
+    }
+    if !verbs.iter().any(fits) {
+        let possible: Vec<&str> = Verb::ALL.into_iter().filter(fits).map(Verb::name).collect();
+        return Err(format!("this kind of peer cannot have {text:?}, only {}", possible.join(", ")));
+    }
+    Ok(verbs)
+}
+
+/// A value that knows its line.
+#[derive(Clone, Copy)]
+struct Item<'a> {
+    value: &'a Spanned<DeValue<'a>>,
+    /// The offsets of the text's line ends.
+    newlines: &'a [usize],
+}
+
+impl Item<'_> {
+    fn line(self) -> usize {
+        line_at(self.newlines, self.value.span().start)
+    }
+
+    fn error(self, message: String) -> ParseAclError {
+        ParseAclError { line: self.line(), message }
+    }
+
+    fn expected(self, what: &str) -> ParseAclError {
+        self.error(format!("expected {what}, found {}", self.value.get_ref().type_str()))
+    }
+
+    fn get(self, key: &str) -> Option<Self> {
+        Some(Self { value: self.value.get_ref().get(key)?, ..self })
+    }
+
+    /// The elements of a list, or else the value itself.
+    fn elements(self) -> impl Iterator<Item = Self> {
+        let all = self.value.get_ref().as_array().map_or(std::slice::from_ref(self.value), |list| list);
+        all.iter().map(move |value| Self { value, ..self })
+    }
+
+    fn check_keys(self, known: &[&str]) -> Parsed<()> {
+        let table = self.value.get_ref().as_table().ok_or_else(|| self.expected("a table"))?;
+        let Some((key, value)) = table.iter().find(|(key, _)| !known.contains(&&**key.get_ref())) else {
+            return Ok(());
+        };
+        Err(Self { value, ..self }.error(format!(
+            "unknown key {:?}; the keys are {}",
+            key.get_ref(),
+            known.join(", ")
+        )))
+    }
+
+    /// Reads a required key with one text or several.
+    fn texts<T>(self, key: &str, read: impl Fn(&str) -> Result<T, String>) -> Parsed<Vec<T>> {
+        let list = self.get(key).filter(|list| list.elements().next().is_some());
+        let list = list.ok_or_else(|| self.error(format!("`{key}` is missing or empty")))?;
+        let text = |item: Self| {
+            let text = item.value.get_ref().as_str().ok_or_else(|| item.expected("a string"))?;
+            read(text).map_err(|message| item.error(message))
+        };
+        list.elements().map(text).collect()
+    }
+
+    fn number(self) -> Parsed<u32> {
+        let number = self.value.get_ref().as_integer().ok_or_else(|| self.expected("an integer"))?;
+        let parsed = u32::from_str_radix(number.as_str(), number.radix());
+        parsed.map_err(|_| self.error(format!("expected 0 to {}, found {number}", u32::MAX)))
+    }
+}
+
+fn line_at(newlines: &[usize], offset: usize) -> usize {
+    1 + newlines.partition_point(|at| *at < offset)
+}

@@ -1,0 +1,181 @@
+//! The file of an audit log. Each line starts with the SHA-256 of the previous line, without its line end.
+
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use ring::digest::{SHA256, digest};
+use thiserror::Error;
+
+/// The size at which the file is renamed to `FILE.1`, and a new one is started.
+const FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Longer than any line.
+const TAIL_BYTES: u64 = 64 * 1024;
+const PREFIX: &str = r#"{"prev":""#;
+const HASH_DIGITS: usize = 64;
+
+/// Why an audit log cannot be opened or is not intact.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum AuditError {
+    /// The file cannot be opened or read.
+    #[error("cannot use the audit log {}: {source}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// A line does not start with the hash of the previous one.
+    #[error("{}, line {line}: the hash chain is broken; a line was changed, removed or inserted here or just before", path.display())]
+    Broken {
+        /// The file.
+        path: PathBuf,
+        /// The line, counted from 1.
+        line: u64,
+    },
+}
+
+/// An intact audit log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AuditSummary {
+    /// The number of its lines.
+    pub lines: u64,
+    /// The hash that it continues from: zeros for a new log, otherwise the `head` of the file before it.
+    pub base: String,
+    /// The hash of its last line. Keep a copy elsewhere to detect later that the log was rewritten or cut.
+    pub head: String,
+}
+
+pub(super) struct ChainFile {
+    pub(super) path: PathBuf,
+    file: File,
+    head: String,
+    bytes_max: u64,
+}
+
+impl ChainFile {
+    /// Opens a file to continue its chain.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        let path = std::path::absolute(path)?;
+        let mut chain = Self {
+            file: open_locked(&path)?,
+            path,
+            head: "0".repeat(HASH_DIGITS),
+            bytes_max: FILE_BYTES_MAX,
+        };
+        let len = chain.file.metadata()?.len();
+        let mut tail = vec![0; len.min(TAIL_BYTES) as usize];
+        chain.file.read_exact_at(&mut tail, len.saturating_sub(TAIL_BYTES))?;
+        let mut lines = tail.rsplit(|byte| *byte == b'\n');
+        let (unfinished, last) = (lines.next().unwrap_or_default(), lines.next());
+        let is_log = last.is_none_or(|line| line.starts_with(PREFIX.as_bytes()))
+            && unfinished.iter().zip(PREFIX.as_bytes()).all(|(found, expected)| found == expected);
+        if !is_log {
+            return Err(io::Error::other("the file exists and is not an audit log"));
+        }
+        // A crash may have left part of a line.
+        if !unfinished.is_empty() {
+            chain.file.set_len(len - unfinished.len() as u64)?;
+        }
+        chain.head = last.map_or(chain.head, hash);
+        Ok(chain)
+    }
+
+    /// Appends a JSON object with these fields, completely or not at all.
+    pub(super) fn append(&mut self, fields: &str) -> io::Result<()> {
+        if self.file.metadata()?.len() >= self.bytes_max {
+            self.rotate()?;
+        }
+        let (line, len) = (format!("{PREFIX}{}\",{fields}}}\n", self.head), self.file.metadata()?.len());
+        self.file.write_all(line.as_bytes()).inspect_err(|_| drop(self.file.set_len(len)))?;
+        self.head = hash(line.trim_end().as_bytes());
+        Ok(())
+    }
+
+    fn rotate(&mut self) -> io::Result<()> {
+        if self.path.try_exists()? {
+            fs::rename(&self.path, self.path.with_added_extension("1"))?;
+        }
+        self.file = open_locked(&self.path)?;
+        Ok(())
+    }
+}
+
+fn open_locked(path: &Path) -> io::Result<File> {
+    let file = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => {
+            Err(io::Error::other("it is open already; each program needs its own file"))
+        }
+        // Some file systems have no locks.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(file),
+    }
+}
+
+pub(super) fn verify(path: &Path) -> Result<AuditSummary, AuditError> {
+    let io = |source| AuditError::Io { path: path.to_owned(), source };
+    let mut summary = AuditSummary { lines: 0, base: "0".repeat(HASH_DIGITS), head: "0".repeat(HASH_DIGITS) };
+    for line in BufReader::new(File::open(path).map_err(io)?).split(b'\n') {
+        let line = line.map_err(io)?;
+        summary.lines += 1;
+        match line.strip_prefix(PREFIX.as_bytes()).and_then(|rest| rest.get(..HASH_DIGITS)) {
+            Some(previous) if summary.lines == 1 => summary.base = previous.escape_ascii().to_string(),
+            Some(previous) if previous == summary.head.as_bytes() => {}
+            _ => return Err(AuditError::Broken { path: path.to_owned(), line: summary.lines }),
+        }
+        summary.head = hash(&line);
+    }
+    Ok(summary)
+}
+
+fn hash(line: &[u8]) -> String {
+    digest(&SHA256, line).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn append(chain: &mut ChainFile, numbers: std::ops::Range<u32>) {
+        numbers.for_each(|number| chain.append(&format!(r#""n":{number}"#)).unwrap());
+    }
+
+    #[test]
+    fn the_chain_survives_a_crash_and_continues_in_the_next_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        let mut chain = ChainFile::open(&path).unwrap();
+        append(&mut chain, 0..2);
+        assert!(ChainFile::open(&path).is_err(), "it is locked");
+        chain.file.write_all(br#"{"prev":"12"#).unwrap();
+        drop(chain);
+        append(&mut ChainFile { bytes_max: 200, ..ChainFile::open(&path).unwrap() }, 2..5);
+        let [old, new] = [dir.path().join("audit.log.1"), path].map(|path| verify(&path).unwrap());
+        assert_eq!((old.lines, new.lines, old.head), (3, 2, new.base));
+    }
+
+    #[test]
+    fn a_changed_removed_or_repeated_line_breaks_the_chain() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        append(&mut ChainFile::open(file.path()).unwrap(), 0..3);
+        let text = fs::read_to_string(&file).unwrap();
+        let second = text.split_inclusive('\n').nth(1).unwrap();
+        for (forged, at) in [(second.replace(":1}", ":9}"), 3), (String::new(), 2), (second.repeat(2), 3)] {
+            fs::write(&file, text.replace(second, &forged)).unwrap();
+            assert!(matches!(verify(file.path()), Err(AuditError::Broken { line, .. }) if line == at));
+        }
+    }
+
+    #[test]
+    fn another_kind_of_file_is_left_alone() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for text in ["[[grant]]", "[[grant]]\n", "[[grant]]\n\n", "[[grant]]\n\npeer = '*'"] {
+            fs::write(&file, text).unwrap();
+            assert!(ChainFile::open(file.path()).is_err(), "{text}");
+            assert_eq!(fs::read_to_string(&file).unwrap(), text);
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Authorisation around the engine, which checks the requests ([`regatta_proto::access`]).
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `acl_file` | reads an ACL from a file |
+//! | `children` | the processes that peers have spawned on this node |
+//! | `audit` | [`AuditLog`]: what was refused, as JSON lines |
+//! | `chain` | the file of an audit log, in which each line has the hash of the previous one |
+
+mod acl_file;
+mod audit;
+mod chain;
+mod children;
+
+pub use acl_file::{AclFileError, read_acl};
+pub use audit::AuditLog;
+pub(super) use audit::Refusal;
+pub use chain::{AuditError, AuditSummary};
+pub(super) use children::{Child, Children};
+pub use regatta_proto::access::{Acl, DenialReason, ParseAclError, Principal, UnknownVerb, Verb};

@@ -46,7 +46,7 @@ pub fn certificate(input: &[u8]) {
     }
 }
 
-/// A text is a scenario or has a mistake to show. The same goes for an ACL.
+/// Parsing any text as a scenario or an ACL succeeds, or gives an error that can be shown.
 pub fn scenario(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     match load_str("fuzz.toml", &text, &Vocabulary::default()) {

@@ -47,7 +47,7 @@ impl Acl {
     /// Whether `peer` has the right `verb` for the name `target`. Returns the line of the first grant that matches.
     ///
     /// # Errors
-    /// Why it has not. Limits are not considered.
+    /// The reason for the denial. Limits are not considered.
     pub fn check(&self, peer: &Principal, verb: Verb, target: &str) -> Result<usize, DenialReason> {
         if !verb.fits(peer) {
             return Err(DenialReason::Role);

@@ -14,7 +14,7 @@ use crate::spawn::SpawnRequest;
 #[derive(Debug, Default)]
 pub(super) struct Access {
     pub(super) acl: Option<Acl>,
-    /// By certificate, so that another connection does not refill them. Full ones are removed.
+    /// By principal, so that another connection does not refill them. Full ones are removed.
     buckets: BTreeMap<Principal, [TokenBucket; Rate::COUNT]>,
     /// Requests that were refused so far.
     pub(super) denied: u64,

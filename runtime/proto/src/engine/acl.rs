@@ -30,7 +30,7 @@ impl Engine {
         self.access.acl = Some(acl);
     }
 
-    /// Checks a spawn whose factory has returned a process that ran before. That is not the peer's child, so link and
+    /// Checks a spawn whose factory has returned an existing process. That is not the peer's child, so link and
     /// monitor need their own rights. A new name would give the peer further rights over it, and so needs `exit`.
     ///
     /// # Errors
@@ -54,7 +54,7 @@ impl Engine {
         needs.try_for_each(|(_, request)| authorizer.check(request, TargetRef::Serial(serial), host))
     }
 
-    /// Removes the parts of a control message that the peer has no right to. Returns `None` if that is all of it.
+    /// Removes the parts of a control message that the peer has no right to. Returns `None` if it is refused as a whole.
     pub(super) fn screen(
         &mut self,
         now: Instant,
@@ -70,8 +70,8 @@ impl Engine {
                 let peer = &connection.peer.as_ref()?.id;
                 ballots.ballots.retain(|ballot| {
                     // A voter that has restarted does not know the names that are being renewed.
-                    let is_known = ballot.renews || self.voter.has_granted(&ballot.name, peer, ballot.token);
-                    check_claim(&mut authorizer, request, &ballot.name, is_known, host).is_ok()
+                    let is_exempt = ballot.renews || self.voter.has_granted(&ballot.name, peer, ballot.token);
+                    check_claim(&mut authorizer, request, &ballot.name, is_exempt, host).is_ok()
                 });
                 if ballots.ballots.is_empty() && !self.members.is_voter(&peer.name) {
                     ballots.seen = 0;
@@ -98,8 +98,8 @@ impl Engine {
         let is_unlimited = rate.is_none() || names.all && !connection.is_introduced;
         let mut authorizer = Authorizer { now, node: &mut self.access, peer: &mut connection.access };
         let mut omitted = Omitted::Nothing;
-        let mut admits = |name: &str, is_known| {
-            let Err(reason) = check_claim(&mut authorizer, Request::Names, name, is_known, host) else {
+        let mut admits = |name: &str, is_exempt| {
+            let Err(reason) = check_claim(&mut authorizer, Request::Names, name, is_exempt, host) else {
                 return true;
             };
             omitted = omitted.max(if reason.is_limit() && rate != Some(0) {
@@ -119,15 +119,15 @@ impl Engine {
     }
 }
 
-/// A claim that this node knows already does not count against the rate limit: renewals and repairs repeat it.
+/// Checks the right, and the rate limit unless the claim is exempt: renewals and repairs only repeat a claim.
 fn check_claim(
     authorizer: &mut Authorizer<'_>,
     request: Request,
     name: &str,
-    is_known: bool,
+    is_exempt: bool,
     host: &mut impl Host,
 ) -> Result<(), DenialReason> {
-    if is_known {
+    if is_exempt {
         authorizer.check(request, TargetRef::Name(name), host)
     } else {
         authorizer.check_with_rate(request, Rate::Claims, TargetRef::Name(name), host)

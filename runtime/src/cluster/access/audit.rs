@@ -36,7 +36,7 @@ pub struct AuditLog(Arc<Writer>);
 #[derive(Debug)]
 struct Writer {
     queue: SyncSender<Job>,
-    /// By certificate, `None` for handshakes: the rate limit, and the lines left out since the last one.
+    /// By principal, `None` for handshakes: the rate limit, and the lines left out since the last one.
     limits: Mutex<BTreeMap<Option<Principal>, (TokenBucket, u64)>>,
     /// After `queue`, whose end lets the thread return.
     _thread: Joined,
@@ -107,7 +107,7 @@ impl AuditLog {
 }
 
 impl Refusal<'_> {
-    /// The fields of its line, but for the first and the last.
+    /// The fields of its line, except `prev` and `left_out`.
     fn fields(&self, time_ms: u64, node: &NodeName) -> String {
         let (peer, serial, verb, target, reason, detail) = match *self {
             Self::Request(Denial { peer, serial, request, verb, target, reason }) => (

@@ -1,13 +1,14 @@
 //! False claims, memberships and votes.
 
 use regatta::Limits;
+use regatta_proto::engine::ConfirmRequest;
 use regatta_proto::limits::GROUP_JOINS_MAX;
 use regatta_proto::wire::control::{
     Ballot, Ballots, Claim, ControlBody, GroupMembership, Names, Verdict, Vote, Votes,
 };
 
 use super::cluster::{Cluster, STEP};
-use crate::protocol::world::{SOON, certified, connect, ends};
+use crate::protocol::world::{SOON, ca, certified, connect, ends, engine, issue, mesh, owner};
 
 fn memberships(processes: u64, count: u32) -> ControlBody {
     let memberships =
@@ -110,4 +111,24 @@ fn the_memberships_of_clients_count_towards_the_total_limit() {
         mesh.run_for(STEP);
         assert_eq!(ends(&mesh.nodes[0]).len(), closed);
     }
+}
+
+#[test]
+fn a_voter_that_was_too_young_to_elect_the_holder_does_not_believe_a_rival() {
+    let (ca, mut mesh) = (ca(), mesh(1));
+    for (incarnation, name) in (1..).zip(["a", "b", "x", "young"]) {
+        mesh.run_for(SOON);
+        let node = mesh.add(engine(name, incarnation, &issue(&ca, name), Limits::default()));
+        (0..node).for_each(|earlier| connect(&mut mesh, node, earlier));
+    }
+    mesh.run_for(STEP);
+    let (name, quorum, policy) = ("leader".parse().expect("a name"), Default::default(), Default::default());
+    let request = ConfirmRequest { call: 1, name, serial: 1, quorum, policy, deadline: SOON };
+    mesh.act(0, |now, engine, host| engine.confirm(now, request, host));
+    mesh.run_for(STEP);
+    mesh.act(2, |_, engine, _| {
+        engine.raw("young").expect("they are connected").control(claim("leader", 1, 1 << 50))
+    });
+    mesh.run_for(STEP);
+    assert_eq!(owner(&mesh, 3, "leader"), Some(("a".to_owned(), 1)));
 }

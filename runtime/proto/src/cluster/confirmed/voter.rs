@@ -61,6 +61,10 @@ impl Voter {
     /// Votes on a ballot.
     pub(crate) fn vote(&mut self, now: Instant, wall_ms: u64, claimant: &NodeId, ballot: &Ballot) -> Vote {
         let verdict = self.judge(now, wall_ms, claimant, ballot);
+        // A voter that has just started keeps its grant without giving it. Otherwise, a rival of the holder that
+        // the others have elected could get its first vote, and be believed here.
+        let verdict =
+            if self.votes_from.is_none_or(|from| from > now) { Verdict::JustStarted } else { verdict };
         let entry = self.entries.get(ballot.name.as_str());
         let highest = entry.map_or(self.floor, |entry| entry.highest);
         let holder = entry.and_then(|entry| entry.grant.as_ref()).filter(|_| verdict == Verdict::Held);
@@ -82,9 +86,6 @@ impl Voter {
     fn judge(&mut self, now: Instant, wall_ms: u64, claimant: &NodeId, ballot: &Ballot) -> Verdict {
         let lease = Duration::from_millis(ballot.lease_ms);
         let Ok(name) = Name::new(&ballot.name) else { return Verdict::Refused };
-        if self.votes_from.is_none_or(|from| from > now) {
-            return Verdict::JustStarted;
-        }
         if lease > self.lease_max || !is_plausible(ballot.token, wall_ms) {
             return Verdict::Refused;
         }

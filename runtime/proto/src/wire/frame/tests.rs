@@ -153,8 +153,8 @@ fn acknowledgement_requests_and_replies_round_trip() {
         put_ack(&mut out, 77, delivery);
         assert_eq!(read(&whole(out)), Ok(Frame { from: 0, body: FrameBody::Ack { call: 77, delivery } }));
     }
-    let unknown = Bytes::from_static(&[kind::ACK, 0, 0, 1, 3]);
-    assert_eq!(read(&unknown), Err(FrameError::Status(3)));
+    let unknown = Bytes::from_static(&[kind::ACK, 0, 0, 1, 4]);
+    assert_eq!(read(&unknown), Err(FrameError::Status(4)));
 }
 
 #[test]

@@ -33,6 +33,10 @@ pub fn frames(input: &[u8]) {
     mesh.nodes[A].host.names.insert(1, "ok".to_owned());
     let mut streams = [None; 4];
     for (action, data) in records(input) {
+        // A new connection would not have these streams.
+        if mesh.nodes[X].downs() > 0 {
+            break;
+        }
         attack(&mut mesh, A, |raw| match (action % 4, usize::from(action / 4) % streams.len()) {
             (0, _) => raw.lane(&[&(data.len() as u32).to_le_bytes(), data].concat()),
             (1, _) => raw.datagram(Bytes::copy_from_slice(data)),

@@ -127,7 +127,7 @@ fn a_voter_that_was_too_young_to_elect_the_holder_does_not_believe_a_rival() {
     mesh.act(0, |now, engine, host| engine.confirm(now, request, host));
     mesh.run_for(STEP);
     mesh.act(2, |_, engine, _| {
-        engine.raw("young").expect("they are connected").control(claim("leader", 1, 1 << 50))
+        engine.raw("young").expect("they are connected").control(claim("leader", 1, 1 << 50));
     });
     mesh.run_for(STEP);
     assert_eq!(owner(&mesh, 3, "leader"), Some(("a".to_owned(), 1)));

@@ -3,6 +3,7 @@
 //! The node implements [`Host`]. The engine calls it synchronously, without a queue in between, while it is
 //! mutably borrowed: a host must not run user code in these calls.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -41,8 +42,8 @@ pub trait Host {
     /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.
     fn wall_ms(&self) -> u64;
 
-    /// Whether a local process has a name that `matches`.
-    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool;
+    /// Whether a local process exists, and `matches` accepts its names.
+    fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool;
 
     /// A number that changes whenever a live process loses a name.
     fn names_epoch(&self) -> u64;

@@ -55,8 +55,8 @@ impl Host for RecordingHost {
         u64::try_from(self.elapsed.as_millis()).expect("a test does not take that long")
     }
 
-    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool {
-        self.names.get(&serial).map(String::as_str).is_some_and(matches)
+    fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool {
+        self.names.get(&serial).is_some_and(|name| matches(&Name::new(name).into_iter().collect()))
     }
 
     fn names_epoch(&self) -> u64 {

@@ -101,12 +101,12 @@ impl Runtime {
         self.inner.registry.find(name.as_ref()).filter(|cell| cell.is_alive()).map(|cell| cell.pid())
     }
 
-    /// Whether the process with this serial or alias has a name that `matches`.
-    pub(crate) fn has_name(&self, serial: u64, mut matches: impl FnMut(&str) -> bool) -> bool {
+    /// Whether the process with this serial or alias has names that `matches` accepts.
+    pub(crate) fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool {
         let Some(cell) = self.inner.table.find(self.resolve_alias(serial)) else {
             return false;
         };
-        cell.lock().relations_if_any().is_some_and(|my| my.names.iter().any(|name| matches(name.as_str())))
+        cell.lock().relations_if_any().is_some_and(|my| matches(&my.names))
     }
 
     /// A number that changes whenever a live process loses a name.

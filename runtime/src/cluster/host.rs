@@ -1,5 +1,6 @@
 //! The node as its engine sees it: signals are delivered to the runtime, events to those that wait for them.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use regatta_proto::access::{Denial, Principal};
@@ -93,8 +94,8 @@ impl Host for NodeHost<'_> {
         self.core.runtime.clock().unix_us() / 1_000
     }
 
-    fn has_name(&self, serial: u64, matches: impl FnMut(&str) -> bool) -> bool {
-        self.core.runtime.has_name(serial, matches)
+    fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool {
+        self.core.runtime.has_names(serial, matches)
     }
 
     #[inline]

@@ -125,7 +125,7 @@ impl ClusterNode {
     /// Sends each peer a frame with random content, to test them.
     #[cfg(feature = "hostile")]
     #[doc(hidden)]
-    pub fn send_hostile(&self, hostile: &mut crate::hostile::Hostile) {
+    pub fn send_hostile(&self, hostile: &mut regatta_proto::hostile::Hostile) {
         self.core().with_engine(|_, engine, _| hostile.send(engine));
     }
 }

@@ -148,7 +148,9 @@ fn a_pid_or_alias_can_be_sent_to_only_while_its_process_has_a_granted_name() {
     run(async {
         let world = World::with(&grant("send", "cart/*")).await;
         let (probe, runtime) = (Probe::start(&world.a), world.a.runtime());
-        runtime.register("another", probe.pid()).expect("it is free");
+        for number in 0..1_000 {
+            runtime.register(format!("another/{number}"), probe.pid()).expect("it is free");
+        }
         for to in [probe.pid(), probe.act(Context::alias).await] {
             assert_eq!(world.send(to).await, DENIED);
             runtime.register("cart/7", probe.pid()).expect("it is free");
@@ -278,5 +280,12 @@ fn a_flood_of_denials_is_counted_and_does_not_keep_strangers_out_of_the_audit_lo
         // One more line per second, and the test's deadline is 150 s.
         assert!((101..=251).contains(&denials.len()), "{}", denials.len());
         assert_eq!(denials.last().map(String::as_str), Some("connect a unknown_ca"));
+
+        while world.audit().len() == denials.len() {
+            assert_eq!(world.b.send_acked("a", "echo", b"secret", LONG).await, DENIED);
+        }
+        let of_b = world.audit().into_iter().filter(|line| line["peer"] == "node/b");
+        let accounted: u64 = of_b.map(|line| 1 + line["left_out"].as_u64().expect("a number")).sum();
+        assert_eq!(accounted, world.a.stats().requests_denied);
     });
 }

@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use regatta::cluster::{IssueOptions, Quorum, StaticSeeds};
+use regatta::cluster::{IssueOptions, Quorum, SpawnRefusal, StaticSeeds};
 use regatta::{ClusterCa, ClusterNode, ExitReason, Identity, Limits, Runtime};
 use tokio::sync::watch;
 use tracing_subscriber::fmt::MakeWriter;
 
-use super::world::{anywhere, bind, shared};
+use super::world::{anywhere, bind, connect, shared};
 
 /// Everything that this thread logs.
 #[derive(Clone)]
@@ -141,5 +141,26 @@ fn the_failure_of_a_unique_process_is_logged_with_its_reason() {
         let body = |_, _| async { ExitReason::custom("the disk is full") };
         a.run_unique("svc/one", Quorum::default(), body).expect("it is a name");
         log.has(&["WARN", "node=a", "name=svc/one", "the disk is full"]).await;
+    });
+}
+
+#[test]
+fn a_bad_acl_file_is_logged_and_neither_replaces_an_acl_nor_starts_a_node() {
+    logged(|log| async move {
+        let (identity, file) = (shared(), tempfile::NamedTempFile::new().expect("a file"));
+        let start = |name| {
+            ClusterNode::builder(name, Runtime::new(), &identity).acl_file(file.path()).bind(anywhere())
+        };
+        std::fs::write(&file, "grant = [{ peer = '*', verb = 'attach:observe', target = '*' }]")
+            .expect("written");
+        let (a, b) = (start("a").expect("it starts"), bind("b", &identity));
+        connect(&b, &a).await;
+        for (text, error) in [("", "is empty"), ("grant = [", "line 1")] {
+            std::fs::write(&file, text).expect("written");
+            log.has(&["the ACL was not reloaded", error]).await;
+            assert_eq!(b.remote_pids("a").await, Ok(vec![]));
+            assert_eq!(b.spawn_remote("a", "x", Vec::new()).await, Err(SpawnRefusal::Denied.into()));
+            assert!(start("c").is_err_and(|refused| refused.to_string().contains(error)));
+        }
     });
 }

@@ -1,5 +1,13 @@
 //! Names with wildcards.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use crate::id::Name;
+
+/// Names of one process that are compared with one pattern. This bounds the work that a signal to a pid causes.
+const NAMES_MAX: usize = 64;
+
 /// A name in which `*` stands for any text, including none and including `/`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pattern {
@@ -18,6 +26,16 @@ impl Pattern {
     /// Whether it matches every name.
     pub(super) fn is_any(&self) -> bool {
         !self.parts.is_empty() && self.matches("")
+    }
+
+    /// Whether it matches one of the first [`NAMES_MAX`] names that start like it.
+    pub(super) fn matches_one_of(&self, names: &BTreeSet<Name>) -> bool {
+        let from_start =
+            names.range::<str, _>((Bound::Included(&*self.start), Bound::Unbounded)).map(Name::as_str);
+        from_start
+            .take_while(|name| name.starts_with(&*self.start))
+            .take(NAMES_MAX)
+            .any(|name| self.matches(name))
     }
 
     /// Takes linear time: the leftmost place of each part is never a wrong choice.

@@ -1,5 +1,7 @@
 //! The part of an ACL that applies to one peer, in a form that is fast to check.
 
+use std::collections::BTreeSet;
+
 use rustc_hash::FxHashSet;
 
 use super::acl::Acl;
@@ -7,6 +9,7 @@ use super::pattern::Pattern;
 use super::principal::Principal;
 use super::rate::Rate;
 use super::verb::Verb;
+use crate::id::Name;
 
 /// Processes per connection for which a check of `send` is remembered.
 const RECEIVERS_MAX: usize = 1_024;
@@ -62,6 +65,10 @@ impl Rights {
             patterns.swap(at, at / 2);
         }
         true
+    }
+
+    pub(crate) fn allows_one_of(&self, verb: Verb, names: &BTreeSet<Name>) -> bool {
+        self.targets[verb as usize].iter().any(|pattern| pattern.matches_one_of(names))
     }
 
     #[inline]

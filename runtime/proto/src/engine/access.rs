@@ -124,7 +124,7 @@ impl Authorizer<'_> {
         let PeerAccess { principal, rights, .. } = self.peer;
         // Read first: if a name is unregistered during the check, the result is not used again.
         let epoch = host.names_epoch();
-        let is_allowed = host.has_name(serial, |name| rights.allows(verb, name))
+        let is_allowed = host.has_names(serial, |names| rights.allows_one_of(verb, names))
             || host
                 .factory_of(serial, principal)
                 .is_some_and(|factory| rights.allows(Verb::Spawn, factory.as_str()));

@@ -5,6 +5,7 @@
 //!   processes that fail.
 //! - A [`ClusterNode`] makes a runtime a member of a cluster. Sends, calls, links and monitors then work the
 //!   same across nodes.
+//! - [`attach`] inspects, traces and operates running nodes.
 //!
 //! The cargo feature `generate`, on by default, adds what makes keys and certificates: [`ClusterCa`] and
 //! [`Identity::generate`]. Nodes that only load their identity can be built without it.
@@ -24,6 +25,7 @@ macro_rules! planted {
 }
 
 pub mod actor;
+pub mod attach;
 pub mod clock;
 pub mod cluster;
 pub mod net;

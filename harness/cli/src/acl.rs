@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Arg, Args, Subcommand};
+use clap::{Args, Subcommand};
 use regatta::Name;
 use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb, read_acl};
 use regatta_harness::cli::{Output, Terminal};
@@ -15,8 +15,7 @@ use regatta_scenario::exit;
 #[command(
     after_help = "Exit codes: 0 allowed or intact, 1 denied or broken, 64 wrong command line, 65 unusable file."
 )]
-// Hides the options that choose a test suite.
-#[command(args = ["suite", "profile"].map(|id| Arg::new(id).long(id).global(true).hide(true)))]
+#[command(args = regatta_console::verb::without_suite_options())]
 pub(super) struct AclArgs {
     #[command(subcommand)]
     command: Command,

@@ -2,7 +2,7 @@
 //!
 //! `run`, `check`, `replay` and `shrink` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
-//! `acl` checks access rights.
+//! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`].
 
 mod acl;
 mod bench;
@@ -14,11 +14,12 @@ mod output;
 use std::ffi::OsString;
 
 use clap::{Parser, Subcommand};
+use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
 use regatta_perf::suite::{self, Choice};
 
-/// Test and measure clusters with scenario files, and manage their certificates.
+/// Test and measure clusters with scenario files, look into running ones, and manage their certificates.
 #[derive(Debug, Parser)]
 #[command(name = "regatta", version, after_help = EXIT_CODES)]
 struct Cli {
@@ -34,6 +35,9 @@ enum Verb {
     Suite(regatta_harness::cli::Verb),
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
+    Node(NodeArgs),
+    Attach(AttachArgs),
+    Top(TopArgs),
     Ca(ca::CaArgs),
     Acl(acl::AclArgs),
 }
@@ -51,6 +55,9 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             },
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
+            Verb::Node(node) => return node.run(),
+            Verb::Attach(attach) => return attach.run(),
+            Verb::Top(top) => return top.run(),
             Verb::Ca(ca) => return ca.run(terminal),
             Verb::Acl(acl) => return acl.run(terminal),
         };

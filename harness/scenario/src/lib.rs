@@ -22,6 +22,7 @@ mod words;
 
 pub use model::{Capability, Cell, Scenario, World};
 pub use printable::{name_text, printable};
+pub use read::units::duration;
 pub use read::{
     CELLS_MAX, DiscoverError, FILE_BYTES_MAX, behaviours, discover, load, load_fault, load_str, read_text,
     schema,

@@ -5,7 +5,6 @@
 
 mod check;
 mod interruption;
-mod prompt;
 mod replay;
 mod run;
 mod shrink;

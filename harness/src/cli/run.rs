@@ -11,7 +11,6 @@ use clap::Args;
 use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
 use regatta_scenario::{Scenario, World, exit, files, name_text};
 
-use super::prompt::Prompt;
 use super::stdout;
 use super::terminal::{Failure, Terminal, plural};
 use crate::report::folder;
@@ -74,6 +73,9 @@ pub struct Run {
     /// Stop before a step (its id, its number from 1, or `end`) and open a prompt.
     #[arg(long, value_name = "STEP", conflicts_with_all = ["seeds", "repeat", "twice"], help_heading = "Control")]
     break_at: Option<String>,
+    /// Let `regatta attach` and `top` find the nodes, and print their addresses. Stops at `end` unless --break-at is given.
+    #[arg(long, conflicts_with_all = ["seeds", "repeat", "twice", "in_turns"], help_heading = "Control")]
+    attach: bool,
     /// Take turns with other programs: print `ready` before each slice of a load, and wait for `go`.
     #[arg(long, conflicts_with_all = ["seeds", "repeat", "twice", "break_at"], help_heading = "Control")]
     in_turns: bool,
@@ -156,17 +158,24 @@ impl Run {
 
     /// Where to stop for commands, if anywhere.
     fn breakpoint(&self, selected: &[(Arc<Scenario>, World)]) -> Result<Option<Breakpoint>, String> {
-        let Some(step) = &self.break_at else { return Ok(None) };
-        let [(scenario, _)] = selected else {
+        let Some(step) = self.break_at.as_deref().or(self.attach.then_some(run::END)) else {
+            return Ok(None);
+        };
+        let [(scenario, world)] = selected else {
             let titles: Vec<_> = selected.iter().map(|(scenario, _)| scenario.full_title()).collect();
             return Err(format!(
-                "--break-at holds one run, and these are {}; choose one with --filter: {}",
+                "{} holds one run, and these are {}; choose one with --filter: {}",
+                if self.attach { "--attach" } else { "--break-at" },
                 titles.len(),
                 titles.join(", ")
             ));
         };
+        if self.attach && *world == World::Sim {
+            return Err("simulated nodes have no addresses; use --break-at for a prompt, or another --world"
+                .to_owned());
+        }
         let before = run::find_step(scenario, step)?;
-        Ok(Some(Breakpoint { before, console: Arc::new(Prompt::new()) }))
+        Ok(Some(Breakpoint { before, lists_nodes: self.attach }))
     }
 
     fn why_none(&self, deselected: &[Deselected]) -> String {
@@ -228,7 +237,7 @@ impl Run {
         let _reserved = to_err.then(stdout::Reserved::new);
         let out = if to_err { &mut terminal.err } else { &mut terminal.out };
         // The prompt must not be overwritten.
-        out.live &= self.break_at.is_none();
+        out.live &= options.breakpoint.is_none();
         let repeats = self.times() > 1;
         let mut reporter = Reporter::new(out, width, jobs.len(), repeats);
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);

@@ -18,7 +18,7 @@ pub(super) struct FaultLog {
     all: Mutex<BTreeMap<Key, FaultRecord>>,
     /// When each nemesis started, since the run's start.
     pub(super) nemeses: Mutex<BTreeMap<usize, Duration>>,
-    /// Whether a fault was started or ended at the prompt.
+    /// Whether the run was changed at the prompt.
     pub(super) by_hand: AtomicBool,
 }
 

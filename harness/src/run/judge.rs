@@ -116,7 +116,7 @@ pub(super) fn judge_always(session: &Session) {
         return;
     }
     if session.faults.by_hand.load(Relaxed) {
-        let message = "a fault was begun or lifted at the prompt, so the result is not that of the file";
+        let message = "the run was changed at the prompt, so the result is not that of the file";
         session.find(finding(Outcome::Invalid, "by hand", message));
         return;
     }

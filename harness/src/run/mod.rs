@@ -5,6 +5,7 @@
 //! expectations. The result is a [`RunReport`].
 
 mod artifacts;
+mod attach;
 mod changes;
 mod detection;
 mod error;
@@ -35,7 +36,7 @@ mod waits;
 pub(crate) use artifacts::Artifacts;
 pub(crate) use faults::FaultOrigin;
 pub use many::{Job, Progress, run_all};
-pub use options::{Breakpoint, Console, RunOptions};
+pub use options::{Breakpoint, RunOptions};
 pub use prompt::{END, find_step};
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, FAILED};

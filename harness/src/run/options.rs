@@ -1,6 +1,5 @@
 //! The choices of a run.
 
-use std::fmt;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -30,7 +29,7 @@ pub struct RunOptions {
     pub planted: Option<regatta::planted::Bug>,
     /// How many times longer the time limits are in real time. Default: once.
     pub time_factor: Option<NonZeroU32>,
-    /// Where the run stops for commands. In real time it has no timeout then.
+    /// Where the run stops for commands. It has no timeout then.
     pub breakpoint: Option<Breakpoint>,
     /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard
     /// input. It has no timeout then, and cannot be simulated.
@@ -39,22 +38,13 @@ pub struct RunOptions {
     pub stop: Option<watch::Receiver<bool>>,
 }
 
-/// Where a run stops for commands.
-#[derive(Debug, Clone)]
+/// Where a run stops for commands from the standard input.
+#[derive(Debug, Clone, Copy)]
 pub struct Breakpoint {
     /// The index of the next step, or the number of steps for the end.
     pub before: usize,
-    /// The source of commands.
-    pub console: Arc<dyn Console>,
-}
-
-/// A source of commands, and a place for their results.
-pub trait Console: Send + Sync + fmt::Debug {
-    /// The next command; `None` if there are no more.
-    fn ask(&self) -> Option<String>;
-
-    /// Shows whole lines.
-    fn say(&self, text: &str);
+    /// Whether `regatta attach` can find the nodes.
+    pub lists_nodes: bool,
 }
 
 impl RunOptions {

@@ -1,18 +1,27 @@
-//! The prompt of a run that stops at a breakpoint.
+//! The prompt of a run that stops at a breakpoint: that of `regatta attach`, with more commands.
 //!
 //! In the world `sim`, everything stops, time included. In real time only the steps wait: nodes go on, the
 //! cluster is observed, and the time that an expectation allows passes.
 
-use std::fmt::Write as _;
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
+use parking_lot::Mutex;
+use regatta::attach::Listing;
+use regatta_console::{Command, Console, LineReader};
 use regatta_scenario::condition::{Condition, Ids};
-use regatta_scenario::diagnostic::{nearest, suggestion};
+use regatta_scenario::diagnostic::suggestion;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::{Scenario, World, load_fault};
-use serde_json::Value;
+use regatta_scenario::draft::Draft;
+use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, printable};
+use serde_json::json;
 
+use super::attach;
 use super::faults::FaultOrigin;
 use super::inject::FaultInjector;
 use super::monitor::Monitor;
@@ -22,16 +31,13 @@ use super::session::{Session, finding};
 /// The name of the breakpoint after the last step.
 pub const END: &str = "end";
 
-/// The commands with their arguments, and what each does.
-const COMMANDS: [(&str, &str, &str); 11] = [
-    ("help", "", "this list"),
-    ("nodes", "", "each node with its members, names and processes"),
-    ("names", "", "global names with their owners, on each side of a partition"),
-    ("connections", "NODE", "the nodes that it is connected to"),
-    ("ps", "NODE", "a node's processes"),
+/// The commands for runs, with their arguments, and what each does.
+const COMMANDS: [(&str, &str, &str); 8] = [
     ("eval", "CEL", "the value of an expression, and of its parts"),
     ("fault", "{ … }", "start a fault, as a step would: fault { partition = [[\"n1\"], [\"rest\"]] }"),
     ("heal", "", "end all faults and nemeses"),
+    ("sleep", "TIME", "let time pass"),
+    ("save", "FILE", "write the scenario, with the changes made here as steps"),
     ("step", "", "do this step, and stop before the next one"),
     ("go", "", "do all remaining steps"),
     ("quit", "", "end the run"),
@@ -62,6 +68,15 @@ pub(super) struct Prompt {
     breakpoint: Breakpoint,
     /// Whether the run stops before the next step too.
     stops_next: bool,
+    console: Console,
+    reader: Arc<Mutex<LineReader>>,
+    listings: BTreeMap<SocketAddr, Option<Listing>>,
+    /// The index of the next step.
+    index: usize,
+    /// The changes made here as the texts of steps, each with the index of the step that it preceded.
+    changes: Vec<(usize, String)>,
+    /// The time of the run up to which steps and `changes` account for it.
+    accounted: Duration,
 }
 
 /// What a command leads to.
@@ -78,13 +93,43 @@ impl Prompt {
     /// The prompt, if the run has a breakpoint.
     pub(super) fn new(monitor: &Arc<Monitor>, injector: &Arc<FaultInjector>) -> Option<Self> {
         let session = injector.session.clone();
-        let breakpoint = session.options.breakpoint.clone()?;
-        let (monitor, injector) = (monitor.clone(), injector.clone());
-        Some(Self { session, monitor, injector, breakpoint, stops_next: false })
+        let breakpoint = session.options.breakpoint?;
+        Some(Self {
+            monitor: monitor.clone(),
+            injector: injector.clone(),
+            breakpoint,
+            stops_next: false,
+            console: attach::console(&session, &session.scenario.nodes[0].name),
+            reader: Arc::new(Mutex::new(LineReader::new(&COMMANDS.map(|(name, ..)| name)))),
+            listings: BTreeMap::new(),
+            index: 0,
+            changes: Vec::new(),
+            accounted: Duration::ZERO,
+            session,
+        })
+    }
+
+    /// Lets `regatta attach` find the nodes that run now.
+    fn list_nodes(&mut self) {
+        let nodes = self.session.cluster.nodes();
+        self.listings.retain(|addr, _| nodes.iter().any(|node| node.addr == *addr));
+        for node in nodes {
+            self.listings.entry(node.addr).or_insert_with(|| {
+                let listing = self.session.cluster.list_locally(&node);
+                match &listing {
+                    Ok(_) => say(&format!("{}: regatta attach {}", node.name, node.addr)),
+                    Err(error) => say(&format!("error: `{}` cannot be listed: {error}", node.name)),
+                }
+                listing.ok()
+            });
+        }
     }
 
     /// Stops before the step with this index if the breakpoint is there. Returns whether the run goes on.
     pub(super) async fn stop_before(&mut self, index: usize) -> bool {
+        if self.breakpoint.lists_nodes {
+            self.list_nodes();
+        }
         let asked = std::mem::take(&mut self.stops_next);
         if self.breakpoint.before != index && !asked {
             return true;
@@ -101,37 +146,40 @@ impl Prompt {
             },
         );
         let at_s = points.now().saturating_sub(points.first_step().unwrap_or_default()).as_secs_f64();
-        let console = self.breakpoint.console.clone();
-        console.say(&format!("held {place}, {at_s:.3} s after the first; `help` lists the commands"));
+        (self.index, self.accounted) = (index, points.now());
+        say(&format!("held {place}, {at_s:.3} s after the first; `help` lists the commands"));
         while let Some(line) = self.ask().await {
-            match self.command(line.trim()).await {
-                Ok(Next::Say(text)) if text.is_empty() => {}
-                Ok(Next::Say(text)) => console.say(&text),
+            match self.command(&line).await {
+                Ok(Next::Say(text)) => say(&text),
                 Ok(Next::Go) => break,
                 Ok(Next::Quit) => {
                     let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
                     session.find(Finding { line: step.map(|step| step.line), ..found });
                     return false;
                 }
-                Err(error) if error.starts_with("error: ") => console.say(&error),
-                Err(error) => console.say(&format!("error: {error}")),
+                Err(error) if error.starts_with("error: ") => say(&error),
+                Err(error) => say(&format!("error: {error}")),
             }
         }
+        self.account(points.now());
         true
     }
 
     /// The next command. In virtual time it blocks the thread, and with it the simulation.
     async fn ask(&self) -> Option<String> {
-        let console = self.breakpoint.console.clone();
+        let (reader, node) = (self.reader.clone(), self.console.node.clone());
+        let is_by_hand = reader.lock().is_by_hand();
+        let names = if is_by_hand { self.console.names("").await } else { Vec::new() };
+        let read = move || reader.lock().read(&node, Box::new(move |_| names.clone()));
         if self.session.world == World::Sim {
-            return console.ask();
+            return read();
         }
-        tokio::task::spawn_blocking(move || console.ask()).await.ok().flatten()
+        tokio::task::spawn_blocking(read).await.ok().flatten()
     }
 
     async fn command(&mut self, line: &str) -> Result<Next, String> {
         let (command, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-        let rest = rest.trim();
+        let (rest, begun) = (rest.trim(), self.session.points.now());
         Ok(Next::Say(match command {
             "" => String::new(),
             "go" => return Ok(Next::Go),
@@ -140,42 +188,70 @@ impl Prompt {
                 self.stops_next = true;
                 return Ok(Next::Go);
             }
-            "help" => help(),
-            "nodes" => nodes(&self.monitor.observe().json("nodes")),
-            "names" => names(&self.monitor.observe().json("names")),
-            "connections" | "ps" => self.of_node(command, rest)?,
+            "help" if rest.is_empty() => help(),
             "eval" => self.evaluate(rest)?,
-            "fault" => self.start_fault(rest).await?,
+            "fault" => {
+                let text = self.start_fault(rest).await?;
+                self.note_change(begun, format!("fault = {rest}"));
+                text
+            }
             "heal" if rest.is_empty() => {
                 self.injector.heal_all().await.map_err(|error| error.message)?;
-                self.session.faults.by_hand.store(true, Relaxed);
+                self.note_change(begun, "heal = \"all\"".to_owned());
                 "healed: no fault is left".to_owned()
             }
             "heal" => return Err("`heal` takes no id: it ends all faults".to_owned()),
-            other => {
-                let known = nearest(other, COMMANDS.map(|(name, ..)| name));
-                let help = known.map_or_else(|| "see `help`".to_owned(), |known| format!("`{known}`?"));
-                return Err(format!("there is no command `{other}`; {help}"));
+            "sleep" => {
+                tokio::time::sleep(duration(rest)?).await;
+                String::new()
             }
+            "save" => self.save(rest)?,
+            _ => self.attach_command(line, begun).await,
         }))
     }
 
-    fn of_node(&self, command: &str, node: &str) -> Result<String, String> {
-        let all = self.monitor.observe().json("nodes");
-        let found = items(&all).find(|of| of["name"] == node).ok_or_else(|| {
-            let known = self.session.scenario.nodes.iter().map(|node| node.name.as_str());
-            format!("`{command}` is of a node; {}", suggestion(node, known, "nodes"))
-        })?;
-        let lines: Vec<String> = if command == "connections" {
-            items(&found["connections"]).filter_map(Value::as_str).map(str::to_owned).collect()
-        } else {
-            let process = |process: &Value| {
-                let (label, mailbox) = (process["label"].as_str().unwrap_or_default(), &process["mailbox"]);
-                format!("{label:<24} mailbox {mailbox:<6} {}", words(&process["names"]))
-            };
-            items(&found["processes"]).map(process).collect()
+    async fn attach_command(&mut self, line: &str, begun: Duration) -> String {
+        let command = match Command::parse(line) {
+            Ok(command) => command,
+            Err(text) => return text,
         };
-        Ok(if lines.is_empty() { "none".to_owned() } else { lines.join("\n") })
+        let response = self.console.run(&command).await;
+        if command.changes_nodes() && response.failures.is_empty() {
+            // A string in JSON is one in TOML too.
+            self.note_change(
+                begun,
+                format!("attach = {{ to = {}, run = {} }}", json!(self.console.node), json!(line)),
+            );
+        }
+        response.to_string()
+    }
+
+    fn note_change(&mut self, begun: Duration, step: String) {
+        self.account(begun);
+        self.changes.push((self.index, step));
+        self.accounted = self.session.points.now();
+        self.session.faults.by_hand.store(true, Relaxed);
+    }
+
+    /// Notes the time that has passed at the prompt as a step.
+    fn account(&mut self, until: Duration) {
+        let passed_ms = until.saturating_sub(std::mem::replace(&mut self.accounted, until)).as_millis();
+        if passed_ms > 0 {
+            self.changes.push((self.index, format!("sleep = \"{passed_ms}ms\"")));
+        }
+    }
+
+    fn save(&mut self, file: &str) -> Result<String, String> {
+        if file.is_empty() || Path::new(file).exists() {
+            return Err("`save` needs the name of a file that does not exist yet".to_owned());
+        }
+        self.account(self.session.points.now());
+        let Session { scenario, options, world, .. } = &*self.session;
+        let text = Draft::with_steps(scenario, options.seed, *world, &self.changes).text();
+        files::write(Path::new(file), &text).map_err(|error| format!("cannot write `{file}`: {error}"))?;
+        let mistakes = load_str(Path::new(file), &text, &options.behaviours.vocabulary()).err();
+        let mistakes = mistakes.map(|wrong| format!(", which needs editing:\n{}", wrong.render(false)));
+        Ok(format!("saved {file}{}", mistakes.unwrap_or_default()))
     }
 
     fn evaluate(&self, source: &str) -> Result<String, String> {
@@ -200,49 +276,20 @@ impl Prompt {
         let fault = load_fault(text, &self.session.scenario).map_err(|wrong| wrong.render(false))?;
         let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
         self.injector.start(&fault, FaultOrigin::Manual).await.map_err(|error| error.message)?;
-        self.session.faults.by_hand.store(true, Relaxed);
         Ok(format!("the fault `{name}` is in force"))
     }
 }
 
 fn help() -> String {
-    let line = |(command, arguments, what)| format!("{:<14} {what}", format!("{command} {arguments}"));
-    COMMANDS.map(line).join("\n")
+    let line = |(command, arguments, what)| format!("  {:<12} {what}", format!("{command} {arguments}"));
+    format!(
+        "{}\nFor this run:\n{}",
+        Command::parse("help").err().unwrap_or_default(),
+        COMMANDS.map(line).join("\n")
+    )
 }
 
-fn nodes(nodes: &Value) -> String {
-    let line = |node: &Value| {
-        let (name, runs) = (node["name"].as_str().unwrap_or_default(), node["running"] == true);
-        let mut line = format!("{name:<12} {:<12} ", if runs { "runs" } else { "does not run" });
-        for (key, width) in [("members", 3), ("connections", 3), ("names", 3), ("processes", 0)] {
-            let of = &node[key];
-            let count = of.as_array().map(Vec::len).or_else(|| of.as_object().map(serde_json::Map::len));
-            // Writing to a string does not fail, here and below.
-            let _ = write!(line, " {key} {:<width$}", count.unwrap_or(0));
-        }
-        line
-    };
-    items(nodes).map(line).collect::<Vec<_>>().join("\n")
-}
-
-fn names(names: &Value) -> String {
-    let line = |name: &Value| {
-        let mut line =
-            format!("{:<24} {}", name["name"].as_str().unwrap_or_default(), words(&name["owners"]));
-        let sides: Vec<&Value> = items(&name["sides"]).collect();
-        for side in sides.iter().filter(|_| sides.len() > 1) {
-            let _ = write!(line, "   [{}: {}]", words(&side["nodes"]), words(&side["owners"]));
-        }
-        line
-    };
-    let lines: Vec<String> = items(names).map(line).collect();
-    if lines.is_empty() { "no global name is known".to_owned() } else { lines.join("\n") }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn words(texts: &Value) -> String {
-    items(texts).filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+fn say(text: &str) {
+    // The run goes on if nothing can be written.
+    let _ = printable(text).lines().try_for_each(|line| writeln!(io::stdout(), "{line}"));
 }

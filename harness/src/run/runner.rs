@@ -57,7 +57,7 @@ impl ScenarioRunner {
     pub(super) async fn play(self: Arc<Self>, mut report: RunReport) -> RunReport {
         let Session { scenario, options, cluster, results, .. } = &*self.session;
         let waits =
-            (options.breakpoint.is_some() || options.turns.is_some()) && self.session.world != World::Sim;
+            options.breakpoint.is_some() || options.turns.is_some() && self.session.world != World::Sim;
         let within = if waits { TIMEOUT_INTERACTIVE } else { scenario.timeout };
         let monitor = self.monitor.clone();
         let observing = self.session.cluster.spawn(async move { monitor.watch().await });

@@ -8,11 +8,12 @@ use regatta::Pid;
 use regatta_scenario::Words;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
-    Action, Actor, Address, AttachQuery, ConfirmResult, Dial, Heal, ScopedName, Step,
+    Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, ScopedName, Step,
 };
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
+use super::attach;
 use super::error::StepError;
 use super::faults::FaultOrigin;
 use super::runner::ScenarioRunner;
@@ -51,6 +52,12 @@ impl ScenarioRunner {
                     let (message, values, outcome) = (found.message, found.values, found.outcome);
                     return Err(StepError { message, values, outcome });
                 }
+            }
+            Action::Attach { to, query: AttachQuery::Run(line), expect, .. } => {
+                return Ok((
+                    "ok",
+                    attach::run(attach::console(&self.session, to), line, expect, step.within).await?,
+                ));
             }
             action => {
                 let done = timeout(step.within, self.act(index, action, step.within)).await;
@@ -132,8 +139,8 @@ impl ScenarioRunner {
                 node.ask::<()>(NodeCommand::Monitor { pid, target }).await?;
             }
             Action::Exit { from, to, reason } => self.exit(from.as_ref(), to, reason).await?,
-            Action::Attach { from, to, query, expect } => {
-                return self.attach(from.as_deref(), to, query, expect).await;
+            Action::Attach { from, to, query: AttachQuery::List(list), expect } => {
+                return self.list(from.as_deref(), to, *list, expect).await;
             }
             Action::Barrier => self.barrier().await,
             Action::Rotate(nodes) => {
@@ -146,7 +153,11 @@ impl ScenarioRunner {
                     cluster.revoke(node).await?;
                 }
             }
-            Action::Sleep(_) | Action::Load(_) | Action::Await { .. } | Action::Snapshot(_) => {
+            Action::Sleep(_)
+            | Action::Load(_)
+            | Action::Await { .. }
+            | Action::Snapshot(_)
+            | Action::Attach { .. } => {
                 unreachable!("done by `step`")
             }
         }
@@ -204,14 +215,13 @@ impl ScenarioRunner {
         }
     }
 
-    async fn attach(
+    async fn list(
         &self,
         from: Option<&str>,
         to: &str,
-        query: &AttachQuery,
+        list: AttachList,
         expect: &[String],
     ) -> Result<Done, StepError> {
-        let AttachQuery::List(list) = query else { return Err("there is no prompt yet".into()) };
         let Session { scenario, cluster, .. } = &*self.session;
         let trust = |name: &str| scenario.node(name).map(|node| node.trust.clone());
         let from = match from {
@@ -225,7 +235,7 @@ impl ScenarioRunner {
             }
         };
         loop {
-            let command = NodeCommand::List { node: to.to_owned(), list: *list };
+            let command = NodeCommand::List { node: to.to_owned(), list };
             let texts: Vec<String> = from.ask(command).await?;
             if expect.iter().all(|text| texts.contains(text)) {
                 let shown: Vec<_> = texts.into_iter().filter(|text| !text.is_empty()).collect();

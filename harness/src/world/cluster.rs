@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use regatta::attach::{Listing, LocalNode};
 use regatta::{Identity, Pid};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Connect;
@@ -335,6 +336,16 @@ impl Cluster {
         self.tell(name, command).await
     }
 
+    /// Lets `regatta attach` find a node, as an operator that the node trusts.
+    pub(crate) fn list_locally(&self, node: &NodeHandle) -> Result<Listing, StartError> {
+        let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
+        let identity = Some(folder.path().to_owned());
+        let mut state = self.state.lock();
+        state.identities.operator(&node.name)?.save(&folder)?;
+        state.identity_folders.push(folder);
+        Ok(LocalNode { name: node.name.parse()?, addr: node.addr, identity }.list()?)
+    }
+
     /// Nodes that have ended so far.
     pub(crate) fn ended(&self) -> u64 {
         let state = self.state.lock();
@@ -347,7 +358,8 @@ impl Cluster {
         state.running.iter().filter(|(_, node)| node.paused).map(|(name, _)| name.clone()).collect()
     }
 
-    fn unpaused(&self, name: &str) -> Result<NodeHandle, NodeError> {
+    /// A node that runs and is not paused.
+    pub(crate) fn unpaused(&self, name: &str) -> Result<NodeHandle, NodeError> {
         let node = self.running(name)?;
         if node.paused { Err(wrong_state(name, "is paused")) } else { Ok(node.handle) }
     }

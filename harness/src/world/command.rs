@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use regatta::Pid;
+use regatta::attach::Query;
 use regatta_scenario::model::{Address, AttachList, ScopedName, Spawn};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -50,6 +51,8 @@ pub(crate) enum NodeCommand {
     Exit { from: Pid, target: Pid, reason: String },
     /// List what an operator sees of another node. Replies a `Vec<String>`.
     List { node: String, list: AttachList },
+    /// Answer a query about this node, with all rights. Replies a `QueryAnswer`.
+    Query(Query),
     /// Run the load of the scenario with this index, to these processes; the first of them has this label.
     /// Replies [`Figures`](regatta_scenario::document::Figures).
     Load { load: usize, to: Vec<Pid>, label: String },

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use regatta::cluster::{CA_VALID_FOR, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR};
+use regatta::cluster::{CA_VALID_FOR, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, Role, SHARED_VALID_FOR};
 use regatta::{ClusterCa, Identity};
 use regatta_scenario::model::Trust;
 use regatta_scenario::random::Random;
@@ -65,6 +65,17 @@ impl Identities {
         let issued = self.authorities[&ca].issue_with(node, &options)?;
         self.issued.entry(node.to_owned()).or_default().push(issued.clone());
         Ok(issued)
+    }
+
+    /// An identity with which an operator can attach to a node that has started.
+    pub(super) fn operator(&mut self, node: &str) -> Result<Identity, StartError> {
+        let options = self.options("operator", NODE_VALID_FOR);
+        match self.trust(node) {
+            Trust::Issued { ca, .. } => {
+                Ok(self.authorities[&ca].issue_as(Role::Operator, "regatta", &options)?)
+            }
+            Trust::Shared(name) => self.shared(name),
+        }
     }
 
     /// Revokes all certificates of a node, or its first one if it has not started yet.

@@ -17,7 +17,7 @@ use crate::id::{Name, NodeId, NodeName, Pid, Reference};
 use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner};
 use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
-use crate::wire::control::{Query, QueryReply};
+use crate::wire::query::{Query, QueryReply};
 
 pub use crate::cluster::evidence::{DownCause, Evidence, ProbeResult};
 
@@ -375,6 +375,10 @@ pub enum Event {
         stream: u64,
         /// The query.
         query: Query,
+        /// Who asks.
+        peer: Principal,
+        /// The serial number of its certificate.
+        serial: Arc<str>,
     },
     /// A call of this node ended.
     CallEnded {

@@ -75,6 +75,13 @@ pub enum Signal {
         /// Why the process ended.
         reason: ExitReason,
     },
+    /// The sender's next signal belongs to a trace.
+    TraceMark {
+        /// The id of the trace.
+        trace: u64,
+        /// The number of that signal in the trace.
+        number: u64,
+    },
 }
 
 impl Signal {

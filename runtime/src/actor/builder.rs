@@ -104,6 +104,7 @@ impl RuntimeBuilder {
             registry: Default::default(),
             aliases: Default::default(),
             groups: Default::default(),
+            traces: Default::default(),
             drops: Default::default(),
             tasks: Default::default(),
             blocked_workers: AtomicU64::new(0),

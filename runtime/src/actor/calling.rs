@@ -68,6 +68,11 @@ impl Calling {
         is_free
     }
 
+    /// The age of the runtime when the noted call started, in nanoseconds.
+    pub(crate) fn since(&self) -> Option<u64> {
+        (self.id.load(Ordering::Acquire) != 0).then(|| self.since.load(Ordering::Relaxed))
+    }
+
     /// The noted call is over.
     #[inline]
     pub(crate) fn end(&self) {

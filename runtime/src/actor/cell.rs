@@ -33,6 +33,7 @@ use super::relations::Relations;
 use super::runtime::Runtime;
 use super::scheduler::{Schedulers, WakeReason};
 use super::timers::Alarm;
+use super::trace::Slot;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use crate::sync::{Mutex, MutexGuard};
@@ -41,6 +42,8 @@ pub(crate) struct ProcessCell {
     pub(super) meta: ProcessMeta,
     runtime: Runtime,
     flags: AtomicU16,
+    /// The size of its body.
+    pub(super) body_bytes: u32,
     pub(crate) alarm: Alarm,
     pub(crate) own: Owned,
     pub(crate) shared: Shared,
@@ -136,6 +139,7 @@ impl ProcessCell {
         runtime: Runtime,
         meta: ProcessMeta,
         flags: u16,
+        body_bytes: usize,
         limits: MailboxLimits,
         relations: Option<Box<Relations>>,
     ) -> Self {
@@ -150,6 +154,7 @@ impl ProcessCell {
             meta,
             runtime,
             flags: AtomicU16::new(flags),
+            body_bytes: u32::try_from(body_bytes).unwrap_or(u32::MAX),
             alarm: Alarm::default(),
             own: Owned::default(),
             shared: Shared { arrived: AtomicU64::new(0), state: Mutex::new(state) },
@@ -235,7 +240,7 @@ impl ProcessCell {
     /// Puts a message into the mailbox and wakes the receiver.
     #[inline]
     pub(crate) fn send(self: &Arc<Self>, payload: Bytes) -> Result<(), SendError> {
-        self.put(self.lock(), Envelope::Message(payload)).map_err(|(error, message)| {
+        self.put(self.lock(), None, Envelope::Message(payload)).map_err(|(error, message)| {
             drop(message);
             error
         })
@@ -244,7 +249,7 @@ impl ProcessCell {
     /// Puts a typed message into the mailbox and wakes the receiver. A refused message is returned, so that its sender can
     /// be told why.
     pub(crate) fn post(self: &Arc<Self>, message: PendingMessage) -> Result<(), (SendError, PendingMessage)> {
-        self.put(self.lock(), Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
+        self.put(self.lock(), None, Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
             (error, message.received().expect_err("it is the typed message that was put"))
         })
     }
@@ -254,6 +259,7 @@ impl ProcessCell {
     #[inline]
     pub(crate) fn deliver(
         self: &Arc<Self>,
+        from: &Pid,
         mut body: Bytes,
         wrap: impl FnOnce(Bytes) -> Envelope,
     ) -> Result<(), (SendError, Envelope)> {
@@ -261,21 +267,23 @@ impl ProcessCell {
         if !state.mailbox.takes_slices(&self.own.handled) && body.len() < usize::from(MTU_MAX) {
             body = Bytes::copy_from_slice(&body);
         }
-        self.put(state, wrap(body))
+        self.put(state, Some(from), wrap(body))
     }
 
     #[inline]
     fn put(
         self: &Arc<Self>,
         mut state: MutexGuard<'_, State>,
+        from: Option<&Pid>,
         message: Envelope,
     ) -> Result<(), (SendError, Envelope)> {
         if let Phase::Ended(_) = state.phase {
             return Err((SendError::NoProc, message));
         }
         if let Err(message) = state.mailbox.push(message, &self.own.handled) {
-            return self.overflow(state, message);
+            return self.overflow(state, from, message);
         }
+        state.observe(self, from);
         let wakeup = state.arrived(self);
         drop(state);
         wakeup.run();
@@ -287,6 +295,7 @@ impl ProcessCell {
     fn overflow(
         self: &Arc<Self>,
         mut state: MutexGuard<'_, State>,
+        from: Option<&Pid>,
         message: Envelope,
     ) -> Result<(), (SendError, Envelope)> {
         let refused = |message| Err((SendError::MailboxFull, message));
@@ -309,6 +318,12 @@ impl ProcessCell {
             OverflowPolicy::DropOldest => {
                 let evicted = state.mailbox.evict(message.bytes());
                 let pushed = state.mailbox.push(message, &self.own.handled);
+                if let Some(arrivals) = state.relations_if_any().and_then(|my| my.arrivals.as_mut()) {
+                    arrivals.evicted += evicted.len() as u64;
+                }
+                if pushed.is_ok() {
+                    state.observe(self, from);
+                }
                 let wakeup = state.arrived(self);
                 drop(state);
                 wakeup.run();
@@ -416,6 +431,7 @@ impl State {
             }
         }
         self.mailbox.push_signal(signal);
+        self.observe(cell, Some(&cell.runtime.node_pid()));
         self.arrived(cell)
     }
 
@@ -433,6 +449,31 @@ impl State {
         match &self.receiver {
             Some(receiver) if receiver.will_wake(waker) => None,
             _ => self.receiver.replace(waker.clone()),
+        }
+    }
+
+    /// Shows the entry that was just pushed to traces, and notes its arrival if it is likely to wait. Without `from`, its
+    /// sender is the current process.
+    #[inline]
+    fn observe(&mut self, cell: &ProcessCell, from: Option<&Pid>) {
+        let will_wait = matches!(self.task, TaskState::Parked { wants_message: false, .. })
+            || cell.has(SUSPENDED)
+            || self.mailbox.is_sampled();
+        if will_wait || cell.runtime.is_tracing() {
+            self.observe_slowly(cell, from, will_wait);
+        }
+    }
+
+    #[cold]
+    fn observe_slowly(&mut self, cell: &ProcessCell, from: Option<&Pid>, will_wait: bool) {
+        let (rt, Some(entry)) = (&cell.runtime, self.mailbox.inbox().back()) else { return };
+        let summary = entry.summary();
+        let from = summary.from.or(from.copied()).unwrap_or_else(|| Pid::new(rt.incarnation(), rt.sender()));
+        let may_move_up = self.mailbox.policy() == OverflowPolicy::DropOldest;
+        let index = if may_move_up { 0 } else { self.mailbox.pushed() - 1 };
+        rt.trace_delivered(from, cell.serial(), &summary, Some(Slot { address: entry.address(), index }));
+        if will_wait {
+            self.note_arrival(cell, Some(from));
         }
     }
 
@@ -501,3 +542,5 @@ pub(crate) const IS_SERVER: u16 = 1 << 6;
 pub(crate) const ENDING: u16 = 1 << 7;
 /// The process is a supervisor: a shutdown stops it before other processes, and it stops its children.
 pub(crate) const IS_SUPERVISOR: u16 = 1 << 8;
+/// The process has received an entry out of turn.
+pub(crate) const SELECTIVE: u16 = 1 << 9;

@@ -186,14 +186,11 @@ impl Runtime {
 
     /// The supervisors whose parent is not a supervisor of this runtime, in order of their start.
     pub(crate) fn top_supervisors(&self) -> Vec<Arc<ProcessCell>> {
-        let mut top = Vec::new();
-        self.each(|cell| {
-            let supervised =
-                || self.inner.table.find(cell.meta.parent).is_some_and(|parent| parent.has(IS_SUPERVISOR));
-            if cell.has(IS_SUPERVISOR) && !supervised() {
-                top.push(Arc::clone(cell));
+        let mut top: Vec<Arc<ProcessCell>> = Vec::new();
+        self.inner.table.scan(|_, cell| cell.has(IS_SUPERVISOR), &mut |cell| {
+            if !self.inner.table.find(cell.meta.parent).is_some_and(|parent| parent.has(IS_SUPERVISOR)) {
+                top.insert(top.partition_point(|other| other.serial() < cell.serial()), cell);
             }
-            true
         });
         top
     }

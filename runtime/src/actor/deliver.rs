@@ -27,14 +27,14 @@ impl Runtime {
     /// [`SendError::NoProc`], or [`SendError::MailboxFull`] for a message that the mailbox refuses.
     pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
-            Signal::Message(payload) => self.deliver_message(to, payload),
+            Signal::Message(payload) => self.deliver_message(&from, to, payload),
             signal => self.take(from, to, self.inner.table.find(to), signal),
         }
     }
 
     #[inline]
-    pub(super) fn deliver_message(&self, to: u64, payload: Bytes) -> Result<(), SendError> {
-        self.put_into(to, |cell| take_message(cell, payload))
+    pub(super) fn deliver_message(&self, from: &Pid, to: u64, payload: Bytes) -> Result<(), SendError> {
+        self.put_into(to, |cell| take_message(cell, from, payload))
     }
 
     /// Delivers a signal to the process that is registered under a local name.
@@ -44,7 +44,8 @@ impl Runtime {
     pub fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
         let cell = self.inner.registry.find(to);
         if let Signal::Message(payload) = signal {
-            return self.count(cell.map_or(Err(SendError::NoProc), |cell| take_message(&cell, payload)));
+            return self
+                .count(cell.map_or(Err(SendError::NoProc), |cell| take_message(&cell, &from, payload)));
         }
         let serial = cell.as_ref().map_or(0, |cell| cell.serial());
         self.take(from, serial, cell, signal)
@@ -122,8 +123,15 @@ impl Runtime {
             }
             // A reply to a call that is over is dropped.
             (Signal::Reply { reference, result }, _) => {
+                if self.is_tracing() {
+                    self.trace_reply(from, to, result.as_deref().unwrap_or_default());
+                }
                 let ended = result.map_or_else(CallEnd::ReplyError, CallEnd::Reply);
                 return self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc);
+            }
+            (Signal::TraceMark { trace, number }, _) => {
+                self.trace_mark(from, trace, number);
+                true
             }
             (Signal::Link, cell) => {
                 let alive = cell.is_some_and(|cell| links::take_link(&cell, from));
@@ -193,7 +201,7 @@ impl Runtime {
             let request = RemoteRequest::new(Arc::clone(&cell), from, reference, body);
             Envelope::Other(Other::Typed(PendingMessage::new(Arc::new(request))))
         };
-        let Err((error, refused)) = cell.deliver(body, wrap) else { return Ok(()) };
+        let Err((error, refused)) = cell.deliver(&from, body, wrap) else { return Ok(()) };
         let message = refused.received().expect_err("it is the typed message that was put");
         match error {
             SendError::MailboxFull => message.refuse(ReplyError::MailboxFull),
@@ -204,6 +212,6 @@ impl Runtime {
 }
 
 #[inline]
-fn take_message(cell: &Arc<ProcessCell>, payload: Bytes) -> Result<(), SendError> {
-    cell.deliver(payload, Envelope::Message).map_err(|(error, _)| error)
+fn take_message(cell: &Arc<ProcessCell>, from: &Pid, payload: Bytes) -> Result<(), SendError> {
+    cell.deliver(from, payload, Envelope::Message).map_err(|(error, _)| error)
 }

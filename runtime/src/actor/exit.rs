@@ -103,6 +103,9 @@ pub(crate) fn finish(cell: &Arc<ProcessCell>, outcome: ExitReason) {
         }
         fan_out(rt, cell, *relations, &reason);
     }
+    if rt.is_tracing() {
+        rt.trace_exited(cell.pid());
+    }
     if tracked && let Some(remote) = rt.remote() {
         remote.ended(cell.serial());
     }

@@ -45,11 +45,13 @@ struct Group {
     /// How many times each process is a member, on this and other nodes.
     members: BTreeMap<Pid, u32>,
     monitors: BTreeMap<Reference, Arc<ProcessCell>>,
+    /// The age of the runtime when its members last changed, in nanoseconds.
+    changed_at: u64,
 }
 
 impl Group {
     /// Sets how many times a process is a member, and notifies the monitors of the difference.
-    fn set(&mut self, name: &Name, pid: Pid, count: u32) -> Vec<Wakeup> {
+    fn set(&mut self, rt: &Runtime, name: &Name, pid: Pid, count: u32) -> Vec<Wakeup> {
         let before = match count {
             0 => self.members.remove(&pid),
             _ => self.members.insert(pid, count),
@@ -59,6 +61,7 @@ impl Group {
         if pids.is_empty() {
             return Vec::new();
         }
+        self.changed_at = rt.age();
         let notify = |(reference, cell): (&Reference, &Arc<ProcessCell>)| {
             let (reference, group, pids) = (*reference, name.clone(), pids.clone());
             let change = if count > before {
@@ -97,6 +100,18 @@ impl Group {
 }
 
 impl Groups {
+    /// Calls `visit` with each group from the name `first` on, its members, and when they last changed, until it returns
+    /// `false`.
+    pub(crate) fn each_from(
+        &self,
+        first: &str,
+        mut visit: impl FnMut(&Name, &BTreeMap<Pid, u32>, u64) -> bool,
+    ) {
+        let table = self.table.read();
+        let mut groups = table.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+        groups.all(|(name, group)| group.members.is_empty() || visit(name, &group.members, group.changed_at));
+    }
+
     /// The number of groups that have members.
     pub(crate) fn len(&self) -> usize {
         self.table.read().values().filter(|group| !group.members.is_empty()).count()
@@ -140,7 +155,7 @@ impl Groups {
             *count = count.saturating_add(1);
             *count
         };
-        let wakeups = table.entry(name.clone()).or_default().set(&name, cell.pid(), count);
+        let wakeups = table.entry(name.clone()).or_default().set(rt, &name, cell.pid(), count);
         tell_node(rt, &name, cell.serial(), count);
         drop(table);
         run_all(wakeups);
@@ -165,7 +180,7 @@ impl Groups {
             count
         };
         let group = table.get_mut(&name).expect("the group was just found");
-        let wakeups = group.set(&name, cell.pid(), count);
+        let wakeups = group.set(rt, &name, cell.pid(), count);
         tell_node(rt, &name, cell.serial(), count);
         if group.is_empty() {
             table.remove(&name);
@@ -217,7 +232,7 @@ impl Groups {
         let mut table = self.table.write();
         for name in grouped.joined.keys() {
             let Some(group) = table.get_mut(name) else { continue };
-            wakeups.extend(group.set(name, cell.pid(), 0));
+            wakeups.extend(group.set(rt, name, cell.pid(), 0));
             tell_node(rt, name, cell.serial(), 0);
             if group.is_empty() {
                 table.remove(name);
@@ -245,10 +260,10 @@ impl Groups {
     }
 
     /// Sets how many times a process of another node is a member.
-    pub(super) fn set_remote(&self, name: &Name, pid: Pid, count: u32) {
+    pub(super) fn set_remote(&self, rt: &Runtime, name: &Name, pid: Pid, count: u32) {
         let mut table = self.table.write();
         let group = table.entry(name.clone()).or_default();
-        let wakeups = group.set(name, pid, count);
+        let wakeups = group.set(rt, name, pid, count);
         if group.is_empty() {
             table.remove(name);
         }
@@ -257,13 +272,14 @@ impl Groups {
     }
 
     /// Removes all members of other nodes.
-    pub(super) fn forget_remote(&self, here: Incarnation) {
+    pub(super) fn forget_remote(&self, rt: &Runtime) {
+        let here = rt.incarnation();
         let mut wakeups = Vec::new();
         let mut table = self.table.write();
         for (name, group) in table.iter_mut() {
             let remote = group.members.keys().filter(|pid| pid.incarnation() != here);
             for pid in remote.copied().collect::<Vec<_>>() {
-                wakeups.extend(group.set(name, pid, 0));
+                wakeups.extend(group.set(rt, name, pid, 0));
             }
         }
         table.retain(|_, group| !group.is_empty());

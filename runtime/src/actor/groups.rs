@@ -167,21 +167,21 @@ impl Runtime {
     }
 
     /// Delivers a message from another node to the local members of a group.
-    pub(crate) fn deliver_group(&self, group: &str, payload: &Bytes) {
+    pub(crate) fn deliver_group(&self, from: Pid, group: &str, payload: &Bytes) {
         for (serial, _) in self.inner.groups.local_members(group, self.incarnation()) {
             // The sender is not told of a full mailbox. The refusal is counted.
-            let _refused = self.deliver_message(serial, payload.clone());
+            let _refused = self.deliver_message(&from, serial, payload.clone());
         }
     }
 
     /// The runtime's node is gone: removes the members of other nodes from all groups.
     pub(crate) fn forget_remote_members(&self) {
-        self.inner.groups.forget_remote(self.incarnation());
+        self.inner.groups.forget_remote(self);
     }
 
     /// Sets how many times a process of another node is a member of a group.
     pub(crate) fn remote_membership(&self, name: &Name, pid: Pid, count: u32) {
-        self.inner.groups.set_remote(name, pid, count);
+        self.inner.groups.set_remote(self, name, pid, count);
     }
 }
 

@@ -10,6 +10,7 @@ use regatta_proto::id::{Name, Pid, Reference};
 
 use super::calling::CallInfo;
 use super::cell::{HELD, ProcessCell, SUSPENDED, TRAPS_EXITS};
+use super::mailbox::Envelope;
 use super::relations::Link;
 use super::runtime::Runtime;
 use crate::sync::atomic::Ordering;
@@ -41,6 +42,8 @@ pub struct ProcessInfo {
     pub mailbox_depth: u64,
     /// Bytes of the message bodies in its mailbox.
     pub mailbox_bytes: u64,
+    /// Bytes of its cell, its body and its mailbox. What the body allocates is not counted.
+    pub memory_bytes: u64,
     /// Entries that it has received so far: messages, exits and downs.
     pub messages_handled: u64,
     /// The processes that it is linked to, in order.
@@ -74,7 +77,7 @@ impl Runtime {
     /// A snapshot of a process. Returns `None` if it is not alive in this runtime.
     #[must_use]
     pub fn process_info(&self, pid: Pid) -> Option<ProcessInfo> {
-        look(&*self.local(pid)?)
+        look(&*self.local(pid)?, usize::MAX)
     }
 
     /// Snapshots of up to `max` live processes with a serial above `after_serial`, in order. To list all
@@ -85,7 +88,7 @@ impl Runtime {
         loop {
             let cells = self.inner.table.page(after, max);
             let Some(last) = cells.last() else { return Vec::new() };
-            let page: Vec<_> = cells.iter().filter_map(|cell| look(cell)).collect();
+            let page: Vec<_> = cells.iter().filter_map(|cell| look(cell, usize::MAX)).collect();
             if !page.is_empty() {
                 return page;
             }
@@ -106,13 +109,38 @@ pub(crate) fn cut(label: &str) -> Arc<str> {
     label[..label.floor_char_boundary(LABEL_BYTES_MAX)].into()
 }
 
-fn look(cell: &ProcessCell) -> Option<ProcessInfo> {
-    let (here, serial) = (cell.pid().incarnation(), cell.meta.parent);
-    let status = match () {
-        () if cell.has(HELD | SUSPENDED) => ProcessStatus::Suspended,
-        () if cell.own.running.load(Ordering::Relaxed) => ProcessStatus::Running,
-        () => ProcessStatus::Waiting,
-    };
+impl ProcessCell {
+    pub(crate) fn status(&self) -> ProcessStatus {
+        match () {
+            () if self.has(HELD | SUSPENDED) => ProcessStatus::Suspended,
+            () if self.own.running.load(Ordering::Relaxed) => ProcessStatus::Running,
+            () => ProcessStatus::Waiting,
+        }
+    }
+
+    /// The entries in its mailbox, read without the lock.
+    #[inline]
+    pub(crate) fn depth(&self) -> u64 {
+        self.shared.arrived.load(Ordering::Relaxed).saturating_sub(self.own.handled.count())
+    }
+
+    /// Its [memory](ProcessInfo::memory_bytes) with a mailbox of so many entries and bytes.
+    pub(crate) fn memory_with(&self, (entries, bytes): (u64, u64)) -> u64 {
+        size_of::<Self>() as u64 + u64::from(self.body_bytes) + entries * size_of::<Envelope>() as u64 + bytes
+    }
+
+    /// Whether its label, one of its names or its initial call contains `text`.
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        (self.meta.initial_call)().contains(text)
+            || self.lock().relations_if_any().is_some_and(|my| {
+                my.names.iter().map(Name::as_str).chain(my.label.as_deref()).any(|name| name.contains(text))
+            })
+    }
+}
+
+/// A snapshot with at most `max` names, links and monitors each.
+pub(crate) fn look(cell: &ProcessCell, max: usize) -> Option<ProcessInfo> {
+    let (here, serial, status) = (cell.pid().incarnation(), cell.meta.parent, cell.status());
     let state = cell.lock();
     let relations = state.relations().ok()?;
     let (mailbox_depth, mailbox_bytes) = state.mailbox.depth(&cell.own.handled);
@@ -123,6 +151,7 @@ fn look(cell: &ProcessCell) -> Option<ProcessInfo> {
         status,
         mailbox_depth,
         mailbox_bytes,
+        memory_bytes: cell.memory_with((mailbox_depth, mailbox_bytes)),
         messages_handled: cell.own.handled.count(),
         links: Vec::new(),
         monitors: Vec::new(),
@@ -136,11 +165,12 @@ fn look(cell: &ProcessCell) -> Option<ProcessInfo> {
     };
     if let Some(relations) = relations {
         info.label.clone_from(&relations.label);
-        info.names = relations.names.iter().cloned().collect();
+        info.names = relations.names.iter().take(max).cloned().collect();
         let active = relations.links.iter().filter(|(_, link)| **link == Link::Active);
-        info.links = active.map(|(pid, _)| *pid).collect();
-        info.monitors = relations.monitors.iter().map(|(reference, pid)| (*reference, *pid)).collect();
-        info.monitored_by = relations.watchers.iter().map(|(pid, _)| *pid).collect();
+        info.links = active.take(max).map(|(pid, _)| *pid).collect();
+        info.monitors =
+            relations.monitors.iter().take(max).map(|(reference, pid)| (*reference, *pid)).collect();
+        info.monitored_by = relations.watchers.iter().take(max).map(|(pid, _)| *pid).collect();
         info.parent = info.parent.or(relations.parent);
         info.groups = relations.grouped.as_ref().map(|grouped| grouped.names()).unwrap_or_default();
     }

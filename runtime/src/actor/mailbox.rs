@@ -13,12 +13,16 @@ use bytes::Bytes;
 
 #[cfg(doc)]
 use super::error::SendError;
+use super::message_kind::{MessageKind, Summary};
 use super::received::Received;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
 /// Entries of a mailbox that may be slices of received packets. Each keeps up to 4 KiB in memory.
 const PACKET_SLICES_MAX: u64 = 4_096;
+/// From this many entries in the inbox on, one in [`SAMPLE_EVERY`] arrivals is noted.
+const BACKLOG_MIN: usize = 8;
+const SAMPLE_EVERY: u64 = 128;
 
 /// What happens to a message for a full mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -96,6 +100,27 @@ impl Envelope {
             Self::Message(payload) => Ok(Received::Message(payload)),
             Self::Other(Other::Signal(signal)) => Ok(*signal),
             Self::Other(Other::Typed(message)) => Err(message),
+        }
+    }
+
+    pub(super) fn summary(&self) -> Summary<'_> {
+        match self {
+            Self::Message(payload) => Summary::new(MessageKind::Message, None, payload),
+            Self::Other(Other::Typed(message)) => message.get().summary(),
+            Self::Other(Other::Signal(signal)) => match **signal {
+                Received::Exit { from, .. } => Summary::new(MessageKind::Exit, Some(from), &[]),
+                Received::Down { pid, .. } => Summary::new(MessageKind::Down, Some(pid), &[]),
+                _ => Summary::new(MessageKind::Notification, None, &[]),
+            },
+        }
+    }
+
+    /// The address of its content, which stays the same when the entry moves.
+    pub(super) fn address(&self) -> usize {
+        match self {
+            Self::Message(payload) => payload.as_ptr().addr(),
+            Self::Other(Other::Typed(message)) => std::ptr::from_ref(message.get()).addr(),
+            Self::Other(Other::Signal(signal)) => (&raw const **signal).addr(),
         }
     }
 
@@ -226,6 +251,17 @@ impl Mailbox {
     fn has_room(&self, bytes: u64) -> bool {
         self.pushed - self.handled < self.limits.messages_max
             && self.pushed_bytes - self.handled_bytes + bytes <= self.limits.bytes_max
+    }
+
+    /// The entries that the receiver has not taken yet.
+    pub(super) fn inbox(&self) -> &VecDeque<Envelope> {
+        &self.inbox
+    }
+
+    /// Whether the last entry is one of those in a backlog whose [arrival](super::arrivals) is noted.
+    #[inline]
+    pub(super) fn is_sampled(&self) -> bool {
+        self.pushed.is_multiple_of(SAMPLE_EVERY) && self.inbox.len() >= BACKLOG_MIN
     }
 
     /// Entries pushed so far.

@@ -18,6 +18,7 @@
 //! | `groups`, `group_table` | process groups |
 //! | `links`, `monitors`, `exit` | linking, monitoring, and what the end of a process notifies |
 //! | `info`, `calling`, `control` | inspecting processes; suspending them, counters, shutdown |
+//! | `message_kind`, `arrivals`, `trace` | what operators see of messages: in a mailbox, and on their way |
 //! | `abnormal_exit` | reporting processes that end abnormally |
 //! | `timers` | deadlines, delayed messages, intervals |
 //! | `blocking` | work on threads that may block |
@@ -40,6 +41,7 @@
 
 mod abnormal_exit;
 mod alias;
+pub(crate) mod arrivals;
 mod blocking;
 mod builder;
 pub(crate) mod calling;
@@ -59,6 +61,7 @@ pub mod info;
 mod join;
 pub(crate) mod links;
 pub mod mailbox;
+pub(crate) mod message_kind;
 #[cfg(test)]
 #[cfg(feature = "model")]
 mod models;
@@ -83,6 +86,7 @@ pub(crate) mod task_tracker;
 #[cfg(not(feature = "model"))]
 pub(crate) mod tests;
 pub mod timers;
+pub(crate) mod trace;
 pub(crate) mod typed_message;
 
 pub use abnormal_exit::AbnormalExit;

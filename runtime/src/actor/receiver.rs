@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use regatta_proto::id::Reference;
 
-use super::cell::{ProcessCell, STOP, SUSPENDED};
+use super::cell::{ProcessCell, SELECTIVE, STOP, SUSPENDED};
 use super::foreign;
 use super::mailbox::{Envelope, Other, OverflowPolicy};
 use super::receive_marker::{ReceiveMarker, ReceiveMarkers};
 use super::received::Received;
 use super::timers::Deadline;
+use super::trace::Slot;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::Ordering;
 
@@ -167,6 +168,9 @@ impl Receiver {
     }
 
     fn take_out(&mut self, at: usize) -> Envelope {
+        if at > 0 && !self.cell.has(SELECTIVE) {
+            self.cell.set(SELECTIVE);
+        }
         if let Some(markers) = &mut self.markers {
             markers.taken(at);
         }
@@ -257,7 +261,17 @@ impl Receiver {
     #[inline]
     fn count(&mut self, envelope: &Envelope) {
         self.budget -= 1;
+        if self.cell.runtime().is_tracing() {
+            self.trace(envelope);
+        }
         self.cell.own.handled.add(1, envelope.bytes());
+    }
+
+    #[cold]
+    fn trace(&self, envelope: &Envelope) {
+        let index = if self.cell.has(SELECTIVE) { u64::MAX } else { self.cell.own.handled.count() };
+        let slot = Slot { address: envelope.address(), index };
+        self.cell.runtime().trace_handled(self.cell.pid(), slot, envelope.summary().kind);
     }
 }
 

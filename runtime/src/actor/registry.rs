@@ -34,6 +34,11 @@ impl Registry {
         self.names.read().len()
     }
 
+    /// Calls `visit` with each name and its process, in arbitrary order.
+    pub(crate) fn each(&self, mut visit: impl FnMut(&Name, &ProcessCell)) {
+        self.names.read().iter().for_each(|(name, cell)| visit(name, cell));
+    }
+
     fn register(&self, name: Name, cell: Arc<ProcessCell>) -> Result<(), RegisterError> {
         let mut names = self.names.write();
         if let Some(owner) = names.get(&name)

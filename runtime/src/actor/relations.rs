@@ -6,6 +6,7 @@ use std::sync::Arc;
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 
+use super::arrivals::Arrivals;
 use super::group_table::Grouped;
 use super::mailbox::PeerSignals;
 
@@ -25,6 +26,7 @@ pub(crate) struct Relations {
     /// The groups that it is a member of, and those that it monitors.
     pub(crate) grouped: Option<Box<Grouped>>,
     pub(super) peer_signals: Option<Box<PeerSignals>>,
+    pub(super) arrivals: Option<Box<Arrivals>>,
     pub(crate) label: Option<Arc<str>>,
     /// Its parent, if that is on another node.
     pub(crate) parent: Option<Pid>,

@@ -8,6 +8,7 @@ use regatta_proto::signal::{ReplyError, Signal};
 
 use super::cell::{ENDING, ProcessCell, STOP};
 use super::error::SendError;
+use super::message_kind::Summary;
 use super::monitors;
 use super::typed_message::TypedMessage;
 use crate::sync::atomic::{AtomicU64, Ordering};
@@ -52,6 +53,11 @@ impl RemoteRequest {
 
     fn send(&self, reference: Reference, result: Result<Bytes, ReplyError>) {
         let (rt, from) = (self.server.runtime(), self.server.serial());
+        if rt.is_here(self.from) {
+            // The node has made the call for an operator.
+            let _late = rt.deliver(self.server.pid(), 0, Signal::Reply { reference, result });
+            return;
+        }
         let sent = rt.try_signal(from, self.from, Signal::Reply { reference, result });
         if let Err(SendError::TooLarge { .. }) = sent {
             rt.signal(from, self.from, Signal::Reply { reference, result: Err(ReplyError::BadReply) });
@@ -73,6 +79,10 @@ impl RemoteRequest {
 impl TypedMessage for RemoteRequest {
     fn bytes(&self) -> u64 {
         self.body.len() as u64
+    }
+
+    fn summary(&self) -> Summary<'_> {
+        Summary::of_request(self.is_call(), Some(self.from), &self.body)
     }
 
     fn unanswered(&self, why: ReplyError) {

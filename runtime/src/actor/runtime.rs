@@ -24,6 +24,7 @@ use super::scheduler::{InlineScheduler, Schedulers};
 use super::table::Table;
 use super::task_tracker::TaskTracker;
 use super::timers::Timers;
+use super::trace::Traces;
 use super::{current, exit, links, monitors, poll};
 use crate::clock::Clock;
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -60,14 +61,15 @@ pub(crate) struct Inner {
     pub(super) timers: Timers,
     /// The limits of mailboxes that have none of their own.
     pub(super) mailbox_limits: MailboxLimits,
-    pub(super) table: Table,
+    pub(crate) table: Table,
     pub(crate) registry: Registry,
     pub(super) aliases: Aliases,
-    pub(super) groups: Groups,
+    pub(crate) groups: Groups,
     pub(crate) pending_calls: PendingCalls,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,
     pub(super) next_reference: AtomicU64,
     pub(super) next_unlink: AtomicU64,
+    pub(super) traces: Traces,
     pub(super) drops: DropCounters,
     pub(super) exit_hook: Option<ExitHook>,
     /// Times that a process blocked its worker for too long.

@@ -81,7 +81,7 @@ impl Runtime {
         F: Future<Output: IntoExitReason> + Send + 'static,
     {
         let executor = self.inner.executor.resolve();
-        let cell = self.create(options, flags, initial_call);
+        let cell = self.create(options, flags, initial_call, size_of::<F>());
         let built = {
             let _current = current::enter(cell.pid());
             let context = Context::new(Arc::clone(&cell));
@@ -106,6 +106,7 @@ impl Runtime {
         options: SpawnOptions,
         flags: u16,
         initial_call: fn() -> &'static str,
+        body_bytes: usize,
     ) -> Arc<ProcessCell> {
         let SpawnOptions { label, mailbox, link, monitor, held, parent } = options;
         let serial = self.inner.table.reserve();
@@ -121,7 +122,7 @@ impl Runtime {
         let caught = hold::is_on(self.incarnation());
         let flags = flags | if held || caught { HELD } else { 0 };
         let meta = ProcessMeta { serial, parent: near, spawned_at: self.age(), initial_call };
-        let cell = Arc::new(ProcessCell::new(self.clone(), meta, flags, limits, relations));
+        let cell = Arc::new(ProcessCell::new(self.clone(), meta, flags, body_bytes, limits, relations));
         self.inner.table.insert(Arc::clone(&cell));
         if caught {
             hold::note(cell.pid());

@@ -88,6 +88,34 @@ impl Table {
         page
     }
 
+    /// Calls `visit` with each cell that `pick` accepts, roughly in order.
+    ///
+    /// `pick` gets the serial too. It runs while a shard is locked, and must not lock anything. The shards take turns, so
+    /// that cells that were allocated together are read together.
+    pub(crate) fn scan(
+        &self,
+        mut pick: impl FnMut(u64, &ProcessCell) -> bool,
+        visit: &mut dyn FnMut(Arc<ProcessCell>),
+    ) {
+        let last = self.reserved();
+        let (mut next, mut picked) = ([Some(0); SHARDS], Vec::new());
+        while next.iter().any(Option::is_some) {
+            for (shard, next) in self.shards.iter().zip(&mut next) {
+                let Some(first) = *next else { continue };
+                let cells = shard.0.read();
+                let mut rest = cells.range(first..=last);
+                for (serial, cell) in rest.by_ref().take(SCAN_SLICE) {
+                    if pick(*serial, cell) {
+                        picked.push(Arc::clone(cell));
+                    }
+                }
+                *next = rest.next().map(|(serial, _)| *serial);
+                drop(cells);
+                picked.drain(..).for_each(&mut *visit);
+            }
+        }
+    }
+
     fn shard(&self, serial: u64) -> &RwLock<BTreeMap<u64, Arc<ProcessCell>>> {
         &self.shards[serial as usize % SHARDS].0
     }
@@ -95,5 +123,7 @@ impl Table {
 
 /// Entries that are read from a shard under one lock.
 const SLICE_MAX: usize = 1_024;
+/// The same for a scan.
+const SCAN_SLICE: usize = 64;
 /// So many that 64 threads rarely contend.
 const SHARDS: usize = 64;

@@ -9,10 +9,17 @@ use std::sync::Arc;
 
 use regatta_proto::signal::ReplyError;
 
+use super::message_kind::{MessageKind, Summary};
+
 /// A typed message, as the core sees it.
 pub(crate) trait TypedMessage: Any + Send + Sync {
     /// Bytes that count against the mailbox's limit.
     fn bytes(&self) -> u64;
+
+    /// What operators see of it.
+    fn summary(&self) -> Summary<'_> {
+        Summary { kind: MessageKind::Cast, from: None, bytes: self.bytes(), payload: &[] }
+    }
 
     /// Tells the caller, if there is one, that there will be no reply.
     fn unanswered(&self, why: ReplyError);
@@ -28,6 +35,10 @@ impl PendingMessage {
 
     pub(crate) fn bytes(&self) -> u64 {
         self.0.as_ref().map_or(0, |message| message.bytes())
+    }
+
+    pub(super) fn get(&self) -> &dyn TypedMessage {
+        self.0.as_deref().expect("opening consumes it")
     }
 
     /// Takes the message out. From now on the caller of this is responsible for the reply.

@@ -107,7 +107,7 @@ impl ClusterNodeBuilder {
         self
     }
 
-    /// Writes the requests and handshakes that the node refuses to an audit log.
+    /// Writes the requests and handshakes that the node refuses, and what operators do, to an audit log.
     #[must_use]
     pub fn audit(mut self, log: AuditLog) -> Self {
         self.audit = Some(log);

@@ -9,11 +9,12 @@ use thiserror::Error;
 
 use super::attach::RemoteProcess;
 use super::builder::ClusterNodeBuilder;
-use super::error::{AttachError, BindError, SpawnError};
+use super::error::{BindError, SpawnError};
 use super::node::{ClusterNode, MemberInfo};
 use super::spawn::{RemoteChild, SpawnRemote};
 use super::trust::{Identity, IdentitySummary, SetIdentityError};
 use crate::actor::{Runtime, SendError};
+use crate::attach::{Attach, AttachError};
 
 /// Why a client did not connect.
 #[derive(Debug, Error)]
@@ -45,7 +46,7 @@ fn list(errors: &[(SocketAddr, ConnectError)]) -> String {
 /// It connects to all members, as a node does, and dials lost ones again. Members never dial a client, so it
 /// needs no address that they can reach. Any identity of the cluster will do, also that of a running node,
 /// and any number of clients can use the same one. With that of an [operator](super::Role::Operator), a program
-/// can only be a client, and can only observe: nodes deny its messages, calls and spawns.
+/// can only be a client, and can only [attach](Self::attach): nodes deny its own messages, calls and spawns.
 ///
 /// Its [`runtime`](Self::runtime) offers everything that works by pid or with a
 /// [`ServerRef`](crate::ServerRef): calls, links, monitors, groups, and processes of the client's own.
@@ -181,6 +182,20 @@ impl ClusterClient {
         options: SpawnRemote,
     ) -> Result<RemoteChild, SpawnError> {
         self.node.spawn_remote_with(to_node, factory, args, options).await
+    }
+
+    /// Inspects, traces and operates the members, as far as their ACLs allow. The result keeps the client connected.
+    #[must_use]
+    pub fn attach(&self) -> Attach {
+        self.node.attach()
+    }
+
+    /// The name of the member that is connected at this address.
+    #[must_use]
+    pub fn member_at(&self, addr: SocketAddr) -> Option<String> {
+        let is_there =
+            |other: SocketAddr| (other.ip().to_canonical(), other.port()) == (addr.ip(), addr.port());
+        self.node.connections().iter().find(|info| is_there(info.addr)).map(|info| info.peer.name.to_string())
     }
 
     /// [`ClusterNode::remote_processes`].

@@ -8,8 +8,8 @@
 
 use std::cell::Cell;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use atomic_waker::AtomicWaker;
@@ -21,11 +21,12 @@ use regatta_proto::id::{Name, NodeId, Pid};
 use regatta_proto::limits::TooLarge;
 use regatta_proto::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner};
 use regatta_proto::spawn::SpawnRequest;
-use regatta_proto::wire::control::Query;
+use regatta_proto::wire::query::Query;
 use rustc_hash::FxHashMap;
 use tokio::sync::{oneshot, watch};
 
 use super::access::{AuditLog, Children, Principal};
+use super::attach::{Asker, AttachState};
 use super::conflict::Resolvers;
 use super::driven::Batch;
 use super::events::Events;
@@ -45,7 +46,7 @@ pub(crate) enum Work {
     /// Run a factory for a peer.
     Spawn { connection: PeerConnectionId, spawner: Principal, caller: Pid, request: SpawnRequest },
     /// Answer a peer's query.
-    AnswerQuery { connection: PeerConnectionId, stream: u64, query: Query },
+    AnswerQuery { asker: Asker, query: Query },
     /// A local process lost a global name.
     NameLost { name: Name, serial: u64, winner: Owner, policy: ConflictPolicy },
     /// A local process keeps a global name that another process has claimed too.
@@ -71,6 +72,8 @@ pub(crate) type CallResult = Result<CallOutcome, CallError>;
 /// The shared state of one node.
 pub(crate) struct Core {
     pub(crate) id: NodeId,
+    pub(super) this: Weak<Self>,
+    pub(super) attach: AttachState,
     pub(crate) runtime: Runtime,
     pub(crate) peers: Peers,
     pub(crate) factories: Factories,
@@ -143,8 +146,10 @@ impl Core {
         audit: Option<AuditLog>,
     ) -> Arc<Self> {
         let is_sparse = engine.is_sparse();
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
             id,
+            this: this.clone(),
+            attach: AttachState::default(),
             runtime,
             peers: Peers::default(),
             factories: Factories::default(),
@@ -236,10 +241,7 @@ impl Core {
                 Work::Spawn { connection, spawner, caller, request } => {
                     self.run_factory(connection, &spawner, caller, &request);
                 }
-                Work::AnswerQuery { connection, stream, query } => {
-                    let answer = self.answer_to(&query);
-                    self.with_engine(|_, engine, _| engine.reply(connection, stream, &answer));
-                }
+                Work::AnswerQuery { asker, query } => self.serve(asker, query),
                 Work::NameLost { name, serial, winner, policy } => {
                     self.name_lost(&name, serial, &winner, policy);
                 }

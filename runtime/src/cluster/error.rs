@@ -179,48 +179,6 @@ impl From<CallError> for SpawnError {
     }
 }
 
-/// Why another node could not be asked for its processes or its identity.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum AttachError {
-    /// There is no connection to the node.
-    #[error("no connection to the node")]
-    NoConnection,
-    /// [`Limits::calls_max`](crate::Limits::calls_max) calls are pending.
-    #[error("too many calls to other nodes are pending")]
-    TooManyCalls,
-    /// The node's ACL does not grant `attach:observe` to this certificate.
-    #[error("access denied: the node's ACL must grant `attach:observe`")]
-    Denied,
-    /// This certificate has exceeded the rate of queries that the node allows it.
-    #[error("the node's rate limit for queries is exceeded; try again later")]
-    Limited,
-    /// The node refused, with this text.
-    #[error("the node refused: {0}")]
-    Refused(String),
-    /// The node replied to something else than what was asked.
-    #[error("the node's reply was not understood")]
-    BadReply,
-    /// The connection was lost before the reply arrived.
-    #[error("the connection to the node was lost")]
-    ConnectionLost,
-    /// No reply arrived in time.
-    #[error("no reply in time")]
-    Timeout,
-}
-
-impl From<CallError> for AttachError {
-    fn from(error: CallError) -> Self {
-        match error {
-            CallError::NotSent => Self::NoConnection,
-            CallError::TooMany => Self::TooManyCalls,
-            CallError::Refused(text) => Self::Refused(text),
-            CallError::ConnectionLost => Self::ConnectionLost,
-            CallError::Timeout => Self::Timeout,
-        }
-    }
-}
-
 /// Why a child cannot be the only one of its name in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]

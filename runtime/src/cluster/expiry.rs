@@ -30,6 +30,11 @@ impl Expiry {
         Self { from, until, next: None }
     }
 
+    /// The seconds left from which the node warns.
+    pub(super) fn soon(&self) -> i64 {
+        (self.until.saturating_sub(self.from) / 4).min(SOON_MAX_S)
+    }
+
     /// Checks the certificate if that is due: at first, then up to once a day, and more often towards its end.
     fn check(&mut self, now: Instant, unix_s: impl FnOnce() -> i64) -> Option<Problem> {
         if self.next.is_some_and(|next| next > now) {
@@ -37,7 +42,7 @@ impl Expiry {
         }
         let unix_s = unix_s();
         let left = self.until.saturating_sub(unix_s);
-        let soon = (self.until.saturating_sub(self.from) / 4).min(SOON_MAX_S);
+        let soon = self.soon();
         let (problem, pause) = if unix_s < self.from {
             (Some(Problem::NotYetValid), DAY_S / 24)
         } else if left < 0 {

@@ -11,7 +11,8 @@ use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 
-use super::access::Refusal;
+use super::access::Audited;
+use super::attach::Asker;
 use super::core::{Core, Work};
 use super::events::NodeEvent;
 use super::outbox::Outbox;
@@ -51,10 +52,10 @@ impl<'a> NodeHost<'a> {
             let Denial { peer, verb, target, reason, .. } = denial;
             tracing::warn!(node = %self.core.id.name, left_out, "denied `{verb}` on {target:?} to {peer}: {reason}");
         }
-        self.audit(&Refusal::Request(denial));
+        self.audit(&Audited::Denied(denial));
     }
 
-    fn audit(&self, refusal: &Refusal<'_>) {
+    fn audit(&self, refusal: &Audited<'_>) {
         if let Some(log) = &self.core.audit {
             log.record(&self.core.id.name, &**self.core.runtime.clock(), refusal);
         }
@@ -67,16 +68,20 @@ impl<'a> NodeHost<'a> {
 
 impl Host for NodeHost<'_> {
     fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
+        let may_be_marked = self.core.runtime.is_tracing() && !matches!(signal, Signal::TraceMark { .. });
         let delivered = match to {
             TargetRef::Serial(serial) => self.core.runtime.deliver(from, serial, signal),
             TargetRef::Name(name) => self.core.runtime.deliver_named(from, name, signal),
             TargetRef::Group(group) => {
                 if let Signal::Message(payload) = signal {
-                    self.core.runtime.deliver_group(group, &payload);
+                    self.core.runtime.deliver_group(from, group, &payload);
                 }
                 Ok(())
             }
         };
+        if may_be_marked {
+            self.core.runtime.trace_unmark(from);
+        }
         // The runtime counts what cannot be delivered.
         match delivered {
             Ok(()) => Delivery::Delivered,
@@ -135,6 +140,7 @@ impl NodeHost<'_> {
                 let left = core.peers.down(connection).and_then(|peer| peer.close());
                 self.abandoned.extend(left.map(|outgoing| (connection, outgoing)));
                 core.kill_bound(connection);
+                core.detach(connection);
                 self.changed();
             }
             Event::NodeChanged { node, change } => {
@@ -162,7 +168,7 @@ impl NodeHost<'_> {
                 core.runtime.answer_denied(target, sender, answer);
             }
             Event::PeerRejected { addr, reason, detail, remedy } => {
-                self.audit(&Refusal::Handshake { addr, reason, detail: &detail });
+                self.audit(&Audited::Handshake { addr, reason, detail: &detail });
                 let what = format_args!("a connection from {addr} was not accepted: {detail}");
                 self.rejected(what, remedy.unwrap_or("none is needed if this is rare"));
                 self.changed();
@@ -175,7 +181,7 @@ impl NodeHost<'_> {
             Event::NameOwner { name, owner } => {
                 let mut names = core.names.write();
                 match owner {
-                    Some(owner) => names.insert(name, owner),
+                    Some(owner) => names.insert(name, owner, core.runtime.age_at(self.now)),
                     None => names.remove(name.as_str()),
                 }
                 drop(names);
@@ -216,8 +222,9 @@ impl NodeHost<'_> {
                     let _ = core.answer(&peer, |outgoing| Ok(outgoing.ack(call, delivery)));
                 }
             }
-            Event::QueryReceived { connection, stream, query } => {
-                self.work.push(Work::AnswerQuery { connection, stream, query });
+            Event::QueryReceived { connection, stream, query, peer, serial } => {
+                self.work
+                    .push(Work::AnswerQuery { asker: Asker { connection, stream, peer, serial }, query });
             }
             Event::CallEnded { call, result } => core.call_ended(call, result),
             Event::LateSpawn { caller, child, link, monitor } => {

@@ -49,6 +49,7 @@ impl ClusterNode {
             return core.runtime.send_named(to_name, payload.to_vec());
         };
         outbox.ready().await;
+        core.trace_unordered(&outbox, core.caller(), TargetRef::Name(to_name), payload);
         core.put(&outbox, |from, outgoing| {
             outgoing.message_unordered(from, TargetRef::Name(to_name), payload)
         })
@@ -77,6 +78,7 @@ impl ClusterNode {
         if !outbox.has_room() {
             return Err(SendError::Busy);
         }
+        core.trace_unordered(&outbox, core.caller(), TargetRef::Name(to_name), payload);
         core.put(&outbox, |from, outgoing| outgoing.message_datagram(from, TargetRef::Name(to_name), payload))
     }
 
@@ -151,7 +153,9 @@ impl Core {
     }
 
     fn send_by_name(&self, outbox: &Arc<Outbox>, name: &str, body: &[u8]) -> Result<(), SendError> {
-        self.put(outbox, |from, outgoing| outgoing.message(from, TargetRef::Name(name), body))
+        let from = self.caller();
+        self.trace_message(outbox, from, TargetRef::Name(name), body);
+        self.push(outbox, |outgoing| outgoing.message(from, TargetRef::Name(name), body))
     }
 
     /// Sends a message and waits for the acknowledgement until `deadline`, which includes the wait for room
@@ -170,6 +174,7 @@ impl Core {
         }
         let call = self.number();
         let outcome = self.begin_call(call).map_err(not_acked)?;
+        self.trace_message(outbox, from, to, &body);
         let left = deadline.saturating_duration_since(Instant::now());
         if let Err(error) =
             self.push(outbox, |outgoing| outgoing.message_with_ack(from, to, body, call, left))

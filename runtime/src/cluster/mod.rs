@@ -10,7 +10,7 @@
 //! | `names`, `conflict` | global names, and what happens when two nodes register the same one |
 //! | `confirmed`, `unique` | global names that a majority confirms, and cluster singletons |
 //! | `spawn`, `remote_child` | processes on other nodes, also as children of a supervisor |
-//! | `attach` | asks other nodes for their processes and identities |
+//! | `attach` | asks other nodes about themselves, and answers such queries |
 //! | `reload` | replaces the identity or the ACL of a running node |
 //! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
 //! | `discovery`, `events` | finds the first nodes to connect to; reports which come and go |
@@ -75,9 +75,7 @@ pub use client::{ClientError, ClusterClient};
 pub use confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
 pub use conflict::{Keep, NameConflict, OnConflict, Resolver};
 pub use discovery::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
-pub use error::{
-    AttachError, BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueChildError,
-};
+pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, SpawnError, UniqueChildError};
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };

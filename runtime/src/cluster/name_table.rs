@@ -1,34 +1,35 @@
 //! Global names as a node sees them, with a running digest, so that two nodes can compare what they know in
 //! constant time.
 
-use regatta_proto::id::Name;
+use regatta_proto::id::{Name, Pid};
 use regatta_proto::registry::Owner;
 use rustc_hash::FxHashMap;
 
 /// Names and their owners.
 #[derive(Debug, Default)]
 pub(crate) struct NameTable {
-    owners: FxHashMap<Name, Owner>,
+    /// Each with the age of the runtime when it got the name, in nanoseconds.
+    owners: FxHashMap<Name, (Owner, u64)>,
     /// The sum of the entries' hashes, which does not depend on their order.
     digest: u64,
 }
 
 impl NameTable {
     pub(crate) fn get(&self, name: &str) -> Option<&Owner> {
-        self.owners.get(name)
+        self.owners.get(name).map(|(owner, _)| owner)
     }
 
     /// Sets the owner of a name.
-    pub(crate) fn insert(&mut self, name: Name, owner: Owner) {
-        let added = hash(name.as_str(), &owner);
-        let lost = self.owners.get(&name).map_or(0, |before| hash(name.as_str(), before));
+    pub(crate) fn insert(&mut self, name: Name, owner: Owner, now: u64) {
+        let added = hash(name.as_str(), owner.pid);
+        let lost = self.owners.get(&name).map_or(0, |(before, _)| hash(name.as_str(), before.pid));
         self.digest = self.digest.wrapping_sub(lost).wrapping_add(added);
-        self.owners.insert(name, owner);
+        self.owners.insert(name, (owner, now));
     }
 
     pub(crate) fn remove(&mut self, name: &str) {
-        if let Some(owner) = self.owners.remove(name) {
-            self.digest = self.digest.wrapping_sub(hash(name, &owner));
+        if let Some((owner, _)) = self.owners.remove(name) {
+            self.digest = self.digest.wrapping_sub(hash(name, owner.pid));
         }
     }
 
@@ -41,15 +42,15 @@ impl NameTable {
         self.digest
     }
 
-    /// All names, in arbitrary order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Name, &Owner)> {
-        self.owners.iter()
+    /// All names with their owners and since when they are, in arbitrary order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Name, &Owner, u64)> {
+        self.owners.iter().map(|(name, (owner, since))| (name, owner, *since))
     }
 }
 
 /// FNV-1a over name and owner, then mixed further, because sums of plain FNV hashes collide easily.
-fn hash(name: &str, owner: &Owner) -> u64 {
-    let numbers = [owner.pid.incarnation().raw(), owner.pid.serial()].map(u64::to_le_bytes);
+pub(super) fn hash(name: &str, owner: Pid) -> u64 {
+    let numbers = [owner.incarnation().raw(), owner.serial()].map(u64::to_le_bytes);
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     for byte in name.bytes().chain(numbers.into_iter().flatten()) {
         hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -60,7 +61,7 @@ fn hash(name: &str, owner: &Owner) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use regatta_proto::id::{Incarnation, NodeName, Pid};
+    use regatta_proto::id::{Incarnation, NodeName};
 
     use super::*;
 
@@ -72,7 +73,7 @@ mod tests {
     fn table(entries: &[(&str, u64)]) -> NameTable {
         let mut table = NameTable::default();
         for (name, serial) in entries {
-            table.insert(Name::new(*name).expect("a name"), owner(*serial));
+            table.insert(Name::new(*name).expect("a name"), owner(*serial), 0);
         }
         table
     }

@@ -74,7 +74,7 @@ impl ClusterNode {
     pub fn global_names(&self) -> Vec<(String, String)> {
         let names = self.core().names.read();
         let mut all: Vec<_> =
-            names.iter().map(|(name, owner)| (name.to_string(), owner.node.to_string())).collect();
+            names.iter().map(|(name, owner, _)| (name.to_string(), owner.node.to_string())).collect();
         drop(names);
         all.sort();
         all

@@ -14,6 +14,7 @@ use regatta_proto::signal::TargetRef;
 use tokio::time::{Instant, timeout_at};
 
 use super::core::Core;
+use crate::actor::message_kind::Summary;
 use crate::actor::{AckFuture, DeliveryMode, Remote, SendError};
 
 /// The node as the actor core sees it. The node owns the runtime, so this reference back is weak.
@@ -34,6 +35,11 @@ impl Remote for RemoteNodes {
             if is_message { core.outbox_to(to.incarnation())? } else { core.peers.find(to.incarnation())? };
         if is_message && !outbox.has_room() {
             return Err(SendError::Busy);
+        }
+        if core.runtime.is_tracing()
+            && let Some(summary) = Summary::of_signal(&signal)
+        {
+            core.trace_signal(&outbox, from, TargetRef::Serial(to.serial()), &summary, true);
         }
         if signal.is_answer() {
             if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
@@ -58,6 +64,15 @@ impl Remote for RemoteNodes {
             return Err(SendError::Busy);
         }
         let target = name.map_or(TargetRef::Serial(to.serial()), |name| TargetRef::Name(name.as_str()));
+        if core.runtime.is_tracing() {
+            core.trace_signal(
+                &outbox,
+                from,
+                target,
+                &Summary::of_request(reference.is_some(), None, &body),
+                true,
+            );
+        }
         core.push(&outbox, |outgoing| outgoing.request(from, target, to.incarnation(), reference, body))
     }
 
@@ -85,6 +100,7 @@ impl Remote for RemoteNodes {
             return Err(SendError::Busy);
         }
         let to = TargetRef::Serial(to.serial());
+        core.trace_unordered(&outbox, from, to, &payload);
         core.push(&outbox, |outgoing| match mode {
             DeliveryMode::Unordered => outgoing.message_unordered(from, to, &payload),
             DeliveryMode::Datagram => outgoing.message_datagram(from, to, &payload),
@@ -137,6 +153,7 @@ impl Remote for RemoteNodes {
             if !outbox.has_room() {
                 return Err(SendError::Busy);
             }
+            core.trace_message(&outbox, from, TargetRef::Group(group.as_str()), payload);
             core.push(&outbox, |outgoing| outgoing.group_message(&message))
         };
         to.iter().map(send).collect()

@@ -3,6 +3,7 @@
 //! A request starts, links, monitors and registers its child atomically. The child is held at its first poll
 //! until all of that is done and the reply is queued, so that nothing the child sends overtakes the reply.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -111,6 +112,14 @@ struct Relation {
 }
 
 impl Factories {
+    pub(super) fn find(&self, name: &str) -> Option<Spawnable> {
+        self.registered.read().get(name).cloned()
+    }
+
+    pub(super) fn names(&self) -> BTreeSet<Name> {
+        self.registered.read().keys().cloned().collect()
+    }
+
     pub(crate) fn register(&self, name: Name, factory: Spawnable) {
         let before = self.registered.write().insert(name, factory);
         drop(before);
@@ -252,6 +261,23 @@ impl Core {
         }
     }
 
+    /// Returns the factory's process, and whether that is new. A new one is held at its first poll.
+    pub(super) fn call_factory(
+        &self,
+        factory: Spawnable,
+        args: Vec<u8>,
+    ) -> Result<(Pid, bool), SpawnRefusal> {
+        let made = foreign::catch(|| self.runtime.hold_spawned(|runtime| factory(runtime, args)));
+        // It may have been replaced in the meantime.
+        foreign::discard([factory]);
+        let (child, held) = made.map_err(|panic| SpawnRefusal::Panicked(panic.to_string()))?;
+        // Other processes that the factory spawned may run at once.
+        for other in held.iter().filter(|pid| **pid != child) {
+            self.runtime.release(*other);
+        }
+        Ok((child, held.contains(&child)))
+    }
+
     /// Starts the child with the caller's link, monitor and name. The child is held at its first poll.
     fn start(
         &self,
@@ -260,19 +286,11 @@ impl Core {
         request: &SpawnRequest,
         entry: Child,
     ) -> Result<Pid, SpawnRefusal> {
-        let factory =
-            self.factories.registered.read().get(&request.factory).cloned().ok_or(SpawnRefusal::NoFactory)?;
-        let args = Vec::from(request.args.clone());
-        let made = foreign::catch(|| self.runtime.hold_spawned(|runtime| factory(runtime, args)));
-        // It may have been replaced in the meantime.
-        foreign::discard([factory]);
-        let (child, mut held) = made.map_err(|panic| SpawnRefusal::Panicked(panic.to_string()))?;
-        let is_new = held.contains(&child);
-        // Other processes that the factory spawned may run at once.
-        held.retain(|pid| *pid != child);
-        for other in held {
-            self.runtime.release(other);
+        if self.is_draining() {
+            return Err(SpawnRefusal::Limited);
         }
+        let factory = self.factories.find(request.factory.as_str()).ok_or(SpawnRefusal::NoFactory)?;
+        let (child, is_new) = self.call_factory(factory, request.args.to_vec())?;
         if is_new {
             self.children.lock().insert(child.serial(), entry);
             if !self.runtime.track(child) {

@@ -143,7 +143,12 @@ impl Runtime {
             Poll::Pending => deadline.as_mut().poll(poller).map(|()| Err(None)),
         });
         let NoReply { why, panicking } = match lost.await {
-            Ok(reply) => return Ok(reply),
+            Ok(reply) => {
+                if self.is_tracing() {
+                    self.trace_reply(cell.pid(), from, &[]);
+                }
+                return Ok(reply);
+            }
             Err(None) => return Err(CallError::Timeout),
             Err(Some(lost)) => lost,
         };
@@ -194,12 +199,29 @@ impl Runtime {
             Poll::Ready(ended) => Poll::Ready(Some(ended)),
             Poll::Pending => deadline.as_mut().poll(poller).map(|()| None),
         });
-        match ended.await {
-            Some(CallEnd::Reply(reply)) => Ok(reply),
-            Some(CallEnd::ReplyError(why)) => Err(unanswered(why)),
-            Some(CallEnd::Down(ExitReason::NoConnection)) => Err(CallError::ConnectionLost),
-            Some(CallEnd::Down(reason)) => Err(CallError::Down(reason)),
-            None => Err(CallError::Timeout),
+        result_of(ended.await.ok_or(CallError::Timeout)?)
+    }
+
+    /// Calls a local server with an encoded request, as another node would.
+    pub(crate) async fn call_encoded(
+        &self,
+        server: Pid,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, CallError> {
+        let process = self.process(server).ok_or(SendError::NoProc)?;
+        if !process.cell.has(IS_SERVER) {
+            return Err(CallError::NoServer);
+        }
+        let reference = self.new_reference();
+        let slot = self.inner.pending_calls.begin(reference, server, None).ok_or(CallError::TooManyCalls)?;
+        let _guard = PendingGuard { rt: self, from: 0, to: server, reference, sent: false };
+        self.deliver(self.node_pid(), server.serial(), Signal::Request { reference: Some(reference), body })?;
+        tokio::select! {
+            biased;
+            ended = poll_fn(|poller| slot.poll(poller.waker())) => result_of(ended),
+            reason = process.join() => Err(CallError::Down(reason)),
+            () = Deadline::after(self, None, timeout) => Err(CallError::Timeout),
         }
     }
 
@@ -326,6 +348,16 @@ impl Drop for PendingGuard<'_> {
             // The connection need not remember the call any more.
             self.rt.signal(self.from, self.to, Signal::Demonitor { reference: self.reference });
         }
+    }
+}
+
+#[inline]
+fn result_of(ended: CallEnd) -> Result<Bytes, CallError> {
+    match ended {
+        CallEnd::Reply(reply) => Ok(reply),
+        CallEnd::ReplyError(why) => Err(unanswered(why)),
+        CallEnd::Down(ExitReason::NoConnection) => Err(CallError::ConnectionLost),
+        CallEnd::Down(reason) => Err(CallError::Down(reason)),
     }
 }
 

@@ -8,6 +8,7 @@ use regatta_proto::signal::ReplyError;
 
 use super::Server;
 use crate::actor::foreign;
+use crate::actor::message_kind::Summary;
 use crate::actor::typed_message::TypedMessage;
 use crate::sync::Mutex;
 
@@ -106,6 +107,10 @@ impl<S: Server> LocalCall<S> {
 impl<S: Server> TypedMessage for LocalCall<S> {
     fn bytes(&self) -> u64 {
         size_of::<S::Call>() as u64
+    }
+
+    fn summary(&self) -> Summary<'_> {
+        Summary { bytes: self.bytes(), ..Summary::of_request(true, Some(self.from), &[]) }
     }
 
     fn unanswered(&self, why: ReplyError) {

@@ -1,6 +1,7 @@
 //! The children of a supervisor, in the order of their start.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Instant;
 
 use regatta_proto::id::Pid;
 
@@ -18,6 +19,8 @@ pub(super) struct Child {
     pub(super) state: ChildState,
     /// The next attempt to start it, while no node that could run it is connected.
     pub(super) retry: Option<TimerRef>,
+    pub(super) restarts: u64,
+    pub(super) restarted_at: Option<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -42,7 +45,10 @@ impl Children {
         if let Some(ids) = &mut self.by_id {
             ids.insert(spec.id.clone(), key);
         }
-        self.by_key.insert(key, Child { spec, state: ChildState::Stopped, retry: None });
+        self.by_key.insert(
+            key,
+            Child { spec, state: ChildState::Stopped, retry: None, restarts: 0, restarted_at: None },
+        );
         key
     }
 

@@ -1,6 +1,7 @@
 //! The requests that a supervisor handles. It is a server, so they can come from any node.
 
 use std::fmt;
+use std::time::Duration;
 
 use regatta_proto::id::Pid;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,10 @@ pub struct ChildInfo {
     pub kind: ChildKind,
     /// When it is restarted.
     pub restart: Restart,
+    /// How often the strategy has restarted it.
+    pub restarts: u64,
+    /// The time since the last of these restarts.
+    pub since_restart: Option<Duration>,
 }
 
 impl ChildInfo {

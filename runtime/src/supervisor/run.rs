@@ -94,7 +94,10 @@ impl Server for Supervisor {
     async fn call(&mut self, request: SupervisorRequest, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
         let reply = match request {
             SupervisorRequest::WhichChildren => {
-                Ok(SupervisorReply::Children(self.children.iter().map(|(_, child)| child.into()).collect()))
+                let now = ctx.runtime().clock().now();
+                Ok(SupervisorReply::Children(
+                    self.children.iter().map(|(_, child)| ChildInfo::of(child, now)).collect(),
+                ))
             }
             SupervisorRequest::CountChildren => Ok(SupervisorReply::Counts(self.counts())),
             SupervisorRequest::StartChild(LocalOnly(spec)) => {
@@ -161,6 +164,12 @@ impl Supervisor {
         }
         for at in forget {
             self.children.remove(keys[at]);
+        }
+        for at in &start {
+            if let Some(child) = self.children.find_mut(keys[*at]) {
+                child.restarts += 1;
+                child.restarted_at = Some(ctx.runtime().clock().now());
+            }
         }
         self.start_or_retry(start.into_iter().map(|at| keys[at]).collect(), ctx).await
     }
@@ -341,13 +350,15 @@ impl Supervisor {
     }
 }
 
-impl From<&super::children::Child> for ChildInfo {
-    fn from(child: &super::children::Child) -> Self {
+impl ChildInfo {
+    fn of(child: &super::children::Child, now: std::time::Instant) -> Self {
         Self {
             id: child.spec.id.clone(),
             state: child.state,
             kind: child.spec.kind,
             restart: child.spec.restart,
+            restarts: child.restarts,
+            since_restart: child.restarted_at.map(|at| now.saturating_duration_since(at)),
         }
     }
 }

@@ -11,6 +11,7 @@ use super::control::{ChildInfo, SupervisorReply, SupervisorRequest};
 use super::run::Supervisor;
 use super::spec::ChildKind;
 use crate::actor::Runtime;
+use crate::actor::cell::ProcessCell;
 use crate::server::{CallError, ServerRef};
 
 /// A supervisor and everything below it.
@@ -71,8 +72,16 @@ impl Runtime {
     /// # }
     /// ```
     pub async fn supervision_tree(&self, timeout: Duration) -> Vec<SupervisorTree> {
+        self.trees_below(self.top_supervisors(), timeout).await
+    }
+
+    pub(crate) async fn trees_below(
+        &self,
+        supervisors: Vec<Arc<ProcessCell>>,
+        timeout: Duration,
+    ) -> Vec<SupervisorTree> {
         let mut tree = Vec::new();
-        for top in self.top_supervisors() {
+        for top in supervisors {
             tree.push(ask(self, top.pid(), timeout, DEPTH_MAX).await);
         }
         tree

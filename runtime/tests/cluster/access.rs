@@ -4,7 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use regatta::actor::AckError;
-use regatta::cluster::{AttachError, AuditLog, IssueOptions, Role, SpawnError, SpawnRefusal};
+use regatta::attach::{Action, AttachError, Inspect, Operate};
+use regatta::cluster::{AuditLog, IssueOptions, Role, SpawnError, SpawnRefusal};
 use regatta::server::ServerOptions;
 use regatta::{
     CallError, ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, Pid, Received, ReplyTo,
@@ -251,7 +252,7 @@ fn a_peer_above_a_rate_gets_another_error_than_one_without_the_right() {
 }
 
 #[test]
-fn an_operator_only_observes_even_without_an_acl() {
+fn an_operator_only_attaches_even_without_an_acl() {
     run(async {
         let world = World::with("grant = []").await;
         let alice =
@@ -287,5 +288,61 @@ fn a_flood_of_denials_is_counted_and_does_not_keep_strangers_out_of_the_audit_lo
         let of_b = world.audit().into_iter().filter(|line| line["peer"] == "node/b");
         let accounted: u64 = of_b.map(|line| 1 + line["left_out"].as_u64().expect("a number")).sum();
         assert_eq!(accounted, world.a.stats().requests_denied);
+    });
+}
+
+#[test]
+fn inspect_and_kill_need_their_rights_whether_or_not_the_process_exists_and_are_audited() {
+    run(async {
+        let world = World::with("grant = []").await;
+        let alice =
+            world.ca.issue_as(Role::Operator, "alice", &IssueOptions::default()).expect("an identity");
+        let attach =
+            ClusterClient::connect(world.a.local_addr(), &alice).await.expect("it connects").attach();
+        let echo = world.a.runtime().whereis("echo").expect("it runs");
+        let inspect = |pid: Pid| Inspect { target: pid.into(), mailbox_max: 1 };
+        let kill = async |pid: Pid, dry_run| {
+            let (action, payload) = (Action::Kill.into(), b"secret".into());
+            let request = Operate {
+                action,
+                target: pid.into(),
+                payload,
+                dry_run,
+                timeout_ms: 4_000,
+                ..Default::default()
+            };
+            attach.ask("a", &request).await.map(|answer| answer.reply.down)
+        };
+        for pid in [echo, Pid::new(echo.incarnation(), 999)] {
+            assert_eq!(attach.ask("a", &inspect(pid)).await, Err(AttachError::Denied));
+            assert_eq!(kill(pid, false).await, Err(AttachError::Denied));
+        }
+        assert_eq!(world.denials(), ["attach:observe a no_grant", "attach:operate a no_grant"].repeat(2));
+
+        let acl = "grant = [{ peer = '*', verb = ['attach:observe', 'attach:operate'], target = 'a' }]";
+        world.a.set_acl(acl.parse().expect("an ACL"));
+        assert_eq!(attach.with_payloads().ask("a", &inspect(echo)).await, Err(AttachError::Denied));
+        let of_another_start = Pid::new(regatta::Incarnation::from_raw(7), echo.serial());
+        assert_eq!(kill(of_another_start, false).await, Err(AttachError::Refused("no such process".into())));
+        assert_eq!(kill(echo, true).await, Ok(None));
+        attach.ask("a", &inspect(echo)).await.expect("it lives");
+        assert_eq!(kill(echo, false).await, Ok(Some("killed".into())));
+        let line = |line: &Value| {
+            ["decision", "verb", "target", "detail"].map(|key| line[key].as_str().expect("a text")).join(" ")
+        };
+        let expected = [
+            "denied attach:payload a payloads",
+            "allowed attach:operate <7.1> kill",
+            "allowed attach:operate #1 dry run: kill",
+            "allowed attach:operate #1 kill",
+        ];
+        assert_eq!(world.audit()[4..].iter().map(line).collect::<Vec<_>>(), expected);
+
+        let victim = world.a.runtime().spawn(|_| park()).pid();
+        let mut done = 0;
+        while kill(victim, true).await.is_ok() {
+            done += 1;
+        }
+        assert_eq!(world.audit().len(), 8 + done, "what the log has no room for is refused");
     });
 }

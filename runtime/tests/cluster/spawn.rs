@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use regatta::cluster::{AttachError, SpawnError, SpawnRefusal};
+use regatta::attach::AttachError;
+use regatta::cluster::{SpawnError, SpawnRefusal};
 use regatta::{ClusterNode, Context, ExitReason, Limits, Received, Runtime, SendError, SpawnRemote};
 use tokio::sync::mpsc;
 

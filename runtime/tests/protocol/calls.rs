@@ -9,7 +9,7 @@ use regatta_proto::host::{CallOutcome, Event, PeerConnectionId};
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
 use regatta_proto::testing::{Mesh, Node};
-use regatta_proto::wire::control::{ListProcesses, Query, QueryKind, QueryReply, QueryReplyKind};
+use regatta_proto::wire::query::{Query, QueryReply, QueryReplyKind};
 
 use super::world::{EVENTUALLY, SOON, certified, connect, connected_pair, pid, reference, signals};
 
@@ -225,7 +225,7 @@ fn concurrent_queries_each_get_their_own_reply() {
     let connection = mesh.nodes[0].connection("b").expect("they are connected");
     mesh.act(0, |now, engine, host| {
         for call in 0..QUESTIONS {
-            let query = Query { kind: Some(QueryKind::ListProcesses(ListProcesses { after: call, max: 1 })) };
+            let query = Query { body: call.to_string().into(), ..Query::default() };
             engine.query(now, connection, call, &query, Duration::from_secs(60), host);
         }
     });
@@ -235,17 +235,17 @@ fn concurrent_queries_each_get_their_own_reply() {
         assert!(mesh.elapsed() < EVENTUALLY, "{answered} answers so far");
         mesh.run_for(Duration::from_millis(5));
         let asked = mesh.nodes[1].host.events.iter().filter_map(|event| match event {
-            Event::QueryReceived { connection, stream, query } => Some((*connection, *stream, query.clone())),
+            Event::QueryReceived { connection, stream, query, .. } => {
+                Some((*connection, *stream, query.clone()))
+            }
             _ => None,
         });
         let fresh: Vec<_> = asked.skip(answered).collect();
         answered += fresh.len();
         mesh.act(1, |_, engine, _| {
             for (connection, stream, query) in fresh {
-                let Some(QueryKind::ListProcesses(ListProcesses { after, .. })) = query.kind else {
-                    panic!("only that was asked");
-                };
-                let reply = Some(QueryReplyKind::Refused(format!("answer to {after}")));
+                let call = String::from_utf8_lossy(&query.body);
+                let reply = Some(QueryReplyKind::Refused(format!("answer to {call}")));
                 engine.reply(connection, stream, &QueryReply { kind: reply });
             }
         });

@@ -9,7 +9,7 @@ use regatta_proto::host::{CallError, Event};
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::testing::{Mesh, Node};
-use regatta_proto::wire::control::{ListProcesses, Query, QueryKind};
+use regatta_proto::wire::query::Query;
 
 use super::world::{SOON, connected_pair, ends, pid, reference, signals};
 
@@ -57,7 +57,7 @@ fn entangle(mesh: &mut Mesh) {
     });
     let connection = mesh.nodes[0].connection("b").expect("they are connected");
     mesh.act(0, |now, engine, host| {
-        let query = Query { kind: Some(QueryKind::ListProcesses(ListProcesses { after: 0, max: 10 })) };
+        let query = Query::default();
         engine.query(now, connection, 101, &query, DEADLINE, host);
     });
     mesh.run_for(Duration::from_secs(1));
@@ -135,7 +135,7 @@ fn frames_queued_for_a_lost_connection_fail_like_those_on_it() {
         assert!(out.signal(1, b5, Signal::Message(Bytes::from_static(b"lost"))).is_ok());
         engine.flush(now, connection, &mut out, host);
         assert!(out.is_empty());
-        let query = Query { kind: None };
+        let query = Query::default();
         engine.query(now, connection, 7, &query, DEADLINE, host);
     });
     let gone = ExitReason::NoConnection;
@@ -176,7 +176,7 @@ fn a_call_without_a_reply_ends_once_at_its_deadline() {
     let start = mesh.elapsed();
     let deadline = Duration::from_secs(4);
     mesh.act(0, |now, engine, host| {
-        let query = Query { kind: Some(QueryKind::ListProcesses(ListProcesses { after: 0, max: 1 })) };
+        let query = Query::default();
         engine.query(now, connection, 9, &query, deadline, host);
     });
     assert!(mesh.run_until(SOON, |mesh| !calls(&mesh.nodes[0]).is_empty()));

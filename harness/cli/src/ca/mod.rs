@@ -21,15 +21,14 @@ mod text;
 
 use std::path::PathBuf;
 
-use clap::{Arg, Args, Subcommand};
+use clap::{Args, Subcommand};
 use regatta_harness::cli::Terminal;
 use regatta_scenario::exit;
 
 /// Manage the certificates of a cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 done, 1 failed or needs attention, 64 wrong command line.")]
-// Hides the options that choose a test suite.
-#[command(args = ["suite", "profile"].map(|id| Arg::new(id).long(id).global(true).hide(true)))]
+#[command(args = regatta_console::verb::without_suite_options())]
 pub(super) struct CaArgs {
     /// The directory of the CA.
     #[arg(long, global = true, default_value = "certs", display_order = 100)]

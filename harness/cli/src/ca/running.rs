@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::ToSocketAddrs;
 
-use regatta::cluster::{AttachError, IdentitySummary};
+use regatta::attach::AttachError;
+use regatta::cluster::IdentitySummary;
 use regatta::{ClusterClient, Identity, NodeName};
 
 use super::error::Error;

@@ -1,11 +1,14 @@
 //! The command `regatta` as its users call it: a process with arguments, files, output and an exit code.
 
 mod acl;
+mod attach;
 mod ca;
 mod check;
+mod console;
 mod docs;
 mod files;
 mod process;
 mod project;
 mod prompt;
 mod results;
+mod terminal;

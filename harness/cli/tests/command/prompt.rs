@@ -93,16 +93,16 @@ fn a_held_run_is_looked_into_and_broken_by_hand_in_every_world() {
             &[
                 "held before step 2 of 3, `call` (`ask`)",
                 "held before step 3 of 3, `await` (`apart`)",
-                "n1           runs          members 2   connections 1",
-                "svc/echo                 n2",
-                "mailbox 0",
+                "n1    up ",
+                "svc/echo  n2#2",
+                "n2#2  svc/echo",
                 "nodes[0].connections.size() + 1 is 2",
                 "did you mean `nodes`?",
-                "`connections` is of a node",
-                "there is no command `ndoes`; `nodes`?",
+                "there is no node `n3`",
+                "unrecognized subcommand 'ndoes'",
                 "unknown node `n9`",
                 "the fault `crash` is in force",
-                "a fault was begun or lifted at the prompt",
+                "the run was changed at the prompt",
                 "1 invalid",
             ],
         );
@@ -122,6 +122,18 @@ fn a_held_run_can_be_given_up_and_goes_on_when_nobody_speaks_any_more() {
         1,
         &["healed: no fault is left", "step `call` (`ask`)"],
     );
+}
+
+#[test]
+fn what_was_done_at_the_prompt_is_saved_as_steps() {
+    let folder = folder(HELD);
+    let input = "suspend 'svc/echo'\nsleep 2s\nkill svc/echo --dry-run\nresume svc/echo\nstep\nfault { isolate = \"n1\" }\nsleep 3s\nheal\n\
+                 fault { crash = \"n2\" }\nsave s.toml\nsave saved.toml\nquit\n";
+    let held = regatta(folder.path(), &["run", "s.toml", "--break-at", "ask"], input);
+    holds(&held, 130, &["does not exist yet", "saved saved.toml\n"]);
+    insta::assert_snapshot!(fs::read_to_string(folder.path().join("saved.toml")).expect("it was written"));
+    // Its last step passes only because of the crash.
+    holds(&regatta(folder.path(), &["run", "saved.toml"], ""), 0, &["1 passed"]);
 }
 
 #[test]

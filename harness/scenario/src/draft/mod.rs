@@ -9,7 +9,7 @@ mod tokens;
 
 use std::time::Duration;
 
-use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target};
+use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, World};
 use crate::read::matrix;
 use crate::read::units::{self, written};
 use crate::tree::{self, Node, Table};
@@ -55,13 +55,28 @@ impl Draft {
     /// One cell of a scenario, for one seed in the world `sim`. Leaves out the matrix, gates, snapshots, and the tags
     /// that exclude long runs.
     pub fn of(scenario: &Scenario, seed: u64) -> Self {
+        let mut draft = Self::with_steps(scenario, seed, World::Sim, &[]);
+        draft.tree.retain("tags", |tag| ![Some(LONG_TAG), Some(HEAVY_TAG)].contains(&tag.as_text()));
+        draft
+    }
+
+    /// One cell of a scenario for one seed and world, with more steps. Each is the text of a `[[step]]`, with the index
+    /// of the step that it precedes.
+    pub fn with_steps(scenario: &Scenario, seed: u64, world: World, added: &[(usize, String)]) -> Self {
         let mut tree = matrix::tree(scenario);
+        let mut steps = tree.list("step").to_vec();
+        for (before, text) in added.iter().rev() {
+            steps.insert(*before, tree::parse(text, &tree::Problems::default()).into());
+        }
+        let indexes = (0..steps.len()).collect();
+        // The accepted snapshots belong to the original file.
         tree.remove(&["gate", "snapshot"]);
         tree.set("seed", seed);
-        tree.set("worlds", Node::from_iter([Node::text("sim")]));
-        tree.retain("tags", |tag| ![Some(LONG_TAG), Some(HEAVY_TAG)].contains(&tag.as_text()));
-        let steps = (0..tree.list("step").len()).collect();
-        let draft = Self { tree, steps, begun: Vec::new() };
+        tree.set("worlds", Node::from_iter([Node::text(world.name())]));
+        if !added.is_empty() {
+            tree.set("step", Node::from_iter(steps));
+        }
+        let draft = Self { tree, steps: indexes, begun: Vec::new() };
         draft.keep_where(Part::Step, |step| step.get("snapshot").is_none())
     }
 

@@ -87,6 +87,9 @@ pub(super) const VERBS: &[Choice<Action>] = &[
             f.report("from", format!("`{to}` cannot attach to itself"), help);
         }
         let (_, query) = f.one_of("query", QUERIES);
+        if from.is_some() && matches!(query, AttachQuery::Run(_)) {
+            f.report("from", "a command does not come from a node", "leave `from` out");
+        }
         Action::Attach { from, to, query, expect: f.texts("expect", "svc/counter").or_default() }
     }),
     Choice::keys("await", "Waits until a condition holds.", |f, key| Action::Await {

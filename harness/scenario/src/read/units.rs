@@ -88,8 +88,8 @@ impl Quantity {
 /// Reads a duration such as `250ms` or `1.5s`.
 ///
 /// # Errors
-/// As for [`Quantity::read`].
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+/// A message that shows how a duration is written.
+pub fn duration(text: &str) -> Result<Duration, String> {
     DURATION.read(text).map(Duration::from_nanos)
 }
 

@@ -7,8 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use regatta::attach::Transport;
 use regatta::cluster::ConnectError;
 use regatta::{ClusterNode, Identity, Pid};
+use regatta_console::{Command, Console};
 use regatta_scenario::document::Figures;
 use regatta_scenario::model::AttachList;
 use serde_json::Value;
@@ -166,6 +168,9 @@ impl Agent {
             NodeCommand::Monitor { pid, target } => self.done(self.monitor(pid, target), pid, "is gone"),
             NodeCommand::Exit { from, target, reason } => reply(self.exit(from, target, &reason).await?),
             NodeCommand::List { node, list } => reply(self.list(&node, list).await?),
+            NodeCommand::Query(query) => {
+                reply(self.node.exchange(self.node.name(), query).await.map_err(NodeError::new)?)
+            }
             NodeCommand::Load { load, to, label } => reply(self.load(load, &to, &label).await?),
             NodeCommand::IsIdle => reply(self.is_idle()),
             NodeCommand::Check => reply(self.checks.run(&self.node, &self.context.shared).await),
@@ -217,9 +222,20 @@ impl Agent {
     }
 
     async fn list(&self, node: &str, list: AttachList) -> Result<Vec<String>, NodeError> {
-        if list != AttachList::Processes {
-            return Err(NodeError::new("only processes can be listed yet"));
+        let line = match list {
+            AttachList::Processes => return self.list_processes(node).await,
+            AttachList::Names => "names --limit 1000000",
+            AttachList::Peers => "connections --window 0s",
+        };
+        let command = Command::parse(line).map_err(NodeError::new)?;
+        let response = Console::new(self.node.attach(), node).run(&command).await;
+        match response.failures.first() {
+            Some(failure) => Err(NodeError::new(&failure.error)),
+            None => Ok(response.table.rows.iter().map(|row| row[0].to_string()).collect()),
         }
+    }
+
+    async fn list_processes(&self, node: &str) -> Result<Vec<String>, NodeError> {
         let processes = self.node.remote_processes(node).await.map_err(NodeError::new)?;
         let texts =
             processes.into_iter().flat_map(|process| process.names.into_iter().chain([process.label]));

@@ -5,9 +5,10 @@
 
 use super::verb::Verb;
 use crate::signal::Signal;
-use crate::wire::control::{ControlBody, QueryKind};
+use crate::wire::control::ControlBody;
 use crate::wire::datagram::Datagram;
 use crate::wire::frame::FrameBody;
+use crate::wire::query::QueryKind;
 
 macro_rules! requests {
     ($($request:ident $name:literal => $right:expr,)*) => {
@@ -54,6 +55,16 @@ requests! {
     Yielded "yielded" => Some(Verb::Register),
     List "list" => Some(Verb::Observe),
     Status "status" => Some(Verb::Observe),
+    Inspect "inspect" => Some(Verb::Observe),
+    Peers "peers" => Some(Verb::Observe),
+    Entries "entries" => Some(Verb::Observe),
+    Tree "tree" => Some(Verb::Observe),
+    Trace "trace" => Some(Verb::Trace),
+    TraceRead "trace-read" => Some(Verb::Trace),
+    Payloads "payloads" => Some(Verb::Payload),
+    Operate "operate" => Some(Verb::Operate),
+    // This has an effect only with the random id of a running trace.
+    TraceMark "trace-mark" => None,
     // These only answer or end something that exists between the two nodes.
     Reply "reply" => None,
     Down "down" => None,
@@ -91,6 +102,7 @@ impl Request {
             Signal::LinkExit(_) => Self::LinkExit,
             Signal::Exit(_) => Self::Exit,
             Signal::Down { .. } => Self::Down,
+            Signal::TraceMark { .. } => Self::TraceMark,
         }
     }
 
@@ -131,11 +143,18 @@ impl Request {
         }
     }
 
-    pub(crate) const fn of_query(query: Option<&QueryKind>) -> Self {
+    pub(crate) const fn of_query(query: QueryKind) -> Self {
         match query {
-            Some(QueryKind::ListProcesses(_)) => Self::List,
-            Some(QueryKind::Identity(_)) => Self::Status,
-            None => Self::Unknown,
+            QueryKind::Unknown => Self::Unknown,
+            QueryKind::Status => Self::Status,
+            QueryKind::List => Self::List,
+            QueryKind::Inspect => Self::Inspect,
+            QueryKind::Peers => Self::Peers,
+            QueryKind::Entries => Self::Entries,
+            QueryKind::Tree => Self::Tree,
+            QueryKind::Trace => Self::Trace,
+            QueryKind::TraceRead => Self::TraceRead,
+            QueryKind::Operate => Self::Operate,
         }
     }
 }

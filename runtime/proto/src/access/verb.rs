@@ -22,17 +22,19 @@ pub enum Verb {
     Monitor,
     /// Send an exit signal to a process, or kill it.
     Exit,
-    /// List the processes of a node, and ask for its status.
+    /// Inspect a node and its processes.
     Observe,
     /// Trace the messages on a node.
     Trace,
+    /// See the payloads of messages, in mailboxes and traces.
+    Payload,
     /// Change the state of a node as its operator.
     Operate,
 }
 
 impl Verb {
     /// All verbs, in the order of their declaration.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Send,
         Self::Register,
         Self::Spawn,
@@ -41,6 +43,7 @@ impl Verb {
         Self::Exit,
         Self::Observe,
         Self::Trace,
+        Self::Payload,
         Self::Operate,
     ];
 
@@ -56,6 +59,7 @@ impl Verb {
             Self::Exit => "exit",
             Self::Observe => "attach:observe",
             Self::Trace => "attach:trace",
+            Self::Payload => "attach:payload",
             Self::Operate => "attach:operate",
         }
     }
@@ -68,7 +72,7 @@ impl Verb {
                 !matches!(peer, Principal::Operator(_))
             }
             Self::Observe => true,
-            Self::Trace | Self::Operate => !matches!(peer, Principal::Node(_)),
+            Self::Trace | Self::Payload | Self::Operate => !matches!(peer, Principal::Node(_)),
         }
     }
 }

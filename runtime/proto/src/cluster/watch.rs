@@ -127,7 +127,7 @@ impl Watches {
                     self.monitoring.remove(reference);
                 }
             }
-            Signal::Message(_) | Signal::Request { .. } | Signal::Exit(_) => {}
+            Signal::Message(_) | Signal::Request { .. } | Signal::Exit(_) | Signal::TraceMark { .. } => {}
         }
         true
     }

@@ -308,7 +308,7 @@ impl Outgoing {
             Signal::Down { reference, .. } => {
                 Some(Track::DownSent { target: from, watcher: to, reference: *reference })
             }
-            Signal::UnlinkAck { .. } | Signal::Exit(_) => None,
+            Signal::UnlinkAck { .. } | Signal::Exit(_) | Signal::TraceMark { .. } => None,
         };
         self.tracks.extend(track);
         Ok(self.put(from, |lane| frame::put_signal(lane, from, to.serial(), &signal)))

@@ -119,6 +119,12 @@ pub struct ConnectionInfo {
     pub dialed: bool,
     /// Smoothed round-trip time.
     pub rtt: Duration,
+    /// Bytes sent so far.
+    pub sent_bytes: u64,
+    /// Bytes received so far.
+    pub received_bytes: u64,
+    /// Packets sent so far.
+    pub sent_packets: u64,
     /// Packets declared lost.
     pub lost_packets: u64,
     /// Bytes waiting to be sent.

@@ -16,7 +16,8 @@ use crate::host::{CallError, CallOutcome, Event, Host, PeerConnectionId};
 use crate::limits::{CONTROL_FRAME_BYTES_MAX, NEVER};
 use crate::signal::TargetRef;
 use crate::wire::codec::Deframer;
-use crate::wire::control::{self, Query, QueryDenied, QueryReply, QueryReplyKind};
+use crate::wire::control;
+use crate::wire::query::{Query, QueryDenied, QueryReply, QueryReplyKind};
 
 impl Engine {
     /// Sends a query to a peer. The result arrives as [`Event::CallEnded`] with the same `call`, at the
@@ -119,16 +120,20 @@ impl Engine {
         host: &mut impl Host,
     ) {
         let mut reply = Writer::new(id);
-        let (request, node) =
-            (Request::of_query(query.kind.as_ref()), TargetRef::Name(self.me.name.as_str()));
+        let (request, node) = (Request::of_query(query.kind()), TargetRef::Name(self.me.name.as_str()));
         let mut authorizer = Authorizer { now, node: &mut self.access, peer: &mut connection.access };
-        if let Err(reason) = authorizer.check_with_rate(request, Rate::Queries, node, host) {
+        let mut checked = authorizer.check_with_rate(request, Rate::Queries, node, host);
+        if checked.is_ok() && query.payloads {
+            checked = authorizer.check(Request::Payloads, node, host);
+        }
+        if let Err(reason) = checked {
             let denied = QueryReplyKind::Denied(QueryDenied { limited: reason.is_limit() });
             reply.push(encode(&QueryReply { kind: Some(denied) }));
             connection.writing.insert(id);
         } else {
             let stream = VarInt::from(id).into_inner();
-            host.event(Event::QueryReceived { connection: connection.id, stream, query });
+            let (peer, serial) = (connection.access.principal.clone(), connection.access.serial.clone());
+            host.event(Event::QueryReceived { connection: connection.id, stream, query, peer, serial });
         }
         connection.exchanges.insert(id, Exchange::Replying(reply));
     }
@@ -146,10 +151,17 @@ fn read_end(connection: &mut PeerConnection, id: StreamId) -> Result<(), Stop> {
 
 fn answered(reply: QueryReply) -> Result<CallOutcome, CallError> {
     match &reply.kind {
-        Some(QueryReplyKind::Refused(reason)) => Err(CallError::Refused(reason.escape_debug().to_string())),
+        Some(QueryReplyKind::Refused(reason)) => {
+            Err(CallError::Refused(reason.chars().map(visible).collect()))
+        }
         Some(_) => Ok(CallOutcome::Queried(reply)),
         None => Err(CallError::Refused("the reply is of an unknown kind".to_owned())),
     }
+}
+
+/// Escapes what a terminal would interpret.
+fn visible(letter: char) -> String {
+    if letter.is_ascii_graphic() { letter.to_string() } else { letter.escape_debug().to_string() }
 }
 
 /// Opens streams for waiting queries, and writes pending queries and replies.

@@ -191,13 +191,17 @@ impl Engine {
     pub fn connections(&self) -> impl Iterator<Item = ConnectionInfo> {
         self.peers.live_connections().filter_map(|index| {
             let connection = self.connections[index as usize].as_deref()?;
+            let stats = connection.quic.stats();
             Some(ConnectionInfo {
                 peer: connection.peer.as_ref()?.id.clone(),
                 id: connection.id,
                 addr: connection.addr,
                 dialed: matches!(connection.side, Side::Dialer { .. }),
                 rtt: connection.quic.rtt(),
-                lost_packets: connection.quic.stats().path.lost_packets,
+                sent_bytes: stats.udp_tx.bytes,
+                received_bytes: stats.udp_rx.bytes,
+                sent_packets: stats.path.sent_packets,
+                lost_packets: stats.path.lost_packets,
                 queued_bytes: connection.sender.budget.queued_bytes(),
                 lanes: connection.lane_count.lanes(),
             })

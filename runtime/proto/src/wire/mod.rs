@@ -7,4 +7,5 @@ pub mod control;
 pub(crate) mod datagram;
 pub mod frame;
 pub mod heartbeat;
+pub mod query;
 mod varint;

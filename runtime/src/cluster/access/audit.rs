@@ -1,4 +1,4 @@
-//! The audit log: what a node has refused, as JSON lines.
+//! The audit log: what a node has refused and what operators have done, as JSON lines.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 
 use parking_lot::Mutex;
-use regatta_proto::access::{Denial, Principal, TokenBucket};
+use regatta_proto::access::{Denial, Principal, TokenBucket, Verb};
 use regatta_proto::id::NodeName;
 
 use super::chain::{self, AuditError, AuditSummary, ChainFile};
@@ -17,15 +17,18 @@ use crate::clock::Clock;
 /// Lines that one certificate can cause at once, and then per second. All refused handshakes share one such limit.
 const BURST: u32 = 100;
 const PER_SECOND: u32 = 1;
+/// The same for what a certificate is allowed to do.
+const ALLOWED_BURST: u32 = 1_000;
+const ALLOWED_PER_SECOND: u32 = 10;
 /// Lines that wait for the disk.
 const QUEUED_MAX: usize = 4_096;
 const DETAIL_BYTES_MAX: usize = 512;
 
-/// A file to which nodes append the requests and handshakes that they refuse. Pass it to
+/// A file to which nodes append the requests and handshakes that they refuse, and what operators do. Pass it to
 /// [`ClusterNodeBuilder::audit`](crate::cluster::ClusterNodeBuilder::audit).
 ///
 /// Each line is a JSON object with the hash of the previous line, and never contains a payload. Each certificate can
-/// cause 100 lines at once and then one per second; its next line says how many were left out. At 64 MiB the file
+/// cause 100 refusals at once and then one per second; its next line says how many were left out. At 64 MiB the file
 /// replaces `FILE.1`, and the chain continues in a new one.
 ///
 /// A thread writes the lines, so a slow disk does not delay the node. Clones write to the same file. Dropping the last
@@ -36,8 +39,8 @@ pub struct AuditLog(Arc<Writer>);
 #[derive(Debug)]
 struct Writer {
     queue: SyncSender<Job>,
-    /// By principal, `None` for handshakes: the rate limit, and the lines left out since the last one.
-    limits: Mutex<BTreeMap<Option<Principal>, (TokenBucket, u64)>>,
+    /// The rate limit of each source, and the lines left out since its last one.
+    limits: Mutex<BTreeMap<Source, (TokenBucket, u64)>>,
     /// After `queue`, whose end lets the thread return.
     _thread: Joined,
 }
@@ -56,9 +59,18 @@ enum Job {
     Flush(SyncSender<()>),
 }
 
-/// What a node has refused.
-pub(crate) enum Refusal<'a> {
-    Request(&'a Denial),
+/// Lines that share a rate limit.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Handshakes,
+    Denied(Principal),
+    Allowed(Principal),
+}
+
+/// What a line records.
+pub(crate) enum Audited<'a> {
+    Denied(&'a Denial),
+    Allowed { peer: &'a Principal, serial: &'a str, verb: Verb, target: &'a str, detail: &'a str },
     Handshake { addr: SocketAddr, reason: &'static str, detail: &'a str },
 }
 
@@ -94,23 +106,32 @@ impl AuditLog {
         chain::verify(path.as_ref())
     }
 
-    /// Queues a line, unless there are too many. Never blocks.
-    pub(crate) fn record(&self, node: &NodeName, clock: &dyn Clock, refusal: &Refusal<'_>) {
-        let principal = if let Refusal::Request(denial) = refusal { Some(denial.peer.clone()) } else { None };
+    /// Queues a line, unless there are too many. Returns whether it did. Never blocks.
+    pub(crate) fn record(&self, node: &NodeName, clock: &dyn Clock, line: &Audited<'_>) -> bool {
+        let (source, per_second, burst) = match *line {
+            Audited::Handshake { .. } => (Source::Handshakes, PER_SECOND, BURST),
+            Audited::Denied(denial) => (Source::Denied(denial.peer.clone()), PER_SECOND, BURST),
+            Audited::Allowed { peer, .. } => {
+                (Source::Allowed(peer.clone()), ALLOWED_PER_SECOND, ALLOWED_BURST)
+            }
+        };
         let mut limits = self.0.limits.lock();
-        let (bucket, left_out) = limits.entry(principal).or_default();
-        let job =
-            || Job::Write { fields: refusal.fields(clock.unix_us() / 1_000, node), left_out: *left_out };
-        let is_queued = bucket.take(clock.now(), PER_SECOND, BURST) && self.0.queue.try_send(job()).is_ok();
+        let (bucket, left_out) = limits.entry(source).or_default();
+        let job = || Job::Write { fields: line.fields(clock.unix_us() / 1_000, node), left_out: *left_out };
+        let is_queued = bucket.take(clock.now(), per_second, burst) && self.0.queue.try_send(job()).is_ok();
         *left_out = if is_queued { 0 } else { *left_out + 1 };
+        is_queued
     }
 }
 
-impl Refusal<'_> {
+impl Audited<'_> {
     /// The fields of its line, except `prev` and `left_out`.
     fn fields(&self, time_ms: u64, node: &NodeName) -> String {
         let (peer, serial, verb, target, reason, detail) = match *self {
-            Self::Request(Denial { peer, serial, request, verb, target, reason }) => (
+            Self::Allowed { peer, serial, verb, target, detail } => {
+                (peer.to_string(), quoted(serial), verb.name(), target, "granted", detail)
+            }
+            Self::Denied(Denial { peer, serial, request, verb, target, reason }) => (
                 peer.to_string(),
                 quoted(serial),
                 verb.name(),
@@ -124,9 +145,10 @@ impl Refusal<'_> {
         };
         let (target, detail) =
             (quoted(target), quoted(&detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)]));
+        let decision = if matches!(self, Self::Allowed { .. }) { "allowed" } else { "denied" };
         let who = format!(r#""time_ms":{time_ms},"node":"{node}","peer":"{peer}","serial":{serial}"#);
         format!(
-            r#"{who},"verb":"{verb}","target":{target},"decision":"denied","reason":"{reason}","detail":{detail}"#
+            r#"{who},"verb":"{verb}","target":{target},"decision":"{decision}","reason":"{reason}","detail":{detail}"#
         )
     }
 }

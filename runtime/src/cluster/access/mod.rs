@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `acl_file` | reads an ACL from a file |
 //! | `children` | the processes that peers have spawned on this node |
-//! | `audit` | [`AuditLog`]: what was refused, as JSON lines |
+//! | `audit` | [`AuditLog`]: what was refused and what operators did, as JSON lines |
 //! | `chain` | the file of an audit log, in which each line has the hash of the previous one |
 
 mod acl_file;
@@ -14,7 +14,7 @@ mod children;
 
 pub use acl_file::{AclFileError, read_acl};
 pub use audit::AuditLog;
-pub(super) use audit::Refusal;
+pub(super) use audit::Audited;
 pub use chain::{AuditError, AuditSummary};
 pub(super) use children::{Child, Children};
 pub use regatta_proto::access::{Acl, DenialReason, ParseAclError, Principal, UnknownVerb, Verb};

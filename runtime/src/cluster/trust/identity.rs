@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use regatta_proto::id::{ClusterName, NodeName};
-use regatta_proto::wire::control::IdentityReply;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use super::calendar::unix_seconds;
@@ -17,6 +16,7 @@ use super::files::{
 };
 use super::roots::Roots;
 use super::x509::X509;
+use crate::attach::Status;
 
 /// A node's certificate and private key, and the roots that it trusts.
 ///
@@ -41,9 +41,9 @@ pub struct IdentitySummary {
 }
 
 impl IdentitySummary {
-    pub(in crate::cluster) fn from_reply(reply: IdentityReply) -> Result<Self, CertificateError> {
-        let certificate = certificate::read(&X509::parse(&reply.certificate)?)?;
-        Ok(Self { certificate, trust_digest: reply.trust_digest })
+    pub(in crate::cluster) fn from_status(status: Status) -> Result<Self, CertificateError> {
+        let certificate = certificate::read(&X509::parse(&status.certificate)?)?;
+        Ok(Self { certificate, trust_digest: status.trust_digest })
     }
 }
 
@@ -122,8 +122,13 @@ impl Identity {
         IdentitySummary { certificate: self.certificate(), trust_digest: self.roots().digest() }
     }
 
-    pub(in crate::cluster) fn reply(&self) -> IdentityReply {
-        IdentityReply { certificate: self.inner.chain[0].to_vec(), trust_digest: self.roots().digest() }
+    /// Its part of a node's status.
+    pub(in crate::cluster) fn status(&self) -> Status {
+        Status {
+            certificate: self.inner.chain[0].to_vec(),
+            trust_digest: self.roots().digest(),
+            ..Status::default()
+        }
     }
 
     /// Checks the identity's certificate against its roots and revocation lists, at the time `now`.

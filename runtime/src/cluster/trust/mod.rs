@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `identity` | [`Identity`]: what a node shows its peers and what it accepts from them |
 //! | `authority` | [`ClusterCa`] and shared identities: makes keys and certificates (feature `generate`) |
+//! | `development` | the shared identity in the user's state folder (feature `generate`) |
 //! | `template` | what is filled into those certificates |
 //! | `directory` | [`CaDirectory`]: a CA and everything that it has issued (feature `generate`) |
 //! | `certificate` | reads a peer's certificate and checks that it fits the cluster's profile |
@@ -22,6 +23,8 @@
 mod authority;
 mod calendar;
 mod certificate;
+#[cfg(feature = "generate")]
+mod development;
 #[cfg(feature = "generate")]
 mod directory;
 mod error;

@@ -19,6 +19,7 @@ pub(super) const REQUEST: u8 = 13;
 pub(super) const REPLY: u8 = 14;
 pub(super) const ACK_REQUEST: u8 = 15;
 pub(super) const ACK: u8 = 16;
+pub(super) const TRACE_MARK: u8 = 0x92;
 /// Added to a kind: the target is a name.
 pub(super) const NAMED: u8 = 0x40;
 /// Added to that: the name is a group.

@@ -15,9 +15,10 @@ use regatta_proto::registry::{ConflictPolicy, Quorum};
 use regatta_proto::signal::{Signal, TargetRef};
 use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::testing::Mesh;
-use regatta_proto::wire::control::{self, Claim, Control, ControlBody, Member, Query, QueryKind};
+use regatta_proto::wire::control::{self, Claim, Control, ControlBody, Member};
 use regatta_proto::wire::frame as wire;
 use regatta_proto::wire::heartbeat::Heartbeat;
+use regatta_proto::wire::query::{Query, QueryKind};
 
 use super::cluster::STEP;
 use super::dialer::Dialer;
@@ -104,8 +105,17 @@ impl Attempt {
                 self.lane(&frame(ACK, &[0, 0, 7], &[0]));
                 self.has_event(|event| matches!(event, Event::CallEnded { result: Ok(_), .. }))
             }
-            Request::List => self.query(QueryKind::ListProcesses(Default::default())),
-            Request::Status => self.query(QueryKind::Identity(Default::default())),
+            Request::Status => self.query(QueryKind::Status, false),
+            Request::List => self.query(QueryKind::List, false),
+            Request::Inspect => self.query(QueryKind::Inspect, false),
+            Request::Peers => self.query(QueryKind::Peers, false),
+            Request::Entries => self.query(QueryKind::Entries, false),
+            Request::Tree => self.query(QueryKind::Tree, false),
+            Request::Trace => self.query(QueryKind::Trace, false),
+            Request::TraceRead => self.query(QueryKind::TraceRead, false),
+            Request::Operate => self.query(QueryKind::Operate, false),
+            Request::Payloads => self.query(QueryKind::Unknown, true),
+            Request::TraceMark => self.delivers(request, frame(TRACE_MARK, &[1, 0, 7, 7], &[])),
             Request::Hello => self.has_event(|event| matches!(event, Event::Connected { .. })),
             Request::Names => {
                 let memberships =
@@ -200,8 +210,8 @@ impl Attempt {
         self.has_event(|event| matches!(event, Event::Denied(denial) if *denial.serial == self.renewed.certificate().serial))
     }
 
-    fn query(&mut self, kind: QueryKind) -> bool {
-        self.stream(Dir::Bi, &with_length(&Query { kind: Some(kind) }));
+    fn query(&mut self, kind: QueryKind, payloads: bool) -> bool {
+        self.stream(Dir::Bi, &with_length(&Query { kind: kind.into(), payloads, ..Query::default() }));
         self.has_event(|event| matches!(event, Event::QueryReceived { .. }))
     }
 

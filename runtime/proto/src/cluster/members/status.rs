@@ -41,6 +41,8 @@ pub struct MemberInfo {
     pub id: NodeId,
     /// Its status as this node sees it.
     pub status: MemberStatus,
+    /// When its connection last began or ended, or when this node learned of it.
+    pub since: Instant,
     /// Addresses at which it announces that it can be dialled.
     pub addrs: Vec<SocketAddr>,
     /// Whether it is kept out of gossip.

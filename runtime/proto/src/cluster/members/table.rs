@@ -95,6 +95,7 @@ impl Members {
         self.entries.values().filter(|entry| !entry.id.is_client()).map(|entry| MemberInfo {
             id: entry.id.clone(),
             status: entry.status,
+            since: entry.since,
             addrs: entry.addrs.clone(),
             hidden: entry.hidden,
             dials: entry.dials,

@@ -82,6 +82,10 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
             };
             signal(Signal::Reply { reference, result })
         }
+        kind::TRACE_MARK => {
+            let trace = take_number(&mut data, "trace")?;
+            signal(Signal::TraceMark { trace, number: take_number(&mut data, "number")? })
+        }
         kind::LINK => signal(Signal::Link),
         kind::UNLINK => signal(Signal::Unlink { id: take_number(&mut data, "number")? }),
         kind::UNLINK_ACK => signal(Signal::UnlinkAck { id: take_number(&mut data, "number")? }),

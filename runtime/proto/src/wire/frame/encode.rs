@@ -85,6 +85,11 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
             out.put_slice(result.as_deref().unwrap_or_default());
             start
         }
+        Signal::TraceMark { trace, number } => {
+            let start = put_number(out, kind::TRACE_MARK | kind::OPTIONAL, from, to, *trace);
+            varint::put(out, *number);
+            start
+        }
         Signal::Link => begin(out, kind::LINK, from, to),
         Signal::Unlink { id } => put_number(out, kind::UNLINK, from, to, *id),
         Signal::UnlinkAck { id } => put_number(out, kind::UNLINK_ACK, from, to, *id),

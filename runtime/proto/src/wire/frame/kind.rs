@@ -26,6 +26,7 @@ pub(super) const REPLY: u8 = 14;
 pub(super) const ACK_REQUEST: u8 = 15;
 pub(super) const ACK: u8 = 16;
 pub(super) const FENCE: u8 = 17;
+pub(super) const TRACE_MARK: u8 = 18;
 
 /// The flags for a target.
 pub(super) fn target_flags(to: TargetRef<'_>) -> u8 {

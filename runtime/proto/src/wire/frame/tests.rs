@@ -39,6 +39,7 @@ fn signals() -> Vec<Signal> {
         Signal::Link,
         Signal::Unlink { id: 9 },
         Signal::UnlinkAck { id: 9 },
+        Signal::TraceMark { trace: 1 << 60, number: 7 },
         Signal::Monitor { reference },
         Signal::Demonitor { reference },
         Signal::LinkExit(ExitReason::Panic("index out of bounds".into())),

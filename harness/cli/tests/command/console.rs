@@ -1,0 +1,204 @@
+//! The commands of the prompt and `top`, on clusters with planted problems.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::time::{Duration, SystemTime};
+
+use regatta::actor::{MailboxLimits, SpawnOptions};
+use regatta::cluster::{IssueOptions, Role};
+use regatta::server::ServerOptions;
+use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use regatta::{
+    ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, Pid, ReplyTo, Runtime, Server,
+    ServerRef,
+};
+use regatta_console::{Command, Console, Response};
+
+use crate::attach::steady;
+
+const LONG: Duration = Duration::from_secs(170);
+const SHORT: Duration = Duration::from_millis(20);
+
+/// Calls the next relay with a number that is one lower, and replies at 0.
+struct Relay(ServerRef<Self>);
+
+impl Server for Relay {
+    type Args = ServerRef<Self>;
+    type Call = u32;
+    type Reply = ();
+    type Cast = ();
+
+    async fn init(next: Self::Args, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self(next))
+    }
+
+    async fn call(&mut self, hops: u32, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+        if hops == 0 || ctx.call_timeout(&self.0, hops - 1, LONG).await.is_ok() {
+            caller.reply(());
+        }
+        Next::Continue
+    }
+}
+
+/// Nodes `a`, `b` and `c`, whose relays form a ring.
+struct World {
+    ca: ClusterCa,
+    nodes: [ClusterNode; 3],
+    console: Console,
+}
+
+impl World {
+    async fn new() -> Self {
+        let ca = ClusterCa::generate().expect("a CA");
+        let nodes = ["a", "b", "c"].map(|name| start(&ca, name));
+        let seed = nodes[0].local_addr().expect("it runs");
+        for node in &nodes[1..] {
+            node.connect(seed).await.expect("it connects");
+        }
+        // One relay calls by pid, the others by name.
+        let by_name = |node| ServerRef::on(node, "relay").expect("two names");
+        let by_pid = ServerRef::from_pid(Pid::new(nodes[2].id().incarnation, 1));
+        for (node, next) in nodes.iter().zip([by_name("b"), by_pid, by_name("a")]) {
+            node.runtime().start_with::<Relay>(ServerOptions::named("relay"), next).await.expect("it starts");
+            node.settled(|node| node.peers().len() == 2).await;
+        }
+        let operator = ca.issue_as(Role::Operator, "alice", &IssueOptions::default()).expect("an identity");
+        let client = ClusterClient::connect([seed], &operator).await.expect("it connects");
+        Self { ca, nodes, console: Console::new(client.attach(), "a") }
+    }
+
+    async fn run(&mut self, line: &str) -> Response {
+        self.console.run(&Command::parse(line).expect("a command")).await
+    }
+
+    /// Also adds a caller that waits for the cycle, and is no part of it.
+    fn deadlock(&self) {
+        let relay = ServerRef::<Relay>::on("a", "relay").expect("two names");
+        self.nodes[0].runtime().spawn(|ctx| async move { drop(ctx.call_timeout(&relay, 3, LONG).await) });
+    }
+}
+
+fn start(ca: &ClusterCa, name: &str) -> ClusterNode {
+    let builder = ClusterNode::builder(name, Runtime::new(), &ca.issue(name).expect("an identity"));
+    builder.goodbye(false).bind(([127, 0, 0, 1], 0).into()).expect("it starts")
+}
+
+#[tokio::test]
+async fn a_deadlock_over_three_nodes_is_found() {
+    let mut world = World::new().await;
+    world.deadlock();
+    while !world.run("deadlocks").await.has_findings {}
+    insta::assert_snapshot!(steady(&world.run("deadlocks").await.to_string()));
+}
+
+#[tokio::test]
+async fn a_trace_follows_a_call_over_three_nodes_and_ignores_other_calls_to_the_same_servers() {
+    let mut world = World::new().await;
+    world.nodes[2].runtime().spawn(|ctx| async move {
+        let relay = ServerRef::<Relay>::on("b", "relay").expect("two names");
+        while ctx.call_timeout(&relay, 1, LONG).await.is_ok() {}
+    });
+    insta::assert_snapshot!(steady(&world.run("trace relay --follow --payloads --call 2").await.to_string()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+async fn check_finds_nothing_on_a_healthy_cluster_and_then_eleven_planted_problems() {
+    let mut world = World::new().await;
+    let healthy = world.run("check").await;
+    assert_eq!(healthy.exit_code(), 0, "{healthy}");
+
+    let [a, b, c] = &world.nodes;
+    let runtime = b.runtime();
+    world.deadlock();
+    let (_release, blocked) = std::sync::mpsc::channel::<()>();
+    runtime.spawn(|_| async move { _ = tokio::task::block_in_place(|| blocked.recv()) });
+    // More than there are lines for.
+    for _ in 0..30 {
+        runtime.suspend(runtime.spawn(|_| pending::<()>()).pid());
+    }
+    let mailbox = Some(MailboxLimits { messages_max: 1, ..MailboxLimits::default() });
+    let full =
+        runtime.spawn_with(SpawnOptions { mailbox, ..SpawnOptions::default() }, |_| pending::<()>()).pid();
+    let slow = runtime.spawn(move |mut ctx| async move {
+        while let Some(message) = ctx.recv().await.message() {
+            let _refused = ctx.try_send(full, message);
+            tokio::time::sleep(SHORT).await;
+        }
+    });
+    (0..10_000).try_for_each(|_| runtime.try_send(slow.pid(), "work")).expect("there is room");
+    let flaky = ChildSpec::process("flaky", |_| tokio::time::sleep(SHORT));
+    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, SHORT).child(flaky);
+    a.runtime().start::<Supervisor>(spec).await.expect("it starts");
+    let old = IssueOptions { at: SystemTime::now() - Duration::from_hours(23), ..IssueOptions::default() };
+    a.set_identity(&world.ca.issue_with("a", &old).expect("an identity")).expect("it is valid");
+    c.set_acl(
+        "grant = [{ peer = '*', verb = ['send', 'attach:observe'], target = '*' }]".parse().expect("an ACL"),
+    );
+    assert!(b.register_global("denied-on-c", slow.pid()));
+    let apart = tokio::runtime::Runtime::new().expect("a tokio runtime");
+    let crashing = (apart.enter(), start(&world.ca, "d")).1;
+    crashing.connect(a.local_addr().expect("it runs")).await.expect("it connects");
+    apart.shutdown_background();
+
+    let mut missing = BTreeSet::from([
+        "busy",
+        "certificate",
+        "deadlock",
+        "disagreement",
+        "drops",
+        "long mailbox",
+        "lost node",
+        "restart loop",
+        "slow call",
+        "stuck",
+        "suspended",
+    ]);
+    for _ in 0..20 {
+        let response = world.run("check").await;
+        assert!(response.to_string().lines().count() <= 24, "{response}");
+        assert!(
+            response.table.rows.iter().all(|row| Command::parse(&row[2].to_string()).is_ok()),
+            "{response}"
+        );
+        missing.retain(|problem| !response.lines.iter().any(|line| line.starts_with(problem)));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("{missing:?} are not in\n{}", world.run("check").await);
+}
+
+#[cfg(feature = "top")]
+#[tokio::test]
+async fn top_shows_changes_and_details_in_80_by_24() {
+    use ratatui::termion::event::Key::{self, Char, Down, Esc, Right};
+
+    let world = World::new().await;
+    let mut terminal =
+        ratatui::Terminal::new(ratatui::backend::TestBackend::new(80, 24)).expect("it cannot fail");
+    let (mut screen, runtime) = (regatta_console::top::Screen::new("a"), world.nodes[1].runtime());
+    let stuck = runtime.spawn(|_| pending::<()>()).pid();
+    runtime.set_label(stuck, "stuck \x1b[2J with a very long label");
+    let mut pictures = String::new();
+    let steps: [&[Key]; 7] = [
+        &[],
+        &[Right],
+        &[Down],
+        &[Char('\n')],
+        &[Esc, Char('s'), Char('/'), Char('y'), Char(' ')],
+        &[Esc, Char('\t')],
+        &[Char('?')],
+    ];
+    for keys in steps {
+        assert!(keys.iter().all(|key| screen.press(*key)));
+        screen.refresh(&world.console).await;
+        runtime.try_send(stuck, "unread").expect("there is room");
+        terminal.draw(|frame| screen.draw(frame)).expect("it cannot fail");
+        let picture = terminal.backend().to_string().replace(['"', '─', '│'], " ");
+        pictures.extend(steady(&picture).split_inclusive('\n').filter(|line| *line != "\n"));
+    }
+    insta::assert_snapshot!(pictures);
+    assert!(!screen.press(Char('q')));
+    terminal.backend_mut().resize(3, 2);
+    terminal.draw(|frame| screen.draw(frame)).expect("any size works");
+}

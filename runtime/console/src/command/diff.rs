@@ -1,0 +1,156 @@
+//! `diff`: members, names and groups on which nodes disagree.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use regatta::attach::{Entry, EntryTable, GetStatus, Peer, Status};
+
+use crate::inquiry::{ByNode, Inquiry};
+use crate::response::{Response, some_of};
+use crate::table::Value::{List, Nanos};
+use crate::table::{Table, row};
+
+/// Names or groups that are read from all nodes together.
+const ENTRIES_MAX: u32 = 500_000;
+
+/// Something on which nodes disagree.
+pub(super) struct Difference {
+    /// `member`, `name` or `group`.
+    pub(super) kind: &'static str,
+    pub(super) name: String,
+    /// The time since the last known change that has led to it.
+    pub(super) since_ns: u64,
+    /// By digest and text of an opinion, the nodes that hold it.
+    opinions: BTreeMap<(u64, String), Vec<String>>,
+}
+
+impl Difference {
+    fn new(kind: &'static str, name: &str) -> Self {
+        Self { kind, name: name.to_owned(), since_ns: u64::MAX, opinions: BTreeMap::new() }
+    }
+
+    fn add(&mut self, node: &str, opinion: (u64, String), since_ns: Option<u64>) {
+        self.opinions.entry(opinion).or_default().push(node.to_owned());
+        self.since_ns = self.since_ns.min(since_ns.unwrap_or(u64::MAX));
+    }
+
+    /// The nodes and their opinions, by the first of the nodes.
+    fn sides(&self) -> BTreeMap<&Vec<String>, &str> {
+        self.opinions.iter().map(|((_, opinion), nodes)| (nodes, opinion.as_str())).collect()
+    }
+
+    /// `up on a, b; down on c`
+    pub(super) fn describe(&self) -> String {
+        self.sides()
+            .iter()
+            .map(|(nodes, opinion)| format!("{opinion} on {}", some_of(nodes)))
+            .collect::<Vec<_>>()
+            .join("; ")
+    }
+}
+
+pub(super) async fn run(inquiry: &Inquiry, limit: u32) -> Response {
+    let (statuses, peers) = (inquiry.ask_all(&GetStatus {}).await, inquiry.all_peers().await);
+    let mut differences = of_members(&peers);
+    differences.extend(of_names_and_groups(inquiry, &statuses, &peers).await);
+    let mut table = Table::default();
+    for difference in differences.iter().take(limit as usize) {
+        let Difference { kind, name, since_ns, .. } = difference;
+        for (nodes, opinion) in difference.sides() {
+            row!(
+                table,
+                kind = *kind,
+                name = name.clone(),
+                since_ns = Nanos(*since_ns),
+                is = opinion,
+                on = List(nodes.clone())
+            );
+        }
+    }
+    Response::of_findings(table, "the nodes that answered agree on members, names and groups")
+        .with_more(differences.len() > limit as usize)
+}
+
+fn of_members(peers: &ByNode<Vec<Peer>>) -> Vec<Difference> {
+    let members: BTreeSet<&str> = peers.values().flatten().map(|peer| peer.name.as_str()).collect();
+    let difference = |member| {
+        let mut difference = Difference::new("member", member);
+        for (node, known) in peers {
+            let peer = known.iter().find(|peer| peer.name == member);
+            let status = match peer.map(|peer| peer.status.as_str()) {
+                _ if node == member => "up",
+                // The node has only heard of it.
+                Some("discovered") => continue,
+                None | Some("left") => "no member",
+                Some(status) => status,
+            };
+            difference.add(node, (0, status.to_owned()), peer.map(|peer| peer.since_ns));
+        }
+        difference
+    };
+    members.into_iter().map(difference).filter(|difference| difference.opinions.len() > 1).collect()
+}
+
+pub(super) async fn of_names_and_groups(
+    inquiry: &Inquiry,
+    statuses: &ByNode<Status>,
+    peers: &ByNode<Vec<Peer>>,
+) -> Vec<Difference> {
+    let digests: BTreeSet<u64> = statuses.values().map(|status| status.names_digest).collect();
+    let mut differences = Vec::new();
+    if digests.len() > 1 {
+        differences = of_table(inquiry, "name", EntryTable::GlobalNames, peers).await;
+    }
+    differences.extend(of_table(inquiry, "group", EntryTable::Groups, peers).await);
+    differences
+}
+
+async fn of_table(
+    inquiry: &Inquiry,
+    kind: &'static str,
+    table: EntryTable,
+    peers: &ByNode<Vec<Peer>>,
+) -> Vec<Difference> {
+    let max = ENTRIES_MAX / inquiry.nodes.len().max(1) as u32;
+    let tables = inquiry.each(|node| inquiry.entries(node, table, "", max)).await;
+    let last = tables
+        .values()
+        .filter(|(_, more)| *more)
+        .filter_map(|(entries, _)| Some(&entries.last()?.name))
+        .min();
+    if last.is_some() {
+        inquiry.fail(format!("only the first {max} {kind}s were compared").into());
+    }
+    let mut by_name: BTreeMap<&str, BTreeMap<&str, &Entry>> = BTreeMap::new();
+    for (node, (entries, _)) in &tables {
+        for entry in entries.iter().filter(|entry| last.is_none_or(|last| entry.name <= *last)) {
+            by_name.entry(&entry.name).or_default().insert(node, entry);
+        }
+    }
+    let difference = |(name, entries): (&str, BTreeMap<&str, &Entry>)| {
+        let mut difference = Difference::new(kind, name);
+        for node in tables.keys() {
+            if let Some(entry) = entries.get(node.as_str()) {
+                difference.add(node, (entry.digest, holders(inquiry, entry)), Some(entry.since_ns));
+                continue;
+            }
+            // A node drops an entry when it loses the node of its processes.
+            let is_home = |peer: &&Peer| {
+                entries
+                    .values()
+                    .flat_map(|entry| &entry.processes)
+                    .any(|pid| pid.incarnation == peer.incarnation)
+            };
+            let lost = peers.get(node).into_iter().flatten().filter(is_home).map(|peer| peer.since_ns).min();
+            difference.add(node, (0, "unknown".to_owned()), lost);
+        }
+        difference
+    };
+    by_name.into_iter().map(difference).filter(|difference| difference.opinions.len() > 1).collect()
+}
+
+fn holders(inquiry: &Inquiry, entry: &Entry) -> String {
+    if entry.count > 3 {
+        return format!("{} members", entry.count);
+    }
+    entry.processes.iter().map(|pid| inquiry.pid(*pid)).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,110 @@
+//! `nodes`, `connections` and `why-down`.
+
+use std::time::Duration;
+
+use regatta::attach::{Connection, GetStatus, Peer};
+
+use crate::inquiry::{Inquiry, Result};
+use crate::response::Response;
+use crate::table::Value::{Bytes, Nanos, Percent};
+use crate::table::{Table, row};
+
+pub(super) async fn list(inquiry: &Inquiry) -> Response {
+    let (statuses, mut table) = (inquiry.ask_all(&GetStatus {}).await, Table::default());
+    for node in &inquiry.nodes {
+        let status = statuses.get(node.name.as_str());
+        row!(
+            table,
+            node = node.name.as_str(),
+            status = status.map_or("no answer", |status| if status.draining { "draining" } else { "up" }),
+            address = status.map(|status| status.address.clone()),
+            uptime_ns = status.map(|status| Nanos(status.uptime_ns)),
+            processes = status.map(|status| status.processes),
+            global_names = status.map(|status| status.names),
+            expires_in_ns = status.map(|status| Nanos(status.expires_in_s.saturating_mul(1_000_000_000))),
+        );
+    }
+    Response::of(table, "all nodes have left")
+}
+
+pub(super) async fn connections(inquiry: &Inquiry, node: Option<&String>, window: Duration) -> Result {
+    let node = inquiry.node_or_current(node)?;
+    let before = inquiry.peers(node).await?;
+    inquiry.wait(window).await;
+    Ok(Response::of(connection_table(&before, &inquiry.peers(node).await?), "the node has no peers"))
+}
+
+/// The connections of a node, with their rates since an earlier look.
+pub(crate) fn connection_table(before: &[Peer], peers: &[Peer]) -> Table {
+    let mut table = Table::default();
+    for peer in peers {
+        let (connection, change) = (peer.connection.as_ref(), change(before, peer));
+        let rate = |bytes: fn(&Connection) -> u64| {
+            change.as_ref().map(|(change, ns)| Bytes(per_second(bytes(change), *ns)))
+        };
+        row!(
+            table,
+            peer = peer.name.clone(),
+            status = peer.status.clone(),
+            since_ns = Nanos(peer.since_ns),
+            rtt_ns = connection.map(|connection| Nanos(connection.rtt_ns)),
+            loss_percent = connection.map(|connection| Percent(loss_percent(connection))),
+            queue_bytes = connection.map(|connection| Bytes(connection.queued_bytes)),
+            sent_bytes_per_s = rate(|change| change.sent_bytes),
+            received_bytes_per_s = rate(|change| change.received_bytes),
+        );
+    }
+    table
+}
+
+/// What a connection has counted since an earlier look, and the nanoseconds in between.
+pub(super) fn change(before: &[Peer], peer: &Peer) -> Option<(Connection, u64)> {
+    let earlier = before.iter().find(|earlier| earlier.name == peer.name)?;
+    let (then, now) = (earlier.connection.as_ref()?, peer.connection.as_ref()?);
+    let change = Connection {
+        rtt_ns: now.rtt_ns,
+        sent_packets: now.sent_packets.checked_sub(then.sent_packets)?,
+        lost_packets: now.lost_packets.checked_sub(then.lost_packets)?,
+        sent_bytes: now.sent_bytes.checked_sub(then.sent_bytes)?,
+        received_bytes: now.received_bytes.checked_sub(then.received_bytes)?,
+        queued_bytes: now.queued_bytes.min(then.queued_bytes),
+    };
+    Some((change, peer.since_ns.checked_sub(earlier.since_ns)?))
+}
+
+pub(super) fn loss_percent(connection: &Connection) -> f64 {
+    100.0 * connection.lost_packets as f64 / connection.sent_packets.max(1) as f64
+}
+
+pub(crate) fn per_second(count: u64, nanos: u64) -> u64 {
+    (count as f64 * 1e9 / nanos.max(1) as f64).round() as u64
+}
+
+pub(super) async fn why_down(inquiry: &Inquiry, node: &str) -> Result {
+    let others = inquiry
+        .each(|other| async move { if other == node { Ok(Vec::new()) } else { inquiry.peers(other).await } });
+    let (mut table, mut lines, mut has_findings) = (Table::default(), Vec::new(), false);
+    for (observer, peers) in others.await {
+        let Some(peer) = peers.into_iter().find(|peer| peer.name == node) else { continue };
+        has_findings |= peer.status != "up";
+        let earlier =
+            if peer.status == "up" && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
+        lines.push(format!(
+            "{observer} has seen {node} as {} for {}{earlier}",
+            peer.status,
+            Nanos(peer.since_ns)
+        ));
+        lines.extend(peer.evidence.split_terminator("; ").map(|fact| format!("  {fact}")));
+        row!(
+            table,
+            observer = observer,
+            status = peer.status,
+            since_ns = Nanos(peer.since_ns),
+            evidence = peer.evidence
+        );
+    }
+    if lines.is_empty() {
+        return Err(format!("no other node knows `{node}`").into());
+    }
+    Ok(Response { table, lines, has_findings, ..Response::default() })
+}

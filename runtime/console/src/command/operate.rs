@@ -1,0 +1,204 @@
+//! The commands that change something.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use regatta::attach::{Action, Operate, Operated};
+use regatta_scenario::duration;
+
+use crate::inquiry::{Inquiry, Result, word};
+use crate::payload;
+use crate::response::Response;
+use crate::table::Value::{Bytes, Nanos};
+use crate::table::{Table, row};
+
+/// How long an exit waits for the end of its process.
+const EXIT_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, Args)]
+pub struct OnProcess {
+    process: String,
+    /// Check the right and show the process, but change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct OnNode {
+    /// The node [default: the current one].
+    #[arg(long, value_name = "NODE")]
+    on: Option<String>,
+    /// Check the right and the arguments, but change nothing.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum Operation {
+    /// Send a message.
+    Send {
+        #[command(flatten)]
+        to: OnProcess,
+        /// A text, or 0x and bytes in hexadecimal.
+        payload: String,
+    },
+    /// Call a server.
+    Call {
+        #[command(flatten)]
+        to: OnProcess,
+        /// The fields of the request: unsigned numbers, strings, or 0x and bytes. A variant of an enum is its number from 0.
+        values: Vec<String>,
+        /// How long to wait for the reply, at most 4s.
+        #[arg(long, value_name = "TIME", default_value = "4s", value_parser = duration)]
+        timeout: Duration,
+    },
+    /// Send an exit signal, which the process can trap.
+    Exit {
+        #[command(flatten)]
+        to: OnProcess,
+        #[arg(default_value = "shutdown")]
+        reason: String,
+    },
+    /// End a process.
+    Kill(OnProcess),
+    /// Keep a process from receiving messages.
+    Suspend(OnProcess),
+    /// Let a suspended process receive again.
+    Resume(OnProcess),
+    /// Start a process from a factory.
+    Spawn {
+        factory: String,
+        /// For the factory: a text, or 0x and bytes in hexadecimal.
+        argument: Option<String>,
+        /// Register the process under this global name.
+        #[arg(long)]
+        name: Option<String>,
+        #[command(flatten)]
+        node: OnNode,
+    },
+    /// Take a node out of its groups, let it finish its work, and make it leave.
+    Drain {
+        node: String,
+        /// When it leaves at the latest, at most 1h.
+        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
+        within: Duration,
+        /// Check the right, but change nothing.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Set a node's log level.
+    Log {
+        #[arg(value_parser = ["off", "error", "warn", "info", "debug", "trace"])]
+        level: String,
+        #[command(flatten)]
+        node: OnNode,
+    },
+}
+
+impl Operation {
+    /// The request, without the process that it is for.
+    pub(super) fn request(&self) -> Operate {
+        let new = |action: Action, dry_run, timeout: Duration| Operate {
+            action: action.into(),
+            dry_run,
+            timeout_ms: timeout.as_millis() as u64,
+            ..Operate::default()
+        };
+        let at_once = |action, dry_run| new(action, dry_run, Duration::ZERO);
+        match self {
+            Self::Send { to, payload } => {
+                Operate { payload: payload::raw(payload), ..at_once(Action::Send, to.dry_run) }
+            }
+            Self::Call { to, values, timeout } => {
+                Operate { payload: payload::encode(values), ..new(Action::Call, to.dry_run, *timeout) }
+            }
+            Self::Exit { to, reason } => {
+                Operate { text: reason.clone(), ..new(Action::Exit, to.dry_run, EXIT_WITHIN) }
+            }
+            Self::Kill(to) => new(Action::Kill, to.dry_run, EXIT_WITHIN),
+            Self::Suspend(to) => at_once(Action::Suspend, to.dry_run),
+            Self::Resume(to) => at_once(Action::Resume, to.dry_run),
+            Self::Spawn { factory, argument, name, node } => Operate {
+                target: name.as_deref().unwrap_or_default().into(),
+                text: factory.clone(),
+                payload: payload::raw(argument.as_deref().unwrap_or_default()),
+                ..at_once(Action::Spawn, node.dry_run)
+            },
+            Self::Drain { within, dry_run, .. } => new(Action::Drain, *dry_run, *within),
+            Self::Log { level, node } => {
+                Operate { text: level.clone(), ..at_once(Action::Log, node.dry_run) }
+            }
+        }
+    }
+
+    pub(super) async fn run(&self, inquiry: &Inquiry) -> Result {
+        let mut request = self.request();
+        let node = match self {
+            Self::Spawn { node, .. } | Self::Log { node, .. } => inquiry.node_or_current(node.on.as_ref())?,
+            Self::Drain { node, .. } => inquiry.node_or_current(Some(node))?,
+            Self::Send { to, .. }
+            | Self::Call { to, .. }
+            | Self::Exit { to, .. }
+            | Self::Kill(to)
+            | Self::Suspend(to)
+            | Self::Resume(to) => {
+                let (node, target) = inquiry.resolve(&to.process).await?;
+                request.target = target;
+                node
+            }
+        };
+        let operated = inquiry.ask(node, &request).await?;
+        let subject =
+            operated.process.as_ref().map_or_else(|| node.to_owned(), |process| inquiry.title(process));
+        let line = if request.dry_run {
+            format!("dry run: would {}", intent(&request, &subject))
+        } else {
+            outcome(&request, &operated, &subject)
+        };
+        let mut table = Table::default();
+        row!(
+            table,
+            action = word(request.action()),
+            node = node,
+            pid = operated.process.map(|process| inquiry.pid(process.pid)),
+            down = operated.down,
+            reply = (request.action() == Action::Call && !request.dry_run)
+                .then(|| payload::to_hex(&operated.reply)),
+        );
+        Ok(Response {
+            table,
+            lines: vec![line],
+            summary: [("dry_run", request.dry_run.into())].into(),
+            ..Response::default()
+        })
+    }
+}
+
+fn intent(request: &Operate, subject: &str) -> String {
+    let (text, payload) = (&request.text, payload::to_hex(&request.payload));
+    match request.action() {
+        Action::Send => format!("send {payload} to {subject}"),
+        Action::Call => format!("call {subject} with {payload}"),
+        Action::Exit => format!("send the exit signal `{text}` to {subject}"),
+        Action::Spawn => format!("spawn `{text}` on {subject}"),
+        Action::Log => format!("set the log level of {subject} to {text}"),
+        action => format!("{} {subject}", word(action)),
+    }
+}
+
+fn outcome(request: &Operate, operated: &Operated, subject: &str) -> String {
+    let timeout = Nanos(request.timeout_ms.saturating_mul(1_000_000));
+    match (request.action(), &operated.down) {
+        (_, Some(reason)) => format!("{subject} has ended: {reason}"),
+        (Action::Send, _) => format!("sent {} to {subject}", Bytes(request.payload.len() as u64)),
+        (Action::Call, _) => format!("{subject} replied {}", payload::show_encoded(&operated.reply)),
+        (Action::Suspend, _) => format!("suspended {subject}"),
+        (Action::Resume, _) => format!("resumed {subject}"),
+        (Action::Spawn, _) => format!("spawned {subject}"),
+        (Action::Drain, _) => {
+            format!("{subject} leaves the cluster when it is idle, at the latest in {timeout}")
+        }
+        (Action::Log, _) => format!("the log level of {subject} is {}", request.text),
+        _ => format!("{subject} got the signal, and is still alive after {timeout}"),
+    }
+}

@@ -1,0 +1,78 @@
+//! Finds a node, and connects to its cluster.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
+
+use regatta::attach::LocalNode;
+use regatta::{ClusterClient, Identity};
+use regatta_scenario::diagnostic::suggestion;
+
+use super::command::Console;
+
+/// The node to attach to.
+#[derive(Debug, Clone, clap::Args)]
+#[command(about = None, long_about = None)]
+pub struct Destination {
+    /// HOST:PORT of any node, or the name of one of your nodes on this machine.
+    #[arg(value_name = "ADDR|NAME")]
+    pub address: Option<String>,
+    /// The folder of an operator's identity [default: the development identity].
+    #[arg(long, value_name = "FOLDER", global = true)]
+    pub identity: Option<PathBuf>,
+}
+
+impl Destination {
+    /// Connects to the node and the rest of its cluster. Without an address, that is the user's first node on this machine.
+    ///
+    /// # Errors
+    /// A message for the user.
+    pub async fn connect(&self) -> Result<(ClusterClient, Console), String> {
+        let (addrs, listed) = self.find()?;
+        let folder = self.identity.clone().or(listed);
+        let identity = folder
+            .as_ref()
+            .map_or_else(Identity::development, Identity::watch)
+            .map_err(|error| error.to_string())?;
+        let client =
+            ClusterClient::connect(addrs.clone(), &identity).await.map_err(|error| match folder {
+                Some(_) => error.to_string(),
+                None => format!("{error}; unless the node uses the development identity, give --identity"),
+            })?;
+        let (attach, at_address) = (client.attach(), addrs.iter().find_map(|addr| client.member_at(*addr)));
+        let node = at_address
+            .or_else(|| Some(attach.nodes().first()?.name.to_string()))
+            .ok_or("the node has just left")?;
+        Ok((client, Console::new(attach, &node)))
+    }
+
+    /// The addresses of the node, and the identity that is listed with it.
+    fn find(&self) -> Result<(Vec<SocketAddr>, Option<PathBuf>), String> {
+        if let Some(address) = self.address.as_ref().filter(|address| address.contains(':')) {
+            let addrs: Vec<_> =
+                address.to_socket_addrs().map_err(|error| format!("`{address}`: {error}"))?.collect();
+            let listed =
+                LocalNode::all().unwrap_or_default().into_iter().find(|node| addrs.contains(&node.addr));
+            return Ok((addrs, listed.and_then(|node| node.identity)));
+        }
+        let all = LocalNode::all().map_err(|error| error.to_string())?;
+        let first = all.first().ok_or(NO_NODES)?;
+        let name = self.address.as_deref().unwrap_or(first.name.as_str());
+        match &all.iter().filter(|node| node.name.as_str() == name).collect::<Vec<_>>()[..] {
+            [node] => Ok((vec![node.addr], node.identity.clone())),
+            [] => {
+                let known = suggestion(name, all.iter().map(|node| node.name.as_str()), "nodes");
+                Err(format!("you run no node `{name}` on this machine; {known}"))
+            }
+            several => {
+                let addrs: Vec<String> = several.iter().map(|node| node.addr.to_string()).collect();
+                Err(format!(
+                    "several nodes are called `{name}`; give one of their addresses: {}",
+                    addrs.join(", ")
+                ))
+            }
+        }
+    }
+}
+
+pub(crate) const NO_NODES: &str =
+    "you run no nodes on this machine; start one with `regatta node FILE`, or give HOST:PORT";

@@ -1,0 +1,264 @@
+//! The requests of one command: where they go, what they cost, and which nodes fail to answer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use regatta::attach::{
+    Attach, AttachError, Entry, EntryTable, ListEntries, ListPeers, ListProcesses, Peer, Process, ProcessId,
+    ProcessPage, QueryKind, Request, Target,
+};
+use regatta::{NodeId, Pid};
+use regatta_scenario::diagnostic::suggestion;
+use tokio::sync::watch;
+
+use super::response::{Cost, Failure, Response};
+
+/// Peers that are read from one node.
+const PEERS_MAX: usize = 10_000;
+
+pub(crate) type Result<T = Response> = std::result::Result<T, Failure>;
+/// Something of each node that has answered.
+pub(crate) type ByNode<T> = BTreeMap<String, T>;
+
+/// One command at work.
+pub(crate) struct Inquiry {
+    attach: Attach,
+    /// The current node.
+    pub(crate) node: String,
+    pub(crate) nodes: Vec<NodeId>,
+    interrupted: watch::Receiver<()>,
+    cost: Mutex<Cost>,
+    failures: Mutex<Vec<Failure>>,
+}
+
+impl Inquiry {
+    pub(crate) fn new(attach: &Attach, node: &str, interrupted: watch::Receiver<()>) -> Self {
+        let (cost, failures) = Default::default();
+        Self {
+            attach: attach.clone(),
+            node: node.to_owned(),
+            nodes: attach.nodes(),
+            interrupted,
+            cost,
+            failures,
+        }
+    }
+
+    pub(crate) fn finish(self, result: Result) -> Response {
+        let mut failures = self.failures.into_inner();
+        let response = result.map_err(|failure| failures.push(failure)).unwrap_or_default();
+        failures.sort_by(|one, other| one.node.cmp(&other.node));
+        failures.dedup();
+        Response { failures, cost: self.cost.into_inner(), ..response }
+    }
+
+    /// Notes that the result is incomplete.
+    pub(crate) fn fail(&self, failure: Failure) {
+        self.failures.lock().push(failure);
+    }
+
+    /// Returns `false` if the user has interrupted the command.
+    pub(crate) async fn wait(&self, time: Duration) -> bool {
+        tokio::time::timeout(time, self.interrupted.clone().changed()).await.is_err()
+    }
+
+    pub(crate) async fn ask<R: Request>(&self, node: &str, request: &R) -> Result<R::Reply> {
+        self.ask_with(node, request, false).await
+    }
+
+    pub(crate) async fn ask_with<R: Request>(
+        &self,
+        node: &str,
+        request: &R,
+        payloads: bool,
+    ) -> Result<R::Reply> {
+        let attach = if payloads { self.attach.with_payloads() } else { self.attach.clone() };
+        let failure =
+            |error| Failure { node: Some(node.to_owned()), error: explain(&error, R::KIND, payloads) };
+        let answer = attach.ask(node, request).await.map_err(failure)?;
+        let mut cost = self.cost.lock();
+        cost.answers += 1;
+        cost.work = cost.work.saturating_add(answer.cost);
+        cost.bytes += answer.bytes as u64;
+        Ok(answer.reply)
+    }
+
+    /// Asks all nodes at once. A node that has failed is not asked again.
+    pub(crate) async fn each<'a, T, F>(&'a self, ask: impl Fn(&'a str) -> F) -> ByNode<T>
+    where
+        F: Future<Output = Result<T>>,
+    {
+        let (nodes, mut replies) = (self.answering(), ByNode::new());
+        let asked: Vec<F> = nodes.iter().copied().map(ask).collect();
+        for (result, node) in join_all(asked).await.into_iter().zip(nodes) {
+            match result {
+                Ok(reply) => drop(replies.insert(node.to_owned(), reply)),
+                Err(failure) => self.fail(failure),
+            }
+        }
+        replies
+    }
+
+    pub(crate) async fn ask_all<R: Request>(&self, request: &R) -> ByNode<R::Reply> {
+        self.each(|node| self.ask(node, request)).await
+    }
+
+    /// The nodes that have not failed.
+    pub(crate) fn answering(&self) -> Vec<&str> {
+        let failures = self.failures.lock();
+        let names = self.nodes.iter().map(|node| node.name.as_str());
+        names.filter(|name| !failures.iter().any(|failure| failure.node.as_deref() == Some(name))).collect()
+    }
+
+    pub(crate) async fn peers(&self, node: &str) -> Result<Vec<Peer>> {
+        let mut peers: Vec<Peer> = Vec::new();
+        loop {
+            let after = peers.last().map(|peer| peer.name.clone()).unwrap_or_default();
+            let page = self.ask(node, &ListPeers { after }).await?;
+            let is_last = !page.more || page.peers.is_empty();
+            peers.extend(page.peers);
+            if is_last || peers.len() >= PEERS_MAX {
+                return Ok(peers);
+            }
+        }
+    }
+
+    pub(crate) async fn all_peers(&self) -> ByNode<Vec<Peer>> {
+        self.each(|node| self.peers(node)).await
+    }
+
+    /// Up to `max` entries, and whether there are more.
+    pub(crate) async fn entries(
+        &self,
+        node: &str,
+        table: EntryTable,
+        prefix: &str,
+        max: u32,
+    ) -> Result<(Vec<Entry>, bool)> {
+        let mut request =
+            ListEntries { table: table.into(), prefix: prefix.to_owned(), after: String::new(), max };
+        let mut entries = Vec::new();
+        loop {
+            let page = self.ask(node, &request).await?;
+            request.after = page.entries.last().map(|entry| entry.name.clone()).unwrap_or_default();
+            request.max = request.max.saturating_sub(page.entries.len() as u32);
+            entries.extend(page.entries);
+            if !page.more || request.max == 0 || request.after.is_empty() {
+                return Ok((entries, page.more));
+            }
+        }
+    }
+
+    /// As many pages as `request.max` processes need, as one. A window has only one page.
+    pub(crate) async fn processes(&self, node: &str, request: &ListProcesses) -> Result<ProcessPage> {
+        let mut all = self.ask(node, request).await?;
+        while all.next.is_some() && all.processes.len() < request.max as usize && !request.window {
+            let max = request.max - all.processes.len() as u32;
+            let page = self.ask(node, &ListProcesses { after: all.next, max, ..request.clone() }).await?;
+            all.next = page.next.filter(|_| !page.processes.is_empty());
+            all.processes.extend(page.processes);
+        }
+        Ok(all)
+    }
+
+    /// The node with this name, or else the current one.
+    pub(crate) fn node_or_current(&self, name: Option<&String>) -> Result<&str> {
+        name.map_or(Ok(&self.node), |name| Ok(self.member(name)?.name.as_str()))
+    }
+
+    fn member(&self, name: &str) -> Result<&NodeId> {
+        let known = || suggestion(name, self.nodes.iter().map(|node| node.name.as_str()), "nodes");
+        let found = self.nodes.iter().find(|node| node.name.as_str() == name);
+        found.ok_or_else(|| format!("there is no node `{name}`; {}", known()).into())
+    }
+
+    pub(crate) fn node_of(&self, pid: ProcessId) -> Option<&str> {
+        self.nodes
+            .iter()
+            .find(|node| node.incarnation.raw() == pid.incarnation)
+            .map(|node| node.name.as_str())
+    }
+
+    /// `london#7`, or the whole pid if its node is no current member.
+    pub(crate) fn pid(&self, pid: ProcessId) -> String {
+        self.node_of(pid).map_or_else(|| Pid::from(pid).to_string(), |node| format!("{node}#{}", pid.serial))
+    }
+
+    /// `london#7 (cart)`
+    pub(crate) fn title(&self, process: &Process) -> String {
+        format!("{} ({})", self.pid(process.pid), name_of(process))
+    }
+
+    /// Finds the node of `NODE#SERIAL`, `<PID>`, `NAME@NODE`, a name of the current node, or a global name.
+    pub(crate) async fn resolve(&self, text: &str) -> Result<(&str, Target)> {
+        if let Ok(pid) = text.parse::<Pid>() {
+            return Ok((self.node_of(pid.into()).unwrap_or(&self.node), pid.into()));
+        }
+        if let Some((name, node)) = text.rsplit_once('@') {
+            return Ok((self.member(node)?.name.as_str(), name.into()));
+        }
+        if let Some((node, Ok(serial))) = text.split_once('#').map(|(node, serial)| (node, serial.parse())) {
+            let node = self.member(node)?;
+            return Ok((node.name.as_str(), Pid::new(node.incarnation, serial).into()));
+        }
+        // If these lookups fail, the command's own request gets the same error, or works without them.
+        if self.holder(&self.node, EntryTable::LocalNames, text).await.is_some() {
+            return Ok((&self.node, text.into()));
+        }
+        let mut holder = self.holder(&self.node, EntryTable::GlobalNames, text).await;
+        if holder.is_none() {
+            // The name may not have reached the current node.
+            let asked: Vec<_> = self
+                .answering()
+                .into_iter()
+                .map(|node| self.holder(node, EntryTable::GlobalNames, text))
+                .collect();
+            holder = join_all(asked).await.into_iter().flatten().next();
+        }
+        Ok((holder.unwrap_or(&self.node), text.into()))
+    }
+
+    /// The node of the process that has a name, as `node` sees it.
+    async fn holder(&self, node: &str, table: EntryTable, name: &str) -> Option<&str> {
+        let (entries, _) = self.entries(node, table, name, 1).await.ok()?;
+        self.node_of(*entries.first().filter(|entry| entry.name == name)?.processes.first()?)
+    }
+}
+
+/// Its first name, or else its label, or else the end of its initial call.
+pub(crate) fn name_of(process: &Process) -> &str {
+    let path = process.initial_call.split('<').next().unwrap_or_default();
+    let function = path.rsplit("::").find(|part| !part.starts_with('{')).unwrap_or_default();
+    process
+        .names
+        .first()
+        .or(Some(&process.label).filter(|label| !label.is_empty()))
+        .map_or(function, String::as_str)
+}
+
+/// The name of an enum's variant, in lower case.
+pub(crate) fn word(variant: impl std::fmt::Debug) -> String {
+    format!("{variant:?}").to_lowercase()
+}
+
+fn explain(error: &AttachError, kind: QueryKind, payloads: bool) -> String {
+    let right = match kind {
+        QueryKind::Trace | QueryKind::TraceRead => "attach:trace",
+        QueryKind::Operate => "attach:operate",
+        _ => "attach:observe",
+    };
+    match error {
+        AttachError::Denied if payloads => {
+            format!("{error}; this needs the rights `{right}` and `attach:payload`")
+        }
+        AttachError::Denied => format!("{error}; this needs the right `{right}`"),
+        AttachError::Timeout | AttachError::ConnectionLost | AttachError::BadReply
+            if kind == QueryKind::Operate =>
+        {
+            format!("{error}; the operation may have happened")
+        }
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,32 @@
+//! The commands of `regatta attach`, and the verbs `node`, `attach` and `top`. `docs/ATTACH.md` is their manual.
+//!
+//! A [`Console`] carries out a [`Command`] with the requests of [`regatta::attach`], and returns a [`Response`].
+//!
+//! | File or folder | Its one job |
+//! |---|---|
+//! | `verb` | the command lines of the three verbs |
+//! | `node` | a node from a file, with built-in behaviours |
+//! | `top` | the full-screen view (feature `top`) |
+//! | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
+//! | `command`, `trace` | the commands |
+//! | `inquiry` | the requests of one command: their costs and failures |
+//! | `response`, `table`, `payload` | results as text and as JSON |
+
+mod command;
+mod connect;
+mod inquiry;
+mod line_reader;
+mod node;
+mod payload;
+mod response;
+mod table;
+#[cfg(feature = "top")]
+pub mod top;
+mod trace;
+pub mod verb;
+
+pub use command::{Command, Console};
+pub use connect::Destination;
+pub use line_reader::LineReader;
+pub use response::{Cost, Failure, Response};
+pub use table::{Table, Value};

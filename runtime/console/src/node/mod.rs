@@ -1,0 +1,13 @@
+//! A node from a file.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `file` | reads the file, and starts the node that it describes |
+//! | `seeds` | finds other nodes by address or by name |
+//! | `built_in` | the behaviours of its processes |
+
+mod built_in;
+mod file;
+mod seeds;
+
+pub(crate) use file::NodeFile;

@@ -1,0 +1,131 @@
+//! `regatta attach`
+
+use std::io::{self, Write};
+
+use clap::Args;
+use regatta::attach::LocalNode;
+use regatta_scenario::{exit, printable};
+use tokio::runtime::Runtime;
+
+use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
+use crate::command::{Command, Console};
+use crate::connect::{Destination, NO_NODES};
+use crate::line_reader::LineReader;
+use crate::response::{Response, counted};
+use crate::table::{Table, row};
+
+/// Inspect, trace and operate a running cluster.
+#[derive(Debug, Args)]
+#[command(args = without_suite_options(), after_help = "\
+Without arguments, lists your nodes on this machine. With a node, opens a prompt. With a command, runs only that.
+Exit codes: 0 no findings, 1 findings, 2 partial or no answer, 64 wrong command line, 69 no connection.")]
+pub struct AttachArgs {
+    #[command(flatten)]
+    destination: Destination,
+    /// Write each result as one line of JSON.
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+impl AttachArgs {
+    /// Lists the local nodes, runs one command, or opens the prompt.
+    #[must_use]
+    pub fn run(&self) -> u8 {
+        match (&self.destination.address, &self.command) {
+            (None, None) => {
+                return local_nodes()
+                    .map_or_else(|error| self.unavailable(error.to_string()), |nodes| self.show(&nodes));
+            }
+            (None, Some(command)) if command.changes_nodes() => {
+                return fail(
+                    exit::USAGE,
+                    "this command changes something, so name a node: regatta attach ADDR|NAME COMMAND",
+                );
+            }
+            _ => {}
+        }
+        with_tokio(|tokio| {
+            let (client, mut console) = match tokio.block_on(self.destination.connect()) {
+                Ok(connected) => connected,
+                Err(error) => return self.unavailable(error),
+            };
+            let code = match &self.command {
+                Some(command) => self.show(&tokio.block_on(run_interruptibly(&mut console, command))),
+                None => self.prompt(tokio, console),
+            };
+            tokio.block_on(client.close());
+            code
+        })
+    }
+
+    /// For commands from a pipe, returns the highest of their exit codes.
+    fn prompt(&self, tokio: &Runtime, mut console: Console) -> u8 {
+        let (mut reader, mut code) = (LineReader::new(&["quit"]), exit::PASS);
+        reader.echoes = !self.json;
+        if reader.is_by_hand() {
+            let nodes = counted(console.attach.nodes().len() as u64, "node");
+            write(&format!("Attached to {nodes}. Try `check` or `help`; `quit` or Ctrl-D ends.\n"));
+        }
+        loop {
+            let (handle, other) = (tokio.handle().clone(), console.clone());
+            let line =
+                reader.read(&console.node, Box::new(move |prefix| handle.block_on(other.names(prefix))));
+            let Some(line) = line.filter(|line| line != "quit") else {
+                return if reader.is_by_hand() { exit::PASS } else { code };
+            };
+            code = code.max(match Command::parse(&line) {
+                _ if line.is_empty() || line.starts_with('#') => exit::PASS,
+                Ok(command) if reader.is_by_hand() => {
+                    self.show(&tokio.block_on(run_interruptibly(&mut console, &command)))
+                }
+                Ok(command) => self.show(&tokio.block_on(console.run(&command))),
+                Err(text) => text
+                    .strip_prefix("error: ")
+                    .map_or_else(|| write(&printable(&text)), |error| fail(exit::USAGE, error)),
+            });
+        }
+    }
+
+    fn show(&self, response: &Response) -> u8 {
+        write(&if self.json { format!("{}\n", response.json()) } else { response.to_string() })
+            .max(response.exit_code())
+    }
+
+    fn unavailable(&self, error: String) -> u8 {
+        if self.json {
+            self.show(&Response { failures: vec![error.clone().into()], ..Response::default() });
+        }
+        fail(UNAVAILABLE, error)
+    }
+}
+
+/// Runs a command whose waits Ctrl-C ends.
+async fn run_interruptibly(console: &mut Console, command: &Command) -> Response {
+    let other = console.clone();
+    let mut running = console.run(command);
+    tokio::select! {
+        response = &mut running => return response,
+        Ok(()) = tokio::signal::ctrl_c() => other.interrupt(),
+    }
+    running.await
+}
+
+fn local_nodes() -> io::Result<Response> {
+    let mut table = Table::default();
+    for node in LocalNode::all()? {
+        row!(table, node = node.name.as_str(), address = node.addr.to_string());
+    }
+    Ok(Response::of(table, NO_NODES))
+}
+
+/// Returns an exit code. A reader that has gone is no error.
+fn write(text: &str) -> u8 {
+    match io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            fail(exit::INTERNAL, format!("the output cannot be written: {error}"))
+        }
+        _ => exit::PASS,
+    }
+}

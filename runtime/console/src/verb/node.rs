@@ -1,0 +1,67 @@
+//! `regatta node`
+
+use std::error::Error;
+use std::path::PathBuf;
+
+use clap::Args;
+use regatta_scenario::exit;
+use tokio::signal::unix::{SignalKind, signal};
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{fmt, reload};
+
+use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
+use crate::node::NodeFile;
+
+/// Start a node from a file, without any code.
+#[derive(Debug, Args)]
+#[command(args = without_suite_options(), after_help = r#"An example:
+
+    name  = "b"
+    seeds = ["a", "10.0.0.1:4370"]   # your nodes on this machine, or addresses
+
+    [[process]]
+    behaviour = "relay"              # echo, counter, relay, ticker or watcher
+    global    = "front"
+    to        = "stock"
+
+Further keys: address, advertise, identity, acl, audit; for a process: group.
+Exit codes: 0 stopped or drained, 64 wrong command line, 65 unusable file, 69 the node cannot start."#)]
+pub struct NodeArgs {
+    /// A TOML file with at least a `name`.
+    file: PathBuf,
+}
+
+impl NodeArgs {
+    /// Runs the node until it is interrupted or drained.
+    #[must_use]
+    pub fn run(&self) -> u8 {
+        match NodeFile::read(&self.file) {
+            Ok(file) => with_tokio(|tokio| {
+                tokio.block_on(serve(file)).map_or_else(|error| fail(UNAVAILABLE, error), |()| exit::PASS)
+            }),
+            Err(error) => fail(exit::BAD_FILE, error),
+        }
+    }
+}
+
+async fn serve(file: NodeFile) -> Result<(), Box<dyn Error>> {
+    let (level, log) = reload::Layer::new(LevelFilter::INFO);
+    let lines = fmt::layer().with_target(false).with_writer(std::io::stderr).log_internal_errors(false);
+    tracing_subscriber::registry().with(level).with(lines).try_init()?;
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let (node, _listing) = file.start().await?;
+    node.on_log_level(move |level| drop(log.reload(level)));
+    tracing::info!("ready; look inside with `regatta attach {}`", node.name());
+    tokio::select! {
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+        () = node.ended() => {}
+    }
+    node.shutdown();
+    node.ended().await;
+    node.runtime().shutdown().await;
+    tracing::info!("left the cluster");
+    Ok(())
+}

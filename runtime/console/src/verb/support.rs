@@ -1,0 +1,32 @@
+//! What the verbs share.
+
+use std::fmt::Display;
+use std::io::{self, Write};
+
+use clap::Arg;
+use regatta_scenario::{exit, printable};
+use tokio::runtime::{Builder, Runtime};
+
+/// The exit code if no node can be reached, or the node cannot start.
+pub(super) const UNAVAILABLE: u8 = 69;
+
+/// Arguments that hide the options with which the command `regatta` chooses a test suite.
+#[must_use]
+pub fn without_suite_options() -> [Arg; 2] {
+    ["suite", "profile"].map(|id| Arg::new(id).long(id).global(true).hide(true))
+}
+
+/// Shows an error, and returns the exit code.
+pub(super) fn fail(code: u8, error: impl Display) -> u8 {
+    // There is no other place to report that this fails.
+    let _ = writeln!(io::stderr(), "error: {}", printable(error.to_string().trim_end()));
+    code
+}
+
+/// Calls `run` with a tokio runtime whose workers go on while this thread waits for input.
+pub(super) fn with_tokio(run: impl FnOnce(&Runtime) -> u8) -> u8 {
+    match Builder::new_multi_thread().enable_all().build() {
+        Ok(tokio) => run(&tokio),
+        Err(error) => fail(exit::INTERNAL, error),
+    }
+}

@@ -1,0 +1,61 @@
+//! Inspects, traces and operates running nodes. `regatta attach` is built on this module.
+//!
+//! An [`Attach`] sends a [`Request`] to a node and gets an [`Answer`]. The node sorts and filters, and sends one page.
+//!
+//! ```
+//! use regatta::attach::{ListProcesses, ProcessOrder};
+//! use regatta::{ClusterClient, ClusterNode, Identity, Runtime};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let identity = Identity::generate()?;
+//! # let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//! # let stuck = london.runtime().spawn(|_| std::future::pending::<()>()).pid();
+//! # london.runtime().try_send(stuck, "unread")?;
+//! let attach = ClusterClient::connect([london.local_addr()?], &identity).await?.attach();
+//! let longest = ListProcesses { order: ProcessOrder::Mailbox.into(), max: 10, ..Default::default() };
+//! let answer = attach.ask("london", &longest).await?;
+//! assert_eq!(answer.reply.processes[0].mailbox, 1);
+//! println!("that cost the node {:?}", answer.cost);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! Requests and replies are protobuf messages. Texts in replies come from other programs: escape them before you print them.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `client`, `error` | sends requests, and why that fails |
+//! | `request` | what all requests share |
+//! | `node`, `process`, `trace`, `operation` | the requests and their replies |
+//! | `local` | the nodes of the current user on this machine |
+//!
+//! The answering side is in `cluster/attach`.
+
+mod client;
+mod error;
+mod local;
+mod node;
+mod operation;
+mod process;
+mod request;
+mod trace;
+
+pub use client::{Answer, Attach, Exchange, Transport};
+pub use error::AttachError;
+pub use local::{Listing, LocalNode, state_dir};
+pub use node::{
+    Connection, Counter, Entry, EntryPage, EntryTable, GetStatus, ListEntries, ListPeers, Peer, PeerPage,
+    Status,
+};
+pub use operation::{Action, Operate, Operated};
+pub use process::{
+    Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessOrder,
+    ProcessPage, Rank, TreePage, TreeRow,
+};
+pub use regatta_proto::wire::query::{Query, QueryAnswer, QueryKind};
+pub use request::{ProcessId, Request, Target, VERSION};
+pub use trace::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
+
+pub use crate::actor::message_kind::MessageKind;
+pub use crate::actor::trace::{TraceStage, TraceState};

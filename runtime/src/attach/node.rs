@@ -1,0 +1,143 @@
+//! Requests about a node as a whole. They need `attach:observe`.
+
+use prost::Enumeration;
+
+use super::request::{ProcessId, messages};
+
+messages! {
+    /// Asks for a node's identity and counters.
+    GetStatus: Status -> Status {}
+
+    /// A node's identity and counters.
+    Status {
+        /// Its certificate in DER.
+        1 certificate: Vec<u8> = (bytes = "vec"),
+        /// SHA-256 of its roots and revoked serial numbers.
+        2 trust_digest: Vec<u8> = (bytes = "vec"),
+        /// Seconds until its certificate expires, by its own clock.
+        3 expires_in_s: u64 = (uint64),
+        /// Whether it warns of that.
+        4 expires_soon: bool = (bool),
+        /// The address that it is bound to.
+        5 address: String = (string),
+        /// The age of its runtime.
+        6 uptime_ns: u64 = (uint64),
+        /// Live processes.
+        7 processes: u64 = (uint64),
+        /// The global names that it knows.
+        8 names: u64 = (uint64),
+        /// Equal on nodes that agree about global names.
+        9 names_digest: u64 = (fixed64),
+        /// Signals from other nodes so far.
+        10 signals_received: u64 = (uint64),
+        /// What it has dropped or refused so far, by cause.
+        11 drops: Vec<Counter> = (message, repeated),
+        /// Traces that it keeps for clients.
+        12 traces: u64 = (uint64),
+        /// [Windows](super::ListProcesses::window) that it keeps for clients.
+        13 windows: u64 = (uint64),
+        /// Whether it is being [drained](super::Action::Drain).
+        14 draining: bool = (bool),
+    }
+
+    /// A number that only grows.
+    Counter {
+        /// What it counts, for people.
+        1 name: String = (string),
+        /// Its value.
+        2 value: u64 = (uint64),
+    }
+
+    /// Lists the members that a node knows, by name.
+    ListPeers: Peers -> PeerPage {
+        /// The last name of the previous page.
+        1 after: String = (string),
+    }
+
+    /// Some of a node's peers.
+    PeerPage {
+        /// The peers.
+        1 peers: Vec<Peer> = (message, repeated),
+        /// Whether more follow.
+        2 more: bool = (bool),
+    }
+
+    /// A member, as another node sees it.
+    Peer {
+        /// Its name.
+        1 name: String = (string),
+        /// Its latest known incarnation.
+        2 incarnation: u64 = (fixed64),
+        /// `discovered`, `up`, `suspect`, `unreachable`, `down` or `left`.
+        3 status: String = (string),
+        /// The time since its connection began or ended.
+        4 since_ns: u64 = (uint64),
+        /// The connection to it.
+        5 connection: Option<Connection> = (message, optional),
+        /// Why it was last considered lost, for people. Empty if it never was.
+        6 evidence: String = (string),
+    }
+
+    /// A connection between two nodes.
+    Connection {
+        /// The smoothed round-trip time.
+        1 rtt_ns: u64 = (uint64),
+        /// Packets sent so far.
+        2 sent_packets: u64 = (uint64),
+        /// How many of them were lost.
+        3 lost_packets: u64 = (uint64),
+        /// Bytes sent so far.
+        4 sent_bytes: u64 = (uint64),
+        /// Bytes received so far.
+        5 received_bytes: u64 = (uint64),
+        /// Bytes that wait to be sent.
+        6 queued_bytes: u64 = (uint64),
+    }
+
+    /// Lists names, groups or factories, by name.
+    ListEntries: Entries -> EntryPage {
+        /// Which of them.
+        1 table: i32 = (enumeration = "EntryTable"),
+        /// Only names that start like this.
+        2 prefix: String = (string),
+        /// The last name of the previous page.
+        3 after: String = (string),
+        /// Entries at most, from 1 to 1,000.
+        4 max: u32 = (uint32),
+    }
+
+    /// A part of a table.
+    EntryPage {
+        /// The entries.
+        1 entries: Vec<Entry> = (message, repeated),
+        /// Whether more follow.
+        2 more: bool = (bool),
+    }
+
+    /// A name, a group or a factory.
+    Entry {
+        /// Its name.
+        1 name: String = (string),
+        /// The holder of a name, or the first eight members of a group.
+        2 processes: Vec<ProcessId> = (message, repeated),
+        /// The number of all its processes.
+        3 count: u64 = (uint64),
+        /// Equal for the same processes.
+        4 digest: u64 = (fixed64),
+        /// The time since a global name or a group last changed on this node.
+        5 since_ns: u64 = (uint64),
+    }
+}
+
+/// A table of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
+pub enum EntryTable {
+    /// The global names that it knows.
+    GlobalNames = 0,
+    /// The names of its own processes.
+    LocalNames = 1,
+    /// The groups that it knows.
+    Groups = 2,
+    /// What can be spawned on it.
+    Factories = 3,
+}

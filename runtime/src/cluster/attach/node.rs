@@ -1,0 +1,137 @@
+//! Answers about the node as a whole.
+
+use std::collections::BTreeMap;
+
+use regatta_proto::engine::ConnectionInfo;
+use regatta_proto::id::{Name, Pid};
+
+use super::page::{cut, fill, nanos, rows_max};
+use crate::attach::{
+    Connection, Counter, Entry, EntryPage, EntryTable, ListEntries, ListPeers, Peer, PeerPage, Status,
+};
+use crate::cluster::core::Core;
+use crate::cluster::name_table::hash;
+
+/// Members of a group that its entry lists.
+const MEMBERS_MAX: usize = 8;
+
+impl Core {
+    pub(super) fn status(&self) -> Status {
+        let (identity, runtime, node) =
+            (self.identity(), self.runtime.stats(), self.read_engine(|engine| engine.stats()));
+        let expires_in_s =
+            identity.validity().1.saturating_sub_unsigned(self.runtime.clock().unix_us() / 1_000_000);
+        let expires_soon = expires_in_s <= self.expiry.lock().soon();
+        let windows = self.attach.windows.lock().len() as u64;
+        let drops = [
+            ("messages to full mailboxes", runtime.refused_full + runtime.dropped_overflow),
+            ("signals on lost connections", node.signals_dropped),
+            ("datagrams", node.datagrams_dropped),
+            ("requests that its ACL denies", node.requests_denied),
+            ("handshakes", node.handshakes_refused),
+        ];
+        let names = self.names.read();
+        Status {
+            expires_in_s: expires_in_s.try_into().unwrap_or(0),
+            expires_soon,
+            address: self.addr.to_string(),
+            uptime_ns: self.runtime.age(),
+            processes: runtime.live,
+            names: names.len() as u64,
+            names_digest: names.digest(),
+            signals_received: node.signals_received,
+            drops: drops.map(|(name, value)| Counter { name: name.to_owned(), value }).into(),
+            traces: self.runtime.trace_count() as u64,
+            windows,
+            draining: self.is_draining(),
+            ..identity.status()
+        }
+    }
+
+    pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {
+        let now = self.runtime.clock().now();
+        self.read_engine(|engine| {
+            let connections: Vec<ConnectionInfo> = engine.connections().collect();
+            let members =
+                engine.members().filter(|member| !member.hidden && *member.id.name.as_str() > *request.after);
+            let mut rows = members.map(|member| Peer {
+                name: member.id.name.to_string(),
+                incarnation: member.id.incarnation.raw(),
+                status: format!("{:?}", member.status).to_lowercase(),
+                since_ns: nanos(now.saturating_duration_since(member.since)),
+                connection: connections.iter().find(|info| info.peer == member.id).map(connection),
+                evidence: engine
+                    .down_evidence(member.id.name.as_str())
+                    .map_or_else(String::new, |evidence| cut(&evidence.to_string(), 1_024)),
+            });
+            PeerPage { peers: fill(&mut rows, usize::MAX), more: rows.next().is_some() }
+        })
+    }
+
+    pub(super) fn list_entries(&self, request: &ListEntries) -> EntryPage {
+        let (max, now) = (rows_max(request.max), self.runtime.age());
+        // One more than a page shows whether more follow.
+        let mut first: BTreeMap<Name, Entry> = BTreeMap::new();
+        // Returns whether the name, or one after it, may belong to the page.
+        let mut offer = |name: &Name, pids: &mut dyn Iterator<Item = Pid>, changed_at: u64| {
+            let is_beyond = first.len() > max && first.last_key_value().is_some_and(|(last, _)| name > last);
+            if is_beyond || !name.as_str().starts_with(&request.prefix) {
+                return false;
+            }
+            if *name.as_str() > *request.after {
+                first.insert(name.clone(), entry(name, pids, now.saturating_sub(changed_at)));
+                if first.len() > max + 1 {
+                    first.pop_last();
+                }
+            }
+            true
+        };
+        match request.table() {
+            EntryTable::GlobalNames => {
+                for (name, owner, changed_at) in self.names.read().iter() {
+                    offer(name, &mut Some(owner.pid).into_iter(), changed_at);
+                }
+            }
+            EntryTable::LocalNames => self.runtime.inner.registry.each(|name, cell| {
+                offer(name, &mut Some(cell.pid()).into_iter(), now);
+            }),
+            EntryTable::Groups => {
+                let start = request.prefix.as_str().max(&request.after);
+                self.runtime
+                    .inner
+                    .groups
+                    .each_from(start, |name, members, at| offer(name, &mut members.keys().copied(), at));
+            }
+            EntryTable::Factories => {
+                for name in self.factories.names() {
+                    offer(&name, &mut None.into_iter(), now);
+                }
+            }
+        }
+        let mut rows = first.into_values();
+        EntryPage { entries: fill(&mut rows, max), more: rows.next().is_some() }
+    }
+}
+
+fn connection(info: &ConnectionInfo) -> Connection {
+    Connection {
+        rtt_ns: nanos(info.rtt),
+        sent_packets: info.sent_packets,
+        lost_packets: info.lost_packets,
+        sent_bytes: info.sent_bytes,
+        received_bytes: info.received_bytes,
+        queued_bytes: info.queued_bytes as u64,
+    }
+}
+
+fn entry(name: &Name, pids: &mut dyn Iterator<Item = Pid>, since_ns: u64) -> Entry {
+    let mut entry = Entry { name: name.to_string(), since_ns, ..Entry::default() };
+    for pid in pids {
+        entry.count += 1;
+        entry.digest = entry.digest.wrapping_add(hash("", pid));
+        if entry.processes.len() < MEMBERS_MAX {
+            entry.processes.push(pid.into());
+        }
+    }
+    entry
+}

@@ -1,0 +1,173 @@
+//! Carries out what operators ask for.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use prost::Message;
+use regatta_proto::id::Name;
+use regatta_proto::reason::ExitReason;
+use tracing::level_filters::LevelFilter;
+
+use super::page::{PAGE_BYTES, cut};
+use super::processes::{NO_PROCESS, row};
+use super::serve::{Asker, Body, ready};
+use crate::actor::timers::Deadline;
+use crate::actor::{ProcessHandle, ProcessStatus, foreign};
+use crate::attach::{Action, Operate, Operated, Process};
+use crate::cluster::access::Verb;
+use crate::cluster::conflict::OnConflict;
+use crate::cluster::core::Core;
+use crate::cluster::node::ClusterNode;
+
+/// How long an answer waits for a process: less than its client waits by default.
+const WAIT_MAX: Duration = Duration::from_secs(4);
+const DRAIN_MAX: Duration = Duration::from_secs(3_600);
+/// How often a draining node checks whether it is idle. The first pause lets peers see that it has left the groups.
+const DRAIN_PAUSE: Duration = Duration::from_millis(500);
+
+pub(super) type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
+
+impl ClusterNode {
+    /// Lets operators change the log level, with `log LEVEL` in `regatta attach`. `set` applies it, for example through
+    /// a `reload` handle of `tracing-subscriber`.
+    pub fn on_log_level(&self, set: impl Fn(LevelFilter) + Send + Sync + 'static) {
+        let before = self.core().attach.log_hook.lock().replace(Arc::new(set));
+        drop(before);
+    }
+}
+
+impl Core {
+    pub(crate) fn is_draining(&self) -> bool {
+        self.attach.is_draining.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn operate(&self, asker: Option<&Asker>, request: Operate) -> Result<Body, String> {
+        let action = format!("{:?}", request.action()).to_lowercase();
+        let detail =
+            format!("{}{action} {}", if request.dry_run { "dry run: " } else { "" }, cut(&request.text, 255));
+        self.audit(asker, Verb::Operate, &request.target, detail.trim_end())?;
+        let mut operated = Operated::default();
+        match request.action() {
+            Action::Unknown => return Err("this node does not know the action".to_owned()),
+            Action::Spawn => operated.process = self.spawn_for_operator(request)?,
+            Action::Log => self.set_log_level(&request)?,
+            Action::Drain if request.dry_run => {}
+            Action::Drain => self.drain(Duration::from_millis(request.timeout_ms).min(DRAIN_MAX))?,
+            _ => return self.operate_on_process(request),
+        }
+        Ok(ready(&operated))
+    }
+
+    fn operate_on_process(&self, request: Operate) -> Result<Body, String> {
+        let cell = self.find(&request.target)?;
+        let mut operated = Operated { process: Some(row(&cell).ok_or(NO_PROCESS)?), ..Operated::default() };
+        let (runtime, pid) = (self.runtime.clone(), cell.pid());
+        let timeout = Duration::from_millis(request.timeout_ms).min(WAIT_MAX);
+        match request.action() {
+            _ if request.dry_run => {}
+            Action::Send => runtime.try_send(pid, request.payload).map_err(|error| error.to_string())?,
+            Action::Suspend => runtime.suspend(pid).then_some(()).ok_or(NO_PROCESS)?,
+            Action::Resume => runtime.resume(pid).then_some(()).ok_or("the process is not suspended")?,
+            Action::Call => {
+                return Ok(Body::Later(Box::pin(async move {
+                    let reply = runtime.call_encoded(pid, request.payload.into(), timeout).await;
+                    let reply = reply.map_err(|error| error.to_string())?;
+                    operated.reply = reply[..reply.len().min(PAGE_BYTES)].to_vec();
+                    Ok(operated.encode_to_vec())
+                })));
+            }
+            _ => {
+                runtime.exit(pid, exit_reason(&request));
+                return Ok(Body::Later(Box::pin(async move {
+                    let process = ProcessHandle { cell };
+                    tokio::select! {
+                        biased;
+                        reason = process.join() => operated.down = Some(cut(&reason.to_string(), 1_024)),
+                        () = Deadline::after(&runtime, None, timeout) => {}
+                    }
+                    Ok(operated.encode_to_vec())
+                })));
+            }
+        }
+        Ok(ready(&operated))
+    }
+
+    fn spawn_for_operator(&self, request: Operate) -> Result<Option<Process>, String> {
+        let name = Some(&request.target.name).filter(|name| !name.is_empty());
+        let name = name.map(Name::new).transpose().map_err(|error| error.to_string())?;
+        let factory = self.factories.find(&request.text).ok_or_else(|| {
+            let known: Vec<String> = self.factories.names().iter().map(ToString::to_string).collect();
+            format!("there is no factory `{}`; the node has [{}]", request.text, known.join(", "))
+        })?;
+        if request.dry_run {
+            return Ok(None);
+        }
+        let (child, is_new) =
+            self.call_factory(factory, request.payload).map_err(|error| error.to_string())?;
+        let named = name.map_or(Ok(()), |name| self.register_global(name, child, OnConflict::default()));
+        if named.is_err() && is_new {
+            self.runtime.kill(child);
+        }
+        let process = self.runtime.local(child).and_then(|cell| row(&cell));
+        self.runtime.release(child);
+        named.map(|()| process).map_err(|error| error.to_string())
+    }
+
+    fn set_log_level(&self, request: &Operate) -> Result<(), String> {
+        let level: LevelFilter = request.text.parse().map_err(|error| format!("{error}"))?;
+        let hook = self.attach.log_hook.lock().clone();
+        let hook =
+            hook.ok_or("its program cannot change the log level; it must call `ClusterNode::on_log_level`")?;
+        if request.dry_run {
+            return Ok(());
+        }
+        foreign::catch(move || hook(level))
+            .map_err(|panic| format!("setting the log level panicked: {panic}"))
+    }
+
+    fn drain(&self, within: Duration) -> Result<(), &'static str> {
+        if self.attach.is_draining.swap(true, Ordering::Relaxed) {
+            return Err("the node is already being drained");
+        }
+        let (this, runtime) = (self.this.clone(), self.runtime.clone());
+        for group in runtime.which_groups() {
+            for member in runtime.local_group_members(&group) {
+                runtime.leave_group(&group, member);
+            }
+        }
+        let until = runtime.clock().now() + within;
+        self.run_boxed(Box::pin(async move {
+            loop {
+                Deadline::after(&runtime, None, DRAIN_PAUSE).await;
+                let Some(core) = this.upgrade().filter(|core| !core.is_over()) else { return };
+                if runtime.clock().now() >= until || core.is_idle() {
+                    return core.shutdown();
+                }
+            }
+        }));
+        Ok(())
+    }
+
+    fn is_idle(&self) -> bool {
+        let mut is_idle = true;
+        self.runtime.inner.table.scan(
+            |_, cell| {
+                cell.depth() > 0
+                    || cell.own.calling.since().is_some()
+                    || cell.status() == ProcessStatus::Running
+            },
+            &mut |_| is_idle = false,
+        );
+        is_idle
+    }
+}
+
+fn exit_reason(request: &Operate) -> ExitReason {
+    match request.text.as_str() {
+        _ if request.action() == Action::Kill => ExitReason::Killed,
+        "normal" => ExitReason::Normal,
+        "shutdown" => ExitReason::Shutdown,
+        text => ExitReason::custom(text),
+    }
+}

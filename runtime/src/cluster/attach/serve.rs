@@ -1,0 +1,218 @@
+//! Queues the queries that arrive, and answers them.
+//!
+//! One blocking thread works through the queue. So a long scan delays neither the network nor processes, all clients
+//! together use at most one core, and a node whose workers are blocked can still be inspected.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use parking_lot::Mutex;
+use prost::Message;
+use regatta_proto::host::PeerConnectionId;
+use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, QueryReply, QueryReplyKind};
+
+use super::operate::LogHook;
+use super::page::cut;
+use super::processes::Window;
+use crate::attach::{Inspect, StartTrace, Target, VERSION};
+use crate::cluster::access::{Audited, Principal, Verb};
+use crate::cluster::core::Core;
+
+/// Queries of one certificate that wait for their answer.
+const PENDING_MAX: usize = 64;
+
+/// A peer that waits for an answer.
+#[derive(Debug)]
+pub(crate) struct Asker {
+    pub(crate) connection: PeerConnectionId,
+    pub(crate) stream: u64,
+    pub(crate) peer: Principal,
+    /// The serial number of its certificate.
+    pub(crate) serial: Arc<str>,
+}
+
+/// What a node keeps for attach, besides the traces of its runtime.
+#[derive(Default)]
+pub(crate) struct AttachState {
+    queue: Mutex<Queue>,
+    pub(super) windows: Mutex<Vec<Window>>,
+    pub(super) log_hook: Mutex<Option<LogHook>>,
+    pub(super) is_draining: AtomicBool,
+}
+
+#[derive(Default)]
+struct Queue {
+    waiting: VecDeque<(Asker, Query)>,
+    /// Includes queries that have left `waiting` and have no answer yet.
+    pending: BTreeMap<Principal, usize>,
+    has_worker: bool,
+}
+
+/// The body of an answer.
+pub(super) enum Body {
+    Ready(Vec<u8>),
+    /// It depends on a process. The error is the reason of a refusal.
+    Later(Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>),
+}
+
+impl Core {
+    /// Accepts a query that the engine has authorised.
+    pub(crate) fn serve(&self, asker: Asker, query: Query) {
+        let mut queue = self.attach.queue.lock();
+        let pending = queue.pending.entry(asker.peer.clone()).or_default();
+        if *pending == PENDING_MAX {
+            drop(queue);
+            return self.reply(&asker, QueryReplyKind::Denied(QueryDenied { limited: true }));
+        }
+        *pending += 1;
+        queue.waiting.push_back((asker, query));
+        let had_worker = std::mem::replace(&mut queue.has_worker, true);
+        drop(queue);
+        if !had_worker && let Some(core) = self.this.upgrade() {
+            self.runtime.run_blocking(Box::new(move || {
+                while let Some((asker, query)) = core.next_query() {
+                    core.answer_peer(asker, &query);
+                }
+            }));
+        }
+    }
+
+    /// Drops what the node keeps for a connection that has ended.
+    pub(crate) fn detach(&self, connection: PeerConnectionId) {
+        self.runtime.end_traces(connection.generation, None);
+        self.attach.windows.lock().retain(|window| window.owner != connection.generation);
+    }
+
+    /// Answers a query of the node's own program.
+    pub(super) async fn answer_own(&self, query: &Query) -> Result<QueryAnswer, String> {
+        let (body, cost_ns) = self.carry_out(None, query)?;
+        let body = match body {
+            Body::Ready(body) => body,
+            Body::Later(body) => body.await?,
+        };
+        Ok(QueryAnswer { body, cost_ns })
+    }
+
+    fn next_query(&self) -> Option<(Asker, Query)> {
+        let mut queue = self.attach.queue.lock();
+        queue.has_worker = !queue.waiting.is_empty();
+        queue.waiting.pop_front()
+    }
+
+    fn answer_peer(self: &Arc<Self>, asker: Asker, query: &Query) {
+        let is_connected = || self.peers.by_connection(asker.connection).is_some();
+        let result = if is_connected() { self.carry_out(Some(&asker), query) } else { Err(String::new()) };
+        if !is_connected() {
+            // The connection may have ended just before the query started a trace or a window.
+            self.detach(asker.connection);
+        }
+        match result {
+            Err(reason) => self.finish(&asker, Err(reason), 0),
+            Ok((Body::Ready(body), cost_ns)) => self.finish(&asker, Ok(body), cost_ns),
+            Ok((Body::Later(body), cost_ns)) => {
+                let core = self.clone();
+                self.run_boxed(Box::pin(async move { core.finish(&asker, body.await, cost_ns) }));
+            }
+        }
+    }
+
+    /// Starts a task. One type for all of them keeps the compiled code small.
+    pub(super) fn run_boxed(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        self.runtime.run(task);
+    }
+
+    fn finish(&self, asker: &Asker, body: Result<Vec<u8>, String>, cost_ns: u64) {
+        self.attach.queue.lock().pending.retain(|peer, pending| {
+            *pending -= usize::from(*peer == asker.peer);
+            *pending > 0
+        });
+        self.reply(
+            asker,
+            match body {
+                Ok(body) => QueryReplyKind::Answer(QueryAnswer { body, cost_ns }),
+                Err(reason) => QueryReplyKind::Refused(cut(&reason, 1_024)),
+            },
+        );
+    }
+
+    fn reply(&self, asker: &Asker, kind: QueryReplyKind) {
+        self.with_engine(|_, engine, _| {
+            engine.reply(asker.connection, asker.stream, &QueryReply { kind: Some(kind) });
+        });
+    }
+
+    /// Returns the body and its cost in nanoseconds, or the reason of a refusal.
+    fn carry_out(&self, asker: Option<&Asker>, query: &Query) -> Result<(Body, u64), String> {
+        if query.version != VERSION {
+            return Err(format!(
+                "the request has version {}, and the node speaks version {VERSION}",
+                query.version
+            ));
+        }
+        let (begun, owner) = (self.runtime.age(), asker.map_or(0, |asker| asker.connection.generation));
+        let body = match query.kind() {
+            QueryKind::Unknown => return Err("this node does not know the request".to_owned()),
+            QueryKind::Status => ready(&self.status()),
+            QueryKind::Peers => ready(&self.list_peers(&decode(query)?)),
+            QueryKind::Entries => ready(&self.list_entries(&decode(query)?)),
+            QueryKind::List => ready(&self.list_processes(owner, &decode(query)?)),
+            QueryKind::Tree => self.list_tree(decode(query)?),
+            QueryKind::Inspect => {
+                let request: Inspect = decode(query)?;
+                if query.payloads {
+                    self.audit(asker, Verb::Payload, &request.target, "mailbox")?;
+                }
+                ready(&self.inspect(&request, query.payloads)?)
+            }
+            QueryKind::Trace => {
+                let request: StartTrace = decode(query)?;
+                let verb = if query.payloads { Verb::Payload } else { Verb::Trace };
+                self.audit(
+                    asker,
+                    verb,
+                    &Target { pid: Some(request.process), ..Target::default() },
+                    "trace",
+                )?;
+                ready(&self.start_trace(owner, request, query.payloads)?)
+            }
+            QueryKind::TraceRead => ready(&self.read_trace(owner, &decode(query)?)?),
+            QueryKind::Operate => self.operate(asker, decode(query)?)?,
+        };
+        Ok((body, self.runtime.age().saturating_sub(begun)))
+    }
+
+    /// Records what a peer is about to do. If the audit log cannot take the line, the peer may not do it.
+    pub(super) fn audit(
+        &self,
+        asker: Option<&Asker>,
+        verb: Verb,
+        target: &Target,
+        detail: &str,
+    ) -> Result<(), String> {
+        let Some(Asker { peer, serial, .. }) = asker else { return Ok(()) };
+        let target = &match target.pid {
+            Some(pid) if self.runtime.is_here(pid.into()) => format!("#{}", pid.serial),
+            Some(pid) => regatta_proto::id::Pid::from(pid).to_string(),
+            None if target.name.is_empty() => self.id.name.to_string(),
+            None => cut(&target.name, 255),
+        };
+        let line = Audited::Allowed { peer, serial, verb, target, detail };
+        if self.audit.as_ref().is_some_and(|log| !log.record(&self.id.name, &**self.runtime.clock(), &line)) {
+            return Err(
+                "the audit log takes no more lines just now; nothing was done, try again later".to_owned()
+            );
+        }
+        tracing::info!(node = %self.id.name, %peer, target, "attach: {}", detail.escape_debug());
+        Ok(())
+    }
+}
+
+pub(super) fn ready(reply: &impl Message) -> Body {
+    Body::Ready(reply.encode_to_vec())
+}
+
+fn decode<R: Message + Default>(query: &Query) -> Result<R, String> {
+    R::decode(&query.body[..]).map_err(|error| error.to_string())
+}

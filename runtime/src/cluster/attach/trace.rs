@@ -1,0 +1,98 @@
+//! Starts and reads traces, and shows them what is sent to other nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_proto::id::Pid;
+use regatta_proto::signal::TargetRef;
+
+use super::processes::RELATIONS_MAX;
+use crate::actor::message_kind::{MessageKind, Summary};
+use crate::actor::trace::{Record, TRACES_MAX, TraceSpec};
+use crate::attach::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
+use crate::cluster::core::Core;
+use crate::cluster::outbox::Outbox;
+
+/// Events of a page. With payloads, each has at most 150 bytes.
+const EVENTS_MAX: usize = 400;
+
+impl Core {
+    pub(super) fn start_trace(&self, owner: u64, request: StartTrace, payloads: bool) -> Result<(), String> {
+        let StartTrace { id, process, mut names, follow, messages_max, rate_max, duration_ms } = request;
+        let duration = Duration::from_millis(duration_ms);
+        if !(1..=TRACE_MESSAGES_MAX).contains(&messages_max) || duration > TRACE_DURATION_MAX {
+            let limits = format!("1 to {TRACE_MESSAGES_MAX} messages and at most {TRACE_DURATION_MAX:?}");
+            return Err(format!("a trace has {limits}, not {messages_max} and {duration:?}"));
+        }
+        names.truncate(RELATIONS_MAX);
+        let (process, duration_us) = (process.into(), duration_ms * 1_000);
+        let spec =
+            TraceSpec { id, owner, process, names, follow, payloads, messages_max, rate_max, duration_us };
+        if self.runtime.start_trace(spec) {
+            return Ok(());
+        }
+        Err(format!("the node already has this trace or {TRACES_MAX} others; try again when one has ended"))
+    }
+
+    pub(super) fn read_trace(&self, owner: u64, request: &ReadTrace) -> Result<TracePage, &'static str> {
+        let mut page = None;
+        self.runtime.read_trace(owner, request.id, &mut |trace| {
+            page = Some(TracePage {
+                events: trace.events.drain(..trace.events.len().min(EVENTS_MAX)).map(event).collect(),
+                more: !trace.events.is_empty(),
+                lost: trace.lost,
+                state: trace.state.into(),
+            });
+        });
+        let page = page.ok_or("no such trace; a trace ends with the connection that started it")?;
+        if request.end && !page.more {
+            self.runtime.end_traces(owner, Some(request.id));
+        }
+        Ok(page)
+    }
+
+    /// To be called before a message is queued in order.
+    #[inline]
+    pub(crate) fn trace_message(&self, outbox: &Arc<Outbox>, from: u64, to: TargetRef<'_>, body: &[u8]) {
+        if self.runtime.is_tracing() {
+            self.trace_signal(outbox, from, to, &Summary::new(MessageKind::Message, None, body), true);
+        }
+    }
+
+    /// The same for a message that keeps no order. No mark can precede it, so traces do not follow it.
+    #[inline]
+    pub(crate) fn trace_unordered(&self, outbox: &Arc<Outbox>, from: u64, to: TargetRef<'_>, body: &[u8]) {
+        if self.runtime.is_tracing() {
+            self.trace_signal(outbox, from, to, &Summary::new(MessageKind::Message, None, body), false);
+        }
+    }
+
+    /// Records a signal that is about to be queued, and queues its marks.
+    #[cold]
+    pub(crate) fn trace_signal(
+        &self,
+        outbox: &Arc<Outbox>,
+        from: u64,
+        to: TargetRef<'_>,
+        signal: &Summary<'_>,
+        is_ordered: bool,
+    ) {
+        let (serial, name) = match to {
+            TargetRef::Serial(serial) => (serial, None),
+            TargetRef::Name(name) => (0, Some(name)),
+            TargetRef::Group(_) => (0, None),
+        };
+        let to = Pid::new(outbox.peer.incarnation, serial);
+        let marks = self.runtime.trace_sent(from, to, name, signal);
+        for mark in marks.into_iter().filter(|_| is_ordered && !outbox.peer.is_client()) {
+            // If the connection has ended, the signal fails too.
+            let _ = self.push(outbox, |outgoing| outgoing.signal(from, to, mark));
+        }
+    }
+}
+
+fn event(Record { stage, unix_us, number, from, to, kind, bytes, payload }: Record) -> TraceEvent {
+    let (stage, kind, from, to, payload) =
+        (stage.into(), kind.into(), from.into(), to.into(), payload.into());
+    TraceEvent { stage, unix_us, number, from, to, kind, bytes, payload }
+}

@@ -1,0 +1,67 @@
+//! Answers about the supervision trees.
+
+use std::time::Duration;
+
+use prost::Message;
+
+use super::page::{cut, fill, nanos, rows_max};
+use super::serve::{Body, ready};
+use crate::attach::{ListTree, TreePage, TreeRow};
+use crate::cluster::core::Core;
+use crate::supervisor::{ChildState, SupervisorTree, TreeChild};
+
+/// How long each supervisor has to reply.
+const REPLY_WITHIN: Duration = Duration::from_secs(1);
+
+impl Core {
+    pub(super) fn list_tree(&self, request: ListTree) -> Body {
+        let (runtime, supervisors) = (self.runtime.clone(), self.runtime.top_supervisors());
+        if supervisors.is_empty() {
+            return ready(&TreePage::default());
+        }
+        Body::Later(Box::pin(async move {
+            let mut all = Vec::new();
+            for tree in runtime.trees_below(supervisors, REPLY_WITHIN).await {
+                let id = tree.label.as_deref().unwrap_or("supervisor").to_owned();
+                all.push(TreeRow {
+                    id,
+                    pid: Some(tree.pid.into()),
+                    state: state(&tree).to_owned(),
+                    ..TreeRow::default()
+                });
+                add_children(&tree, 1, &mut all);
+            }
+            let mut rows = all
+                .into_iter()
+                .filter(|row| row.restarts >= request.restarts_min)
+                .skip(request.skip as usize);
+            Ok(TreePage { rows: fill(&mut rows, rows_max(request.max)), more: rows.next().is_some() }
+                .encode_to_vec())
+        }))
+    }
+}
+
+fn add_children(tree: &SupervisorTree, depth: u32, rows: &mut Vec<TreeRow>) {
+    for TreeChild { info, subtree } in tree.children.iter().flatten() {
+        let state = match info.state {
+            ChildState::Running(_) => subtree.as_ref().map_or("running", state),
+            ChildState::Restarting => "restarting",
+            ChildState::Stopped => "stopped",
+        };
+        rows.push(TreeRow {
+            depth,
+            id: cut(&info.id, 255),
+            pid: info.pid().map(Into::into),
+            state: state.to_owned(),
+            restarts: info.restarts,
+            since_restart_ns: info.since_restart.map(nanos),
+        });
+        if let Some(subtree) = subtree {
+            add_children(subtree, depth + 1, rows);
+        }
+    }
+}
+
+fn state(supervisor: &SupervisorTree) -> &'static str {
+    if supervisor.children.is_ok() { "running" } else { "busy" }
+}

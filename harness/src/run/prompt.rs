@@ -235,7 +235,7 @@ impl Prompt {
 
     /// Notes the time that has passed at the prompt as a step.
     fn account(&mut self, until: Duration) {
-        let passed_ms = until.saturating_sub(std::mem::replace(&mut self.accounted, until)).as_millis();
+        let passed_ms = until.saturating_sub(std::mem::replace(&mut self.accounted, until)).as_micros().saturating_add(500) / 1_000;
         if passed_ms > 0 {
             self.changes.push((self.index, format!("sleep = \"{passed_ms}ms\"")));
         }

@@ -56,7 +56,7 @@ impl Server for BuiltIn {
     async fn init((node, spec): Self::Args, ctx: &mut Context) -> Result<Self, ExitReason> {
         if spec.behaviour.needs_target() && spec.to.is_none() {
             return Err(ExitReason::custom(
-                "this behaviour needs a global name, as `to` or as the argument of `spawn`",
+                "this behaviour needs a global name as the argument of `spawn`",
             ));
         }
         if let Some(name) = &spec.global {

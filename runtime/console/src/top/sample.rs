@@ -9,7 +9,7 @@ use crate::command::processes::{Sort, info, mailbox};
 use crate::inquiry::{ByNode, Inquiry, Result, name_of};
 use crate::response::Response;
 use crate::table::Value::{Bytes, Nanos};
-use crate::table::{Table, row, shortened};
+use crate::table::{Table, one_line, row, shortened};
 
 /// Characters of a name, so that the numbers fit into 80 columns.
 const NAME_WIDTH: usize = 20;
@@ -118,7 +118,7 @@ impl Sample {
             row!(
                 table,
                 pid = format!("#{}", process.pid.serial),
-                name = shortened(name_of(process), NAME_WIDTH),
+                name = shortened(&one_line(name_of(process)), NAME_WIDTH),
                 status = process.status.clone(),
                 mailbox = process.mailbox,
                 change = change(then.map(|then| (process.mailbox, then.mailbox))),

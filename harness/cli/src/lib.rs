@@ -38,6 +38,14 @@ enum Verb {
     Node(NodeArgs),
     Attach(AttachArgs),
     Top(TopArgs),
+    #[cfg(feature = "ui")]
+    Ui(regatta_ui::UiArgs),
+    /// Show runs, a live cluster and results in a browser. Needs a build with `--features ui`.
+    #[cfg(not(feature = "ui"))]
+    Ui {
+        #[arg(allow_hyphen_values = true, hide = true)]
+        arguments: Vec<OsString>,
+    },
     Ca(ca::CaArgs),
     Acl(acl::AclArgs),
 }
@@ -58,6 +66,10 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Node(node) => return node.run(),
             Verb::Attach(attach) => return attach.run(),
             Verb::Top(top) => return top.run(),
+            #[cfg(feature = "ui")]
+            Verb::Ui(ui) => ui.run(&cli.choice).map_err(Into::into),
+            #[cfg(not(feature = "ui"))]
+            Verb::Ui { .. } => Err("this build has no `ui`; build it with `--features ui`".to_owned().into()),
             Verb::Ca(ca) => return ca.run(terminal),
             Verb::Acl(acl) => return acl.run(terminal),
         };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::condition::{Condition, Observation};
+use crate::document::live::Stage;
 use crate::model::{Expectation, Rule};
 
 /// The verdict on an expectation so far.
@@ -37,6 +38,17 @@ pub struct Window {
 }
 
 impl Verdict {
+    /// How far the expectation has come.
+    #[must_use]
+    pub const fn stage(&self) -> Stage {
+        match () {
+            () if self.failed.is_some() => Stage::Failed,
+            () if self.met || self.closed => Stage::Passed,
+            () if self.judged => Stage::Running,
+            () => Stage::Pending,
+        }
+    }
+
     /// Judges one observation, taken at `now`. Returns whether the expectation is met for the first time.
     pub fn look(
         &mut self,

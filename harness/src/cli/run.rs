@@ -1,6 +1,7 @@
 //! `regatta run`: runs scenario files and reports.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -14,7 +15,7 @@ use regatta_scenario::{Scenario, World, exit, files, name_text};
 use super::stdout;
 use super::terminal::{Failure, Terminal, plural};
 use crate::report::folder;
-use crate::report::json::document;
+use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Breakpoint, Job, Progress, RunOptions, RunReport, run_all};
 
@@ -79,6 +80,9 @@ pub struct Run {
     /// Take turns with other programs: print `ready` before each slice of a load, and wait for `go`.
     #[arg(long, conflicts_with_all = ["seeds", "repeat", "twice", "break_at"], help_heading = "Control")]
     in_turns: bool,
+    /// Write the progress as lines of JSON, for `regatta ui`.
+    #[arg(long, hide = true, conflicts_with_all = ["json", "twice", "break_at", "attach", "in_turns"])]
+    live: bool,
     /// In `sim`, activate a bug that the runtime has for this purpose.
     #[cfg(feature = "planted")]
     #[arg(long, value_name = "BUG", help_heading = "Control")]
@@ -138,7 +142,15 @@ impl Run {
         }
         options.breakpoint = self.breakpoint(&selected).map_err(Failure::usage)?;
         let jobs = self.jobs(&selected);
-        let reports = self.play(&jobs, &mut deselected, &options, terminal);
+        let live = self
+            .live
+            .then(stdout::duplicate)
+            .transpose()
+            .map_err(|error| Failure::new(exit::INTERNAL, error))?
+            .map(Arc::new);
+        // Several runs report only their ends.
+        options.live = live.clone().filter(|_| jobs.len() == 1);
+        let reports = self.play(&jobs, &mut deselected, &options, live.as_deref(), terminal);
         let mut codes: Vec<u8> = reports.iter().map(|report| report.outcome.code()).collect();
         if !wrong.is_empty() {
             let count = plural(wrong.len(), "scenario file");
@@ -228,12 +240,13 @@ impl Run {
         jobs: &[Job],
         deselected: &mut Vec<Deselected>,
         options: &RunOptions,
+        live: Option<&File>,
         terminal: &mut Terminal<'_>,
     ) -> Vec<RunReport> {
         let names = jobs.iter().map(|job| job.scenario.full_title().chars().count());
         let width = names.chain(deselected.iter().map(|left| left.name.chars().count())).max().unwrap_or(0);
         // A document on the standard output moves the report to the standard error.
-        let to_err = self.prints_json();
+        let to_err = self.prints_json() || self.live;
         let _reserved = to_err.then(stdout::Reserved::new);
         let out = if to_err { &mut terminal.err } else { &mut terminal.out };
         // The prompt must not be overwritten.
@@ -257,6 +270,9 @@ impl Run {
                     reporter.end(&report, is_shown);
                     if let Err(warning) = explained {
                         reporter.warn(&warning);
+                    }
+                    if let Some(out) = live {
+                        run::live::write(out, &ending(&report));
                     }
                     report.artifacts = None;
                     reports.insert(index, *report);

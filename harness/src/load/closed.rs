@@ -31,9 +31,10 @@ pub(super) async fn run(
         return Err(LoadError::NoPeer("there is no process to send to"));
     }
     let (shared, receivers, sizes) = (Arc::new(load.clone()), receivers.into(), Sizes::of(load, SIZES_SEED));
+    let meter = from.meter.clone();
     let sender = move |context| {
         let sender = Sender {
-            measurement: Measurement::start(&shared, in_flight),
+            measurement: Measurement::start(&shared, in_flight, meter),
             context,
             load: shared,
             receivers,

@@ -12,6 +12,7 @@ mod curve;
 mod error;
 mod flood;
 mod intervals;
+mod meter;
 mod open;
 mod operations;
 mod pacing;
@@ -28,6 +29,7 @@ mod tests;
 mod trial;
 
 pub(crate) use cost::memory_kib;
+pub(crate) use meter::Meter;
 pub(crate) use run::run;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use super::cost::Reading;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
+use super::meter::Meter;
 use super::pacing::{Clock, SystemClock, pace, wake_early};
 use super::payload::Sizes;
 use super::schedule;
@@ -68,6 +69,7 @@ struct Schedule {
     sent_at: Vec<AtomicU64>,
     /// Requests that are due from here on are measured.
     warm: u64,
+    meter: Option<Arc<Meter>>,
 }
 
 /// Runs the offer; [`punctual`] checks the generator. `before_each` runs before each request on the pacing thread, where a test
@@ -88,7 +90,13 @@ pub(super) async fn run(
     let Some(last) = due.last().copied().filter(|_| requests > 0) else { return Err(LoadError::Nothing) };
     let senders = (load.senders.max(1) as usize).min(due.len());
     let sent_at = due.iter().map(|_| AtomicU64::new(0)).collect();
-    let schedule = Arc::new(Schedule { clock: SystemClock(Instant::now() + LEAD), due, sent_at, warm });
+    let schedule = Arc::new(Schedule {
+        clock: SystemClock(Instant::now() + LEAD),
+        due,
+        sent_at,
+        warm,
+        meter: from.meter.clone(),
+    });
     let empty = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
     let reading = Reading::now(from);
     let (pids, collectors): (Vec<Pid>, Vec<_>) = (0..senders)
@@ -176,6 +184,9 @@ async fn collect(mut context: Context, schedule: Arc<Schedule>, mut trial: Trial
         let index = number as usize;
         let Some(due) = schedule.due.get(index).filter(|_| kind == Kind::Reply) else { continue };
         trial.handled += 1;
+        if let Some(meter) = &schedule.meter {
+            meter.record(now.saturating_sub(*due));
+        }
         if *due >= schedule.warm {
             trial.figures.replies += 1;
             trial.elapsed = Duration::from_nanos(now.saturating_sub(schedule.warm));

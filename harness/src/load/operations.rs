@@ -1,6 +1,8 @@
 //! Closed loads whose rounds are operations of a node instead of messages: remote spawns, and registrations of names that
 //! another node has to find.
 
+use std::sync::Arc;
+
 use regatta::{ClusterNode, Context, Pid};
 use regatta_scenario::model::{Load, Round};
 use serde_json::Value;
@@ -8,6 +10,7 @@ use tokio::time::Instant;
 
 use super::closed::measure;
 use super::error::LoadError;
+use super::meter::Meter;
 use super::source::{REPLY_WITHIN, Source, reply};
 use super::trial::{Measurement, Trial};
 use crate::behaviour::message::{self, Kind};
@@ -15,8 +18,8 @@ use crate::behaviour::{FINDER, HARNESS_LABEL, SpawnArgs, work};
 
 /// Runs a process for each operation in flight of each sender, which repeats the operation.
 pub(super) async fn run(load: &Load, from: &Source, in_flight: u64) -> Result<Trial, LoadError> {
-    let (node, own) = (from.node.clone(), load.clone());
-    let operator = move |context| Operator { context, node, load: own, finder: None }.run();
+    let (node, own, meter) = (from.node.clone(), load.clone(), from.meter.clone());
+    let operator = move |context| Operator { context, node, load: own, finder: None }.run(meter);
     measure(load, from, in_flight, load.senders.max(1) * in_flight.max(1), operator).await
 }
 
@@ -29,8 +32,8 @@ struct Operator {
 }
 
 impl Operator {
-    async fn run(mut self) -> Trial {
-        let (mut measurement, mut failed) = (Measurement::start(&self.load, 1), 0);
+    async fn run(mut self, meter: Option<Arc<Meter>>) -> Trial {
+        let (mut measurement, mut failed) = (Measurement::start(&self.load, 1, meter), 0);
         for number in 0.. {
             work::spin(self.load.work);
             let started = Instant::now();

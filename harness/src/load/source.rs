@@ -1,11 +1,13 @@
 //! The node that sends.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::{ClusterNode, Context, Pid, Received};
 use tokio::sync::oneshot;
 
+use super::meter::Meter;
 use crate::behaviour::HARNESS_LABEL;
 use crate::behaviour::message::{Kind, Message};
 
@@ -26,6 +28,8 @@ pub(crate) struct Source {
     pub(crate) node: ClusterNode,
     /// What went through its socket, if that is counted.
     pub(crate) socket: Box<dyn Fn() -> Option<SocketCounts> + Send + Sync>,
+    /// Gets all response times, if the run is watched.
+    pub(crate) meter: Option<Arc<Meter>>,
 }
 
 impl Source {

@@ -1,5 +1,6 @@
 //! A trial: one measurement at one rate, or with one number of requests in flight.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
+use super::meter::Meter;
 
 /// One measurement.
 #[derive(Debug, Clone)]
@@ -126,17 +128,18 @@ pub(super) struct Measurement {
     end: Option<Instant>,
     replies_max: u64,
     first: Option<Instant>,
+    meter: Option<Arc<Meter>>,
 }
 
 impl Measurement {
     /// Starts the warm-up.
-    pub(super) fn start(load: &Load, in_flight: u64) -> Self {
+    pub(super) fn start(load: &Load, in_flight: u64, meter: Option<Arc<Meter>>) -> Self {
         let warm = Instant::now() + load.warmup;
         let (end, replies_max) = match load.amount {
             Amount::Duration(duration) => (Some(warm + duration), u64::MAX),
             Amount::Messages(messages) => (None, messages),
         };
-        Self { trial: Trial::new(load, in_flight), warm, end, replies_max, first: None }
+        Self { trial: Trial::new(load, in_flight), warm, end, replies_max, first: None, meter }
     }
 
     /// Whether another round may start at `now`.
@@ -146,12 +149,15 @@ impl Measurement {
 
     /// Records a round. A round that started in time counts however long it took, so that a stall at the end shows.
     pub(super) fn record(&mut self, started: Instant, now: Instant) {
+        let took = u64::try_from((now - started).as_nanos()).unwrap_or(u64::MAX);
+        if let Some(meter) = &self.meter {
+            meter.record(took);
+        }
         if started < self.warm || self.trial.figures.replies >= self.replies_max {
             return;
         }
         self.trial.elapsed = now - *self.first.get_or_insert(started);
         self.trial.figures.replies += 1;
-        let took = u64::try_from((now - started).as_nanos()).unwrap_or(u64::MAX);
         self.trial.times.record(now.saturating_duration_since(self.warm), took);
     }
 

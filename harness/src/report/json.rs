@@ -1,5 +1,6 @@
 //! The JSON document of `regatta run`.
 
+use regatta_scenario::document::live::{Ending, Update};
 use regatta_scenario::document::{Deselected, Machine, RunDocument, SCHEMA, ScenarioResult, revision};
 use regatta_scenario::name_text;
 
@@ -15,6 +16,12 @@ pub(crate) fn document(reports: &[RunReport], deselected: Vec<Deselected>) -> Ru
         deselected,
         wrong: Vec::new(),
     }
+}
+
+/// The end of a run, for a live view.
+pub(crate) fn ending(report: &RunReport) -> Update {
+    let folder = report.folder.clone().filter(|folder| folder.to_str().is_some());
+    Update::Ended(Box::new(Ending { result: result(report), again: super::commands::run(report), folder }))
 }
 
 /// One run in the document.

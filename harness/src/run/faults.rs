@@ -54,6 +54,15 @@ impl FaultLog {
         self.all.lock().clone()
     }
 
+    /// The name of each active fault, and the nodes that it was applied to.
+    pub(super) fn active(&self) -> Vec<(String, Vec<String>)> {
+        let all = self.all.lock();
+        all.values()
+            .filter(|record| record.is_active())
+            .map(|record| (record.name().to_owned(), record.nodes.clone()))
+            .collect()
+    }
+
     /// The keys of the faults that `pick` selects.
     pub(super) fn keys(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
         self.all.lock().iter().filter(|(_, record)| pick(record)).map(|(key, _)| *key).collect()

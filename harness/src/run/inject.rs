@@ -138,8 +138,8 @@ impl FaultInjector {
         for key in self.session.faults.keys(|record| record.is_active()) {
             self.end(key).await?;
         }
-        let left =
-            self.session.faults.keys(|record| record.is_active()).len() + self.session.cluster.fault_rules();
+        let left = self.session.faults.keys(|record| record.is_active()).len()
+            + self.session.cluster.fault_rules().len();
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
     }
 

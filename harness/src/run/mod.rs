@@ -12,6 +12,7 @@ mod error;
 mod faults;
 mod inject;
 mod judge;
+pub(crate) mod live;
 mod loads;
 mod many;
 mod monitor;

@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::changes::record_changes;
 use super::detection::DetectionMonitor;
+use super::live::LastFrame;
 use super::observe::{Observer, Views, view_text};
 use super::session::Session;
 use super::snapshot;
@@ -50,6 +51,7 @@ struct State {
     views: Views,
     detection: DetectionMonitor,
     waits: Waits,
+    frame: LastFrame,
     /// When the cluster was last looked at.
     looked: Duration,
     verdicts: Vec<Verdict>,
@@ -70,6 +72,7 @@ impl Monitor {
             views: Views::new(),
             detection: DetectionMonitor::default(),
             waits: Waits::default(),
+            frame: LastFrame::default(),
             looked: Duration::ZERO,
             verdicts: vec![Verdict::default(); scenario.expectations.len()],
             taken: vec![false; scenario.snapshots.len()],
@@ -112,6 +115,8 @@ impl Monitor {
             let mut state = self.state.lock();
             let observation = self.look(&mut state);
             self.judge(&mut state, &observation);
+            let State { frame, views, verdicts, .. } = &mut *state;
+            frame.advance(&self.session, views, verdicts);
             let mut due = Vec::new();
             for (snapshot, taken) in self.scenario().snapshots.iter().zip(&mut state.taken) {
                 if !*taken && self.session.points.when(self.scenario(), &snapshot.after).is_some() {

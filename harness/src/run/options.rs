@@ -34,6 +34,8 @@ pub struct RunOptions {
     /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard
     /// input. It has no timeout then, and cannot be simulated.
     pub turns: Option<Arc<std::fs::File>>,
+    /// Where the run writes its [frames](regatta_scenario::document::live).
+    pub live: Option<Arc<std::fs::File>>,
     /// Becomes `true` when the run has to stop.
     pub stop: Option<watch::Receiver<bool>>,
 }

@@ -216,11 +216,13 @@ impl Prompt {
             Err(text) => return text,
         };
         let response = self.console.run(&command).await;
-        if command.changes_nodes() && response.failures.is_empty() {
+        if command.changes_nodes() {
+            // A call that has timed out has still happened.
+            let expect = if response.failures.is_empty() { "" } else { ", expect = \"error:\"" };
             // A string in JSON is one in TOML too.
             self.note_change(
                 begun,
-                format!("attach = {{ to = {}, run = {} }}", json!(self.console.node), json!(line)),
+                format!("attach = {{ to = {}, run = {}{expect} }}", json!(self.console.node), json!(line)),
             );
         }
         response.to_string()
@@ -235,7 +237,11 @@ impl Prompt {
 
     /// Notes the time that has passed at the prompt as a step.
     fn account(&mut self, until: Duration) {
-        let passed_ms = until.saturating_sub(std::mem::replace(&mut self.accounted, until)).as_micros().saturating_add(500) / 1_000;
+        let passed_ms = until
+            .saturating_sub(std::mem::replace(&mut self.accounted, until))
+            .as_micros()
+            .saturating_add(500)
+            / 1_000;
         if passed_ms > 0 {
             self.changes.push((self.index, format!("sleep = \"{passed_ms}ms\"")));
         }

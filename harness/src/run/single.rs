@@ -114,6 +114,7 @@ fn context(
             seed: options.seed,
             faults: records || scenario.has_faults(),
             records,
+            is_watched: options.live.is_some(),
             parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
             // A time factor stands for a busy machine, and polling is most of the work of a quiet run.
             poll_every: Duration::from_millis(5)

@@ -370,9 +370,9 @@ impl Cluster {
         self.send_network().await;
     }
 
-    /// How many rules of faults there are.
-    pub(crate) fn fault_rules(&self) -> usize {
-        self.state.lock().network.rules.iter().filter(|rule| rule.key != OWN).count()
+    /// The rules of the active faults.
+    pub(crate) fn fault_rules(&self) -> Vec<Rule> {
+        self.state.lock().network.rules.iter().filter(|rule| rule.key != OWN).cloned().collect()
     }
 
     /// What the rules have done so far, by fault.

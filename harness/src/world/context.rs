@@ -40,6 +40,8 @@ pub(crate) struct RunSettings {
     /// Whether messages, the last datagrams and the secrets of connections are recorded. A run that measures
     /// does without.
     pub(crate) records: bool,
+    /// Whether a live view wants the nodes' gauges.
+    pub(crate) is_watched: bool,
     /// What the nodes' views contain.
     pub(crate) parts: ViewParts,
     /// How often counters are read in real time. Everything else notifies of its changes.

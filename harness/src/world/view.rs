@@ -5,6 +5,7 @@ use std::time::Duration;
 use regatta::actor::ProcessInfo;
 use regatta::cluster::{ClusterView, MemberInfo, MemberStatus};
 use regatta::{ClusterNode, Pid};
+use regatta_scenario::document::live::Gauges;
 use serde::{Deserialize, Serialize};
 
 use super::view_parts::ViewParts;
@@ -61,6 +62,8 @@ pub(crate) struct Counted {
     pub(crate) memory_kib: u64,
     /// The calls that its processes have waited for long.
     pub(crate) calls: Vec<LongCall>,
+    /// What it has measured, if the run is watched.
+    pub(crate) gauges: Option<Gauges>,
 }
 
 /// One process.
@@ -170,6 +173,7 @@ impl Counted {
                 0
             },
             calls: Vec::new(),
+            gauges: None,
         }
     }
 }

@@ -17,6 +17,8 @@ use super::response::{Cost, Failure, Response};
 
 /// Peers that are read from one node.
 const PEERS_MAX: usize = 10_000;
+/// The pauses before a request that a node has limited is sent again.
+const BACKOFF_MS: [u64; 3] = [100, 300, 1_000];
 
 pub(crate) type Result<T = Response> = std::result::Result<T, Failure>;
 /// Something of each node that has answered.
@@ -77,7 +79,13 @@ impl Inquiry {
         let attach = if payloads { self.attach.with_payloads() } else { self.attach.clone() };
         let failure =
             |error| Failure { node: Some(node.to_owned()), error: explain(&error, R::KIND, payloads) };
-        let answer = attach.ask(node, request).await.map_err(failure)?;
+        let mut pauses = BACKOFF_MS.into_iter().map(Duration::from_millis);
+        let answer = loop {
+            match (attach.ask(node, request).await, pauses.next()) {
+                (Err(AttachError::Limited), Some(pause)) => tokio::time::sleep(pause).await,
+                (answer, _) => break answer.map_err(failure)?,
+            }
+        };
         let mut cost = self.cost.lock();
         cost.answers += 1;
         cost.work = cost.work.saturating_add(answer.cost);
@@ -138,7 +146,7 @@ impl Inquiry {
         max: u32,
     ) -> Result<(Vec<Entry>, bool)> {
         let mut request =
-            ListEntries { table: table.into(), prefix: prefix.to_owned(), after: String::new(), max };
+            ListEntries { table: table.into(), prefix: prefix.to_owned(), max, ..ListEntries::default() };
         let mut entries = Vec::new();
         loop {
             let page = self.ask(node, &request).await?;
@@ -196,34 +204,59 @@ impl Inquiry {
         if let Ok(pid) = text.parse::<Pid>() {
             return Ok((self.node_of(pid.into()).unwrap_or(&self.node), pid.into()));
         }
+        if let Some(qualified) = self.qualified(text) {
+            if let Ok(Some(node)) = self.holder(qualified.0, EntryTable::GlobalNames, text).await {
+                return Err(format!(
+                    "`{text}` is also a global name; write `{text}@{node}` for that, or a full pid"
+                )
+                .into());
+            }
+            return Ok(qualified);
+        }
+        for table in [EntryTable::LocalNames, EntryTable::GlobalNames] {
+            match self.holder(&self.node, table, text).await {
+                Ok(Some(node)) => return Ok((node, text.into())),
+                Ok(None) => {}
+                // The command may need another right than this lookup.
+                Err(failure) if failure.error.starts_with(&AttachError::Denied.to_string()) => {
+                    return Ok((&self.node, text.into()));
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+        // A global name may not have reached the current node.
+        let asked: Vec<_> = self
+            .answering()
+            .into_iter()
+            .map(|node| self.holder(node, EntryTable::GlobalNames, text))
+            .collect();
+        Ok((join_all(asked).await.into_iter().flatten().flatten().next().unwrap_or(&self.node), text.into()))
+    }
+
+    /// Reads `NAME@NODE` or `NODE#SERIAL`, if that node exists.
+    fn qualified(&self, text: &str) -> Option<(&str, Target)> {
         if let Some((name, node)) = text.rsplit_once('@') {
-            return Ok((self.member(node)?.name.as_str(), name.into()));
+            return Some((self.member(node).ok()?.name.as_str(), name.into()));
         }
-        if let Some((node, Ok(serial))) = text.split_once('#').map(|(node, serial)| (node, serial.parse())) {
-            let node = self.member(node)?;
-            return Ok((node.name.as_str(), Pid::new(node.incarnation, serial).into()));
-        }
-        // If these lookups fail, the command's own request gets the same error, or works without them.
-        if self.holder(&self.node, EntryTable::LocalNames, text).await.is_some() {
-            return Ok((&self.node, text.into()));
-        }
-        let mut holder = self.holder(&self.node, EntryTable::GlobalNames, text).await;
-        if holder.is_none() {
-            // The name may not have reached the current node.
-            let asked: Vec<_> = self
-                .answering()
-                .into_iter()
-                .map(|node| self.holder(node, EntryTable::GlobalNames, text))
-                .collect();
-            holder = join_all(asked).await.into_iter().flatten().next();
-        }
-        Ok((holder.unwrap_or(&self.node), text.into()))
+        let (node, serial) = text.split_once('#')?;
+        let node = self.member(node).ok()?;
+        Some((node.name.as_str(), Pid::new(node.incarnation, serial.parse().ok()?).into()))
     }
 
     /// The node of the process that has a name, as `node` sees it.
-    async fn holder(&self, node: &str, table: EntryTable, name: &str) -> Option<&str> {
-        let (entries, _) = self.entries(node, table, name, 1).await.ok()?;
-        self.node_of(*entries.first().filter(|entry| entry.name == name)?.processes.first()?)
+    async fn holder(&self, node: &str, table: EntryTable, name: &str) -> Result<Option<&str>> {
+        let request = ListEntries {
+            table: table.into(),
+            prefix: name.to_owned(),
+            exact: true,
+            ..ListEntries::default()
+        };
+        Ok(self
+            .ask(node, &request)
+            .await?
+            .entries
+            .first()
+            .and_then(|entry| self.node_of(*entry.processes.first()?)))
     }
 }
 

@@ -79,7 +79,7 @@ impl Response {
     /// Tells whether rows were left out.
     pub(crate) fn with_more(mut self, more: bool) -> Self {
         self.summary.insert("more", more.into());
-        self.lines.extend(more.then(|| "… and more; raise --limit to see them".to_owned()));
+        self.lines.extend(more.then(|| "… and more; see --limit".to_owned()));
         self
     }
 

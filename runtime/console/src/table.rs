@@ -5,6 +5,9 @@ use std::fmt;
 use regatta_scenario::{name_text, printable};
 use serde_json::json;
 
+/// Characters of a column.
+const WIDTH_MAX: usize = 300;
+
 /// A cell of a table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
@@ -139,7 +142,11 @@ impl Table {
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut cells: Vec<Vec<String>> =
             vec![self.headings().iter().map(|heading| heading.to_uppercase()).collect()];
-        cells.extend(self.rows.iter().map(|row| row.iter().map(Value::to_string).collect()));
+        cells.extend(
+            self.rows
+                .iter()
+                .map(|row| row.iter().map(|value| shortened(&value.to_string(), WIDTH_MAX)).collect()),
+        );
         for column in 0..self.keys.len() {
             let width = cells.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
             let is_numeric = self.is_numeric(column);

@@ -130,7 +130,7 @@ impl Runtime {
                 return self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc);
             }
             (Signal::TraceMark { trace, number }, _) => {
-                self.trace_mark(from, trace, number);
+                self.trace_mark(from, to, trace, number);
                 true
             }
             (Signal::Link, cell) => {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use regatta_proto::id::{Name, Pid, Reference};
 
 use super::calling::CallInfo;
-use super::cell::{HELD, ProcessCell, SUSPENDED, TRAPS_EXITS};
+use super::cell::{HELD, IS_SERVER, ProcessCell, SUSPENDED, TRAPS_EXITS};
 use super::mailbox::Envelope;
 use super::relations::Link;
 use super::runtime::Runtime;
@@ -122,6 +122,14 @@ impl ProcessCell {
     #[inline]
     pub(crate) fn depth(&self) -> u64 {
         self.shared.arrived.load(Ordering::Relaxed).saturating_sub(self.own.handled.count())
+    }
+
+    /// Whether it runs, waits in a call, has a message, or is a server that is handling one.
+    pub(crate) fn has_work(&self) -> bool {
+        self.depth() > 0
+            || self.own.calling.since().is_some()
+            || self.own.running.load(Ordering::Relaxed)
+            || self.has(IS_SERVER) && !self.has(SUSPENDED) && !self.own.wants_message.load(Ordering::Relaxed)
     }
 
     /// Its [memory](ProcessInfo::memory_bytes) with a mailbox of so many entries and bytes.

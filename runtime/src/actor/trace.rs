@@ -14,6 +14,7 @@ use prost::Enumeration;
 use regatta_proto::id::Pid;
 use regatta_proto::signal::Signal;
 
+use super::alias::Aliases;
 use super::message_kind::{MessageKind, Summary};
 use super::runtime::Runtime;
 
@@ -118,8 +119,8 @@ pub(crate) struct Trace {
     unhandled: BTreeMap<u64, VecDeque<Unhandled>>,
     /// The processes whose last handled message was traced.
     following: BTreeSet<u64>,
-    /// By remote sender, the number of its next signal.
-    marks: BTreeMap<Pid, u64>,
+    /// By remote sender, the receiver's serial and the number of its next signal.
+    marks: BTreeMap<Pid, (u64, u64)>,
 }
 
 impl Trace {
@@ -260,10 +261,10 @@ impl Runtime {
 
     /// A mark has arrived.
     #[cold]
-    pub(super) fn trace_mark(&self, from: Pid, id: u64, number: u64) {
+    pub(super) fn trace_mark(&self, from: Pid, to: u64, id: u64, number: u64) {
         self.each_trace(&mut |trace| {
             if trace.spec.id & MARK_MASK == id && trace.marks.len() < MARKS_MAX {
-                trace.marks.insert(from, number);
+                trace.marks.insert(from, (to, number));
                 trace.last_number = trace.last_number.max(number);
                 trace.filter |= bit(from.serial());
             }
@@ -293,7 +294,12 @@ impl Runtime {
         // A local server may have handled other messages by the time its caller sees the reply.
         let cause = if message.kind == MessageKind::Reply { receiver } else { from };
         self.each_trace_of(from.serial(), to, &mut |trace| {
-            let mark = trace.marks.get(&from).copied();
+            // The engine may have dropped the marked signal. Names, groups and aliases cannot be compared.
+            let mark = trace
+                .marks
+                .get(&from)
+                .filter(|(marked, _)| [0, to].contains(marked) || Aliases::is_one(*marked));
+            let mark = mark.map(|(_, number)| *number);
             let is_followed = self.is_here(cause) && trace.following.contains(&cause.serial());
             if (mark.is_some() || is_followed || [from, receiver].contains(&trace.spec.process))
                 && let Some(own_number) = trace.admit()

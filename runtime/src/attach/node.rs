@@ -104,6 +104,8 @@ messages! {
         3 after: String = (string),
         /// Entries at most, from 1 to 1,000.
         4 max: u32 = (uint32),
+        /// Only the name `prefix` itself. Otherwise, a page of names reads all of them.
+        5 exact: bool = (bool),
     }
 
     /// A part of a table.

@@ -28,7 +28,7 @@ messages! {
         1 process: Option<Process> = (message, optional),
         /// The exit reason of the target, if an exit or kill has ended it in time.
         2 down: Option<String> = (string, optional),
-        /// The encoded reply to a call, cut to 32 KiB.
+        /// The encoded reply to a call. One above 32 KiB is an error.
         3 reply: Vec<u8> = (bytes = "vec"),
     }
 }
@@ -53,7 +53,7 @@ pub enum Action {
     /// Starts a process from a factory.
     Spawn = 7,
     /// Refuses further spawns, and removes the node's processes from all groups. The node leaves the cluster once no
-    /// process runs, waits in a call or has a message, or at the timeout.
+    /// process runs, waits in a call or has a message, and no server is handling one, or at the timeout.
     Drain = 8,
     /// Sets the log level, if the program [supports that](crate::ClusterNode::on_log_level).
     Log = 9,

@@ -165,6 +165,7 @@ impl NodeHost<'_> {
             }
             Event::Denied(denial) => self.denied(&denial),
             Event::SignalDenied { target, sender, answer } => {
+                core.runtime.trace_unmark(sender);
                 core.runtime.answer_denied(target, sender, answer);
             }
             Event::PeerRejected { addr, reason, detail, remedy } => {

@@ -19,6 +19,11 @@ impl NameTable {
         self.owners.get(name).map(|(owner, _)| owner)
     }
 
+    /// One of the items of [`iter`](Self::iter).
+    pub(crate) fn entry(&self, name: &str) -> Option<(&Name, &Owner, u64)> {
+        self.owners.get_key_value(name).map(|(name, (owner, since))| (name, owner, *since))
+    }
+
     /// Sets the owner of a name.
     pub(crate) fn insert(&mut self, name: Name, owner: Owner, now: u64) {
         let added = hash(name.as_str(), owner.pid);

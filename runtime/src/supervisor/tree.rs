@@ -72,13 +72,13 @@ impl Runtime {
     /// # }
     /// ```
     pub async fn supervision_tree(&self, timeout: Duration) -> Vec<SupervisorTree> {
-        self.trees_below(self.top_supervisors(), timeout).await
+        self.trees_below(self.top_supervisors(), &|| timeout).await
     }
 
     pub(crate) async fn trees_below(
         &self,
         supervisors: Vec<Arc<ProcessCell>>,
-        timeout: Duration,
+        timeout: Timeout<'_>,
     ) -> Vec<SupervisorTree> {
         let mut tree = Vec::new();
         for top in supervisors {
@@ -88,16 +88,23 @@ impl Runtime {
     }
 }
 
-fn ask(
-    rt: &Runtime,
+/// Returns how long the next supervisor has to reply.
+type Timeout<'a> = &'a (dyn Fn() -> Duration + Sync);
+
+fn ask<'a>(
+    rt: &'a Runtime,
     pid: Pid,
-    timeout: Duration,
+    timeout: Timeout<'a>,
     depth: usize,
-) -> Pin<Box<dyn Future<Output = SupervisorTree> + Send + '_>> {
+) -> Pin<Box<dyn Future<Output = SupervisorTree> + Send + 'a>> {
     Box::pin(async move {
         let label = rt.process_info(pid).and_then(|info| info.label);
         let asked = rt
-            .call_timeout(&ServerRef::<Supervisor>::from_pid(pid), SupervisorRequest::WhichChildren, timeout)
+            .call_timeout(
+                &ServerRef::<Supervisor>::from_pid(pid),
+                SupervisorRequest::WhichChildren,
+                timeout(),
+            )
             .await;
         let children = match asked {
             Ok(SupervisorReply::Children(infos)) => {

@@ -138,8 +138,13 @@ fn names_and_groups_are_paged_by_prefix() {
         }
         for table in [EntryTable::GlobalNames, EntryTable::LocalNames, EntryTable::Groups] {
             for (after, names, more) in [("", ["b/1", "b/2"], true), ("b/2", ["b/3", "b/4"], false)] {
-                let request =
-                    ListEntries { table: table.into(), prefix: "b/".into(), after: after.into(), max: 2 };
+                let request = ListEntries {
+                    table: table.into(),
+                    prefix: "b/".into(),
+                    after: after.into(),
+                    max: 2,
+                    exact: false,
+                };
                 let page = a.attach().ask("b", &request).await.expect("it answers").reply;
                 assert!(
                     page.entries.iter().map(|entry| &entry.name).eq(names) && page.more == more,

@@ -168,6 +168,44 @@ async fn check_finds_nothing_on_a_healthy_cluster_and_then_eleven_planted_proble
     panic!("{missing:?} are not in\n{}", world.run("check").await);
 }
 
+#[tokio::test]
+async fn a_name_that_looks_like_an_address_does_not_reach_another_process() {
+    let mut world = World::new().await;
+    let b = &world.nodes[1];
+    let pid = b.runtime().spawn(|_| pending::<()>()).pid();
+    assert!(b.register_global("relay@b", pid) && b.register_global("bob@example.org", pid));
+    assert!(world.run("kill relay@b").await.to_string().contains("write `relay@b@b`"));
+    for name in ["relay@b@b", "bob@example.org"] {
+        assert!(world.run(&format!("kill {name} --dry-run")).await.to_string().contains("would kill b#2"));
+    }
+}
+
+#[tokio::test]
+async fn nodes_that_connect_only_on_demand_do_not_disagree() {
+    let mut world = World::new().await;
+    let builder = ClusterNode::builder("d", Runtime::new(), &world.ca.issue("d").expect("an identity"));
+    let d = builder.connect_all(false).bind(([127, 0, 0, 1], 0).into()).expect("it starts");
+    assert!(d.register_global("on-d", d.runtime().spawn(|_| pending::<()>()).pid()));
+    d.connect(world.nodes[0].local_addr().expect("it runs")).await.expect("it connects");
+    for node in world.nodes.iter().chain([&d]) {
+        node.settled(|node| node.members().len() == 3).await;
+    }
+    world.nodes[0].settled(|a| a.global_names_count() == 1).await;
+    let diff = world.run("diff").await;
+    assert!(!diff.has_findings, "{diff}");
+}
+
+#[tokio::test]
+async fn a_tree_is_shown_although_its_supervisors_do_not_reply() {
+    let mut world = World::new().await;
+    let runtime = world.nodes[0].runtime();
+    for _ in 0..8 {
+        let supervisor = runtime.start::<Supervisor>(SupervisorSpec::new(Strategy::OneForOne)).await;
+        runtime.suspend(supervisor.expect("it starts").pid().expect("it is local"));
+    }
+    assert_eq!(world.run("tree").await.to_string().matches("busy").count(), 8);
+}
+
 #[cfg(feature = "top")]
 #[tokio::test]
 async fn top_shows_changes_and_details_in_80_by_24() {

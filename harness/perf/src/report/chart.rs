@@ -21,12 +21,14 @@ const COLOURS: usize = 5;
 
 impl Scale {
     /// From zero to a round number that is not below any of `values`.
-    pub(super) fn from_zero(values: impl Iterator<Item = f64>) -> Self {
+    #[must_use]
+    pub fn from_zero(values: impl Iterator<Item = f64>) -> Self {
         Self::Linear(0.0, round_end(values))
     }
 
     /// A logarithmic scale over the positive ones of `values`: between round numbers, and at least a decade.
-    pub(super) fn log(values: impl Iterator<Item = f64>) -> Self {
+    #[must_use]
+    pub fn log(values: impl Iterator<Item = f64>) -> Self {
         let (mut least, mut most) = (f64::INFINITY, 0.0_f64);
         for value in values.filter(|value| value.is_finite() && *value > 0.0) {
             (least, most) = (least.min(value), most.max(value));
@@ -106,7 +108,8 @@ impl Chart {
     }
 
     /// The chart with its title and legend.
-    pub(super) fn html(&self) -> Markup {
+    #[must_use]
+    pub fn html(&self) -> Markup {
         let lines = || self.lines.iter().enumerate().map(|(index, line)| (class(index, line), line));
         html! {
             figure.chart {

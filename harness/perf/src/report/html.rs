@@ -5,6 +5,9 @@ use regatta_scenario::printable;
 
 use super::{Note, Report, Row, Section, Status};
 
+/// The style of reports and their charts.
+pub const STYLE: &str = include_str!("style.css");
+
 impl Status {
     const fn class(self) -> Option<&'static str> {
         match self {
@@ -27,23 +30,31 @@ impl Report {
                     meta charset="utf-8";
                     meta name="viewport" content="width=device-width, initial-scale=1";
                     title { (self.title) @if let Some((_, verdict)) = self.verdict { ": " (verdict) } }
-                    style { (PreEscaped(include_str!("style.css"))) }
+                    style { (PreEscaped(STYLE)) }
                 }
                 body {
-                    h1 {
-                        (self.title)
-                        @if let Some((status, verdict)) = self.verdict { ": " span class=[status.class()] { (verdict) } }
-                    }
-                    p.sub { (self.subtitle.join(" · ")) }
-                    @if !self.summary.is_empty() { div.box { @for note in &self.summary { (paragraph(note)) } } }
-                    @for part in &self.sections { (section(part)) }
-                    h2 { "Machine and command" }
-                    dl { @for (name, value) in &self.details { dt { (name) } dd { (value) } } }
+                    (self.body())
                     footer { "Regatta " (env!("CARGO_PKG_VERSION")) ". This page is one file and needs no network." }
                 }
             }
         };
         printable(&page.into_string()).into_owned()
+    }
+
+    /// The report as a part of a page with [`STYLE`].
+    #[must_use]
+    pub fn body(&self) -> Markup {
+        html! {
+            h1 {
+                (self.title)
+                @if let Some((status, verdict)) = self.verdict { ": " span class=[status.class()] { (verdict) } }
+            }
+            p.sub { (self.subtitle.join(" · ")) }
+            @if !self.summary.is_empty() { div.box { @for note in &self.summary { (paragraph(note)) } } }
+            @for part in &self.sections { (section(part)) }
+            h2 { "Machine and command" }
+            dl { @for (name, value) in &self.details { dt { (name) } dd { (value) } } }
+        }
     }
 }
 

@@ -26,6 +26,7 @@ use std::io;
 use std::path::Path;
 
 use crate::results::write_text;
+pub use html::STYLE;
 pub use model::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
 
 /// The file of a stored report that people open.

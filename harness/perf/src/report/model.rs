@@ -183,7 +183,9 @@ impl Row {
 }
 
 impl Line {
-    pub(super) fn new(name: &str, style: LineStyle, points: Vec<(f64, f64, String)>) -> Self {
+    /// A line in the foreground.
+    #[must_use]
+    pub fn new(name: &str, style: LineStyle, points: Vec<(f64, f64, String)>) -> Self {
         Self { name: name.to_owned(), style, is_muted: false, points }
     }
 
@@ -194,7 +196,8 @@ impl Line {
 
 impl Chart {
     /// A chart without anything in it yet.
-    pub(super) fn new(
+    #[must_use]
+    pub fn new(
         title: impl Into<String>,
         x: (&'static str, Scale),
         y: (&'static str, Scale),

@@ -2,6 +2,7 @@
 
 mod detection;
 mod figures;
+pub mod live;
 mod machine;
 mod outcome;
 mod processes;

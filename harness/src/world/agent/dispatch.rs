@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use super::calls::Calls;
 use super::checks::Checks;
+use super::gauges::Sampler;
 use crate::behaviour::{Setup, start_control};
 use crate::fault::network::{Network, NodeIndex};
 use crate::load::{self, Slices, SocketCounts, Source};
@@ -67,6 +68,7 @@ pub(crate) struct Agent {
     /// Counts the starts and ends of the fault `hostile`.
     pub(super) hostile_changes: Arc<AtomicU64>,
     calls: Calls,
+    sampler: Option<Sampler>,
     checks: Arc<Checks>,
     /// The last view, and the node's count of changes when it was taken.
     last: Mutex<Option<(u64, Arc<NodeView>)>>,
@@ -113,6 +115,7 @@ impl Agent {
             hog: Arc::default(),
             hostile_changes: Arc::default(),
             calls: Calls::default(),
+            sampler: context.settings.is_watched.then(Sampler::new),
             checks,
             last: Mutex::default(),
         })
@@ -125,7 +128,8 @@ impl Agent {
         // Read first, so that a change during the rest is noticed next time.
         let changes = *self.node.changes().borrow();
         let calls = self.calls.long(self.node.runtime(), self.context.shared.recorder.now());
-        let counted = Counted { calls, ..Counted::of(&self.node, parts) };
+        let gauges = self.sampler.as_ref().map(|sampler| sampler.gauges(&self.node, &self.context));
+        let counted = Counted { calls, gauges, ..Counted::of(&self.node, parts) };
         let view = match last.take().filter(|(before, _)| *before == changes) {
             Some((_, view)) if view.counted == counted => view,
             Some((_, mut view)) => {
@@ -244,7 +248,9 @@ impl Agent {
 
     async fn load(&self, load: usize, to: &[Pid], label: &str) -> Result<Option<Figures>, NodeError> {
         let platform = self.platform.clone();
-        let source = Source { node: self.node.clone(), socket: Box::new(move || platform.socket_counts()) };
+        let meter = self.sampler.as_ref().map(|sampler| sampler.meter.clone());
+        let source =
+            Source { node: self.node.clone(), meter, socket: Box::new(move || platform.socket_counts()) };
         let tally = self.context.shared.tallies.find(label);
         let load = &self.context.scenario.loads[load];
         load::run(load, &source, to, tally.as_deref(), &self.slices).await.map_err(NodeError::new)

@@ -5,6 +5,7 @@
 mod calls;
 mod checks;
 mod dispatch;
+mod gauges;
 mod hostile;
 mod names;
 mod processes;

@@ -159,14 +159,16 @@ impl Check<'_> {
             let evidence = format!("ran for {window}, for {}", counted(*messages, "message"));
             self.add(process, "busy", &evidence, if *messages == 0 { "info" } else { "trace" });
         }
-        for process in suspended.values() {
+        // A child of a remote spawn is held for a moment.
+        let window_ns = self.window_ns;
+        for process in suspended.values().filter(|process| process.age_ns >= window_ns) {
             self.add(process, "suspended", &format!("has {}", counted(process.mailbox, "message")), "info");
         }
         for (pid, process) in std::mem::take(&mut self.now.backlogs) {
             let Some(before) = self.before.backlogs.get(&pid) else { continue };
             let (messages, backlog) =
                 (counted(process.mailbox, "message"), before.mailbox.min(process.mailbox));
-            if backlog > 0 && before.messages == process.messages {
+            if backlog > 0 && before.messages == process.messages && process.call.is_none() {
                 self.add(&process, "stuck", &format!("has {messages}, took none in {window}"), "mailbox");
             } else if backlog >= MAILBOX_LONG {
                 self.add(&process, "long mailbox", &format!("has {messages}"), "mailbox");

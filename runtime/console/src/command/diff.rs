@@ -128,20 +128,22 @@ async fn of_table(
     }
     let difference = |(name, entries): (&str, BTreeMap<&str, &Entry>)| {
         let mut difference = Difference::new(kind, name);
+        let homes: BTreeSet<u64> =
+            entries.values().flat_map(|entry| &entry.processes).map(|pid| pid.incarnation).collect();
         for node in tables.keys() {
-            if let Some(entry) = entries.get(node.as_str()) {
-                difference.add(node, (entry.digest, holders(inquiry, entry)), Some(entry.since_ns));
-                continue;
+            let homes =
+                || peers.get(node).into_iter().flatten().filter(|peer| homes.contains(&peer.incarnation));
+            match entries.get(node.as_str()) {
+                // Without a full mesh, entries reach only the nodes that are connected to their home.
+                _ if homes().any(|peer| peer.status == "discovered") => {}
+                Some(entry) => {
+                    difference.add(node, (entry.digest, holders(inquiry, entry)), Some(entry.since_ns));
+                }
+                // A node drops an entry when it loses the node of its processes.
+                None => {
+                    difference.add(node, (0, "unknown".to_owned()), homes().map(|peer| peer.since_ns).min());
+                }
             }
-            // A node drops an entry when it loses the node of its processes.
-            let is_home = |peer: &&Peer| {
-                entries
-                    .values()
-                    .flat_map(|entry| &entry.processes)
-                    .any(|pid| pid.incarnation == peer.incarnation)
-            };
-            let lost = peers.get(node).into_iter().flatten().filter(is_home).map(|peer| peer.since_ns).min();
-            difference.add(node, (0, "unknown".to_owned()), lost);
         }
         difference
     };

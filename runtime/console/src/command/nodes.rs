@@ -86,7 +86,7 @@ pub(super) async fn why_down(inquiry: &Inquiry, node: &str) -> Result {
     let (mut table, mut lines, mut has_findings) = (Table::default(), Vec::new(), false);
     for (observer, peers) in others.await {
         let Some(peer) = peers.into_iter().find(|peer| peer.name == node) else { continue };
-        has_findings |= peer.status != "up";
+        has_findings |= !["up", "discovered"].contains(&peer.status.as_str());
         let earlier =
             if peer.status == "up" && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
         lines.push(format!(

@@ -49,7 +49,7 @@ pub enum Operation {
         /// The fields of the request: unsigned numbers, strings, or 0x and bytes. A variant of an enum is its number from 0.
         values: Vec<String>,
         /// How long to wait for the reply, at most 4s.
-        #[arg(long, value_name = "TIME", default_value = "4s", value_parser = duration)]
+        #[arg(long, value_name = "TIME", default_value = "4s", value_parser = |text: &str| at_most(text, "4s"))]
         timeout: Duration,
     },
     /// Send an exit signal, which the process can trap.
@@ -80,7 +80,7 @@ pub enum Operation {
     Drain {
         node: String,
         /// When it leaves at the latest, at most 1h.
-        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration)]
+        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = |text: &str| at_most(text, "3600s"))]
         within: Duration,
         /// Check the right, but change nothing.
         #[arg(long)]
@@ -172,6 +172,10 @@ impl Operation {
             ..Response::default()
         })
     }
+}
+
+fn at_most(text: &str, max: &str) -> std::result::Result<Duration, String> {
+    if duration(text)? <= duration(max)? { duration(text) } else { Err(format!("the most is {max}")) }
 }
 
 fn intent(request: &Operate, subject: &str) -> String {

@@ -36,7 +36,7 @@ pub struct Ps {
     /// Only processes with this status.
     #[arg(long, value_parser = ["waiting", "running", "calling", "suspended"])]
     status: Option<String>,
-    /// Wait, and count only the messages of that time.
+    /// Wait, and count only the messages of that time. Shows one page: about 300 rows at most.
     #[arg(long, value_name = "TIME", value_parser = duration)]
     window: Option<Duration>,
     #[command(flatten)]

@@ -92,8 +92,15 @@ impl Command {
     /// # Errors
     /// The text to show instead: a mistake, which starts with `error:`, or the help that was asked for.
     pub fn parse(line: &str) -> Result<Self, String> {
-        let words = shlex::split(line).ok_or("error: a quote is not closed\n")?;
-        let matches = Self::grammar().try_get_matches_from(words);
+        Self::from_words(&shlex::split(line).ok_or("error: a quote is not closed\n")?)
+    }
+
+    /// Reads the words of a line.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    pub fn from_words(words: &[impl AsRef<str>]) -> Result<Self, String> {
+        let matches = Self::grammar().try_get_matches_from(words.iter().map(AsRef::as_ref));
         matches.and_then(|matches| Self::from_arg_matches(&matches)).map_err(|error| error.to_string())
     }
 

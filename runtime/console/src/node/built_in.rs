@@ -55,9 +55,7 @@ impl Server for BuiltIn {
 
     async fn init((node, spec): Self::Args, ctx: &mut Context) -> Result<Self, ExitReason> {
         if spec.behaviour.needs_target() && spec.to.is_none() {
-            return Err(ExitReason::custom(
-                "this behaviour needs a global name as the argument of `spawn`",
-            ));
+            return Err(ExitReason::custom("this behaviour needs a global name as the argument of `spawn`"));
         }
         if let Some(name) = &spec.global {
             // After a restart, the node may not have withdrawn the name yet.

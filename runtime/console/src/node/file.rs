@@ -42,8 +42,14 @@ impl NodeFile {
             std::fs::read(path).map_err(|error| format!("cannot read `{}`: {error}", name_text(path)))?;
         let mut file: Self = toml::from_str(&String::from_utf8_lossy(&bytes))
             .map_err(|error| format!("{}: {error}", name_text(path)))?;
-        if let Some(process) = file.process.iter().find(|process| process.behaviour.needs_target() && process.to.is_none()) {
-            return Err(format!("{}: a {} needs `to`, a global name", name_text(path), word(process.behaviour)));
+        if let Some(process) =
+            file.process.iter().find(|process| process.behaviour.needs_target() && process.to.is_none())
+        {
+            return Err(format!(
+                "{}: a {} needs `to`, a global name",
+                name_text(path),
+                word(process.behaviour)
+            ));
         }
         for relative in [&mut file.identity, &mut file.acl, &mut file.audit].into_iter().flatten() {
             *relative = path.parent().unwrap_or(path).join(&relative);

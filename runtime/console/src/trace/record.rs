@@ -8,7 +8,7 @@ use clap::{Args, value_parser};
 use regatta::Pid;
 use regatta::attach::{
     Action, Inspect, Operate, Process, ReadTrace, StartTrace, TRACE_MESSAGES_MAX, TraceEvent, TracePage,
-    TraceState,
+    TraceStage, TraceState,
 };
 use regatta_scenario::{duration, files, name_text};
 
@@ -56,6 +56,8 @@ struct Recording<'a> {
     /// The only node, unless the trace runs on all.
     only: Option<&'a str>,
     events: Vec<TraceEvent>,
+    /// How many of them are deliveries.
+    delivered: usize,
     lost: u64,
 }
 
@@ -68,13 +70,24 @@ impl Trace {
         let (home, target) = inquiry.resolve(&self.process).await?;
         let process = inquiry.ask(home, &Inspect { target, mailbox_max: 0 }).await?.process;
         let id = RandomState::new().hash_one(0);
-        let mut recording =
-            Recording { inquiry, id, only: (!self.follow).then_some(home), events: Vec::new(), lost: 0 };
+        let mut recording = Recording {
+            inquiry,
+            id,
+            only: (!self.follow).then_some(home),
+            events: Vec::new(),
+            delivered: 0,
+            lost: 0,
+        };
         let stopped = self.record(&mut recording, home, &process).await;
         recording.read(true).await;
         let Some(stopped) = stopped else { return Ok(Response::default()) };
 
         let mut messages = sequence::messages(recording.events);
+        // Other nodes have recorded what they sent before the trace ran on the node of the process.
+        let first = messages
+            .iter()
+            .position(|message| message.delivered.is_some() || message.event.from == process.pid);
+        messages.drain(..first.unwrap_or(0));
         messages.truncate(self.count as usize);
         let diagram = Diagram::new(inquiry, &process, &messages).await;
         let (mut lines, svg) = (diagram.lines(), diagram.svg());
@@ -117,11 +130,15 @@ impl Trace {
             rate_max: self.rate,
             duration_ms: self.time.as_millis() as u64,
         };
-        let start = |node| inquiry.ask_with(node, request, self.payloads);
+        // The other nodes start earlier, and must not use up the count in that time.
+        let elsewhere = &StartTrace { messages_max: TRACE_MESSAGES_MAX, ..request.clone() };
+        let start = |node, request| inquiry.ask_with(node, request, self.payloads);
         inquiry
-            .each(|node| async move { if self.follow && node != home { start(node).await } else { Ok(()) } })
+            .each(|node| async move {
+                if self.follow && node != home { start(node, elsewhere).await } else { Ok(()) }
+            })
             .await;
-        start(home).await.map_err(|failure| inquiry.fail(failure)).ok()?;
+        start(home, request).await.map_err(|failure| inquiry.fail(failure)).ok()?;
         if let Some(values) = &self.call {
             let (action, target, payload) =
                 (Action::Call.into(), Pid::from(process.pid).into(), payload::encode(values));
@@ -138,10 +155,7 @@ impl Trace {
                 TraceState::TimeLimit => Some("time limit"),
                 TraceState::Exited => Some("end of the process"),
                 TraceState::Running if !inquiry.answering().contains(&home) => Some("loss of the node"),
-                // A message has at most three events.
-                TraceState::Running if recording.events.len() > 3 * self.count as usize => {
-                    Some("count limit")
-                }
+                TraceState::Running if recording.delivered >= self.count as usize => Some("count limit"),
                 TraceState::Running => self.call.as_ref().map(|_| "end of the call"),
             };
             // After a stop, this gives the last messages time to be handled.
@@ -159,6 +173,11 @@ impl Recording<'_> {
         let pages = self.inquiry.each(|node| self.read_from(node, end)).await;
         self.lost = pages.values().fold(0, |sum, page| page.lost.saturating_add(sum)).max(self.lost);
         let stopped = pages.values().map(TracePage::state).find(|state| *state != TraceState::Running);
+        self.delivered += pages
+            .values()
+            .flat_map(|page| &page.events)
+            .filter(|event| event.stage() == TraceStage::Delivered)
+            .count();
         self.events.extend(pages.into_values().flat_map(|page| page.events));
         stopped.unwrap_or(TraceState::Running)
     }

@@ -75,7 +75,8 @@ impl Core {
         // Returns whether the name, or one after it, may belong to the page.
         let mut offer = |name: &Name, pids: &mut dyn Iterator<Item = Pid>, changed_at: u64| {
             let is_beyond = first.len() > max && first.last_key_value().is_some_and(|(last, _)| name > last);
-            if is_beyond || !name.as_str().starts_with(&request.prefix) {
+            let rest = name.as_str().strip_prefix(&request.prefix);
+            if is_beyond || rest.is_none_or(|rest| request.exact && !rest.is_empty()) {
                 return false;
             }
             if *name.as_str() > *request.after {
@@ -87,6 +88,18 @@ impl Core {
             true
         };
         match request.table() {
+            EntryTable::GlobalNames if request.exact => {
+                if let Some((name, owner, changed_at)) = self.names.read().entry(&request.prefix) {
+                    offer(name, &mut Some(owner.pid).into_iter(), changed_at);
+                }
+            }
+            EntryTable::LocalNames if request.exact => {
+                if let (Ok(name), Some(pid)) =
+                    (Name::new(&request.prefix), self.runtime.whereis(&request.prefix))
+                {
+                    offer(&name, &mut Some(pid).into_iter(), now);
+                }
+            }
             EntryTable::GlobalNames => {
                 for (name, owner, changed_at) in self.names.read().iter() {
                     offer(name, &mut Some(owner.pid).into_iter(), changed_at);

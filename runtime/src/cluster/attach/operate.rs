@@ -13,7 +13,7 @@ use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, row};
 use super::serve::{Asker, Body, ready};
 use crate::actor::timers::Deadline;
-use crate::actor::{ProcessHandle, ProcessStatus, foreign};
+use crate::actor::{ProcessHandle, foreign};
 use crate::attach::{Action, Operate, Operated, Process};
 use crate::cluster::access::Verb;
 use crate::cluster::conflict::OnConflict;
@@ -73,7 +73,13 @@ impl Core {
                 return Ok(Body::Later(Box::pin(async move {
                     let reply = runtime.call_encoded(pid, request.payload.into(), timeout).await;
                     let reply = reply.map_err(|error| error.to_string())?;
-                    operated.reply = reply[..reply.len().min(PAGE_BYTES)].to_vec();
+                    if reply.len() > PAGE_BYTES {
+                        return Err(format!(
+                            "the server has replied with {} bytes, and at most {PAGE_BYTES} fit",
+                            reply.len()
+                        ));
+                    }
+                    operated.reply = reply.to_vec();
                     Ok(operated.encode_to_vec())
                 })));
             }
@@ -131,14 +137,15 @@ impl Core {
             return Err("the node is already being drained");
         }
         let (this, runtime) = (self.this.clone(), self.runtime.clone());
-        for group in runtime.which_groups() {
-            for member in runtime.local_group_members(&group) {
-                runtime.leave_group(&group, member);
-            }
-        }
         let until = runtime.clock().now() + within;
         self.run_boxed(Box::pin(async move {
             loop {
+                // Each time, because a restarted process joins again.
+                for group in runtime.which_groups() {
+                    for member in runtime.local_group_members(&group) {
+                        runtime.leave_group(&group, member);
+                    }
+                }
                 Deadline::after(&runtime, None, DRAIN_PAUSE).await;
                 let Some(core) = this.upgrade().filter(|core| !core.is_over()) else { return };
                 if runtime.clock().now() >= until || core.is_idle() {
@@ -151,14 +158,7 @@ impl Core {
 
     fn is_idle(&self) -> bool {
         let mut is_idle = true;
-        self.runtime.inner.table.scan(
-            |_, cell| {
-                cell.depth() > 0
-                    || cell.own.calling.since().is_some()
-                    || cell.status() == ProcessStatus::Running
-            },
-            &mut |_| is_idle = false,
-        );
+        self.runtime.inner.table.scan(|_, cell| cell.has_work(), &mut |_| is_idle = false);
         is_idle
     }
 }

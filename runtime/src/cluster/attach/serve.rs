@@ -1,9 +1,10 @@
 //! Queues the queries that arrive, and answers them.
 //!
-//! One blocking thread works through the queue. So a long scan delays neither the network nor processes, all clients
-//! together use at most one core, and a node whose workers are blocked can still be inspected.
+//! One blocking thread works through the queue. So a scan of all processes delays neither them nor the network, and a node
+//! whose workers are blocked can still be inspected.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -38,6 +39,8 @@ pub(crate) struct Asker {
 pub(crate) struct AttachState {
     queue: Mutex<Queue>,
     pub(super) windows: Mutex<Vec<Window>>,
+    /// Held while supervisors are asked, which takes a worker.
+    pub(super) tree_walk: Arc<tokio::sync::Mutex<()>>,
     pub(super) log_hook: Mutex<Option<LogHook>>,
     pub(super) is_draining: AtomicBool,
 }
@@ -111,9 +114,17 @@ impl Core {
         match result {
             Err(reason) => self.finish(&asker, Err(reason), 0),
             Ok((Body::Ready(body), cost_ns)) => self.finish(&asker, Ok(body), cost_ns),
-            Ok((Body::Later(body), cost_ns)) => {
+            Ok((Body::Later(mut body), mut cost_ns)) => {
                 let core = self.clone();
-                self.run_boxed(Box::pin(async move { core.finish(&asker, body.await, cost_ns) }));
+                self.run_boxed(Box::pin(async move {
+                    let body = poll_fn(|poller| {
+                        let (begun, polled) = (core.runtime.age(), body.as_mut().poll(poller));
+                        cost_ns += core.runtime.age().saturating_sub(begun);
+                        polled
+                    });
+                    let body = body.await;
+                    core.finish(&asker, body, cost_ns);
+                }));
             }
         }
     }

@@ -12,6 +12,8 @@ use crate::supervisor::{ChildState, SupervisorTree, TreeChild};
 
 /// How long each supervisor has to reply.
 const REPLY_WITHIN: Duration = Duration::from_secs(1);
+/// The same for all together, which is less than a client waits by default.
+const WALK_WITHIN: Duration = Duration::from_secs(3);
 
 impl Core {
     pub(super) fn list_tree(&self, request: ListTree) -> Body {
@@ -19,9 +21,15 @@ impl Core {
         if supervisors.is_empty() {
             return ready(&TreePage::default());
         }
+        let (walk, until) = (self.attach.tree_walk.clone(), runtime.clock().now() + WALK_WITHIN);
         Body::Later(Box::pin(async move {
+            let _walk = walk.lock().await;
+            let timeout = || REPLY_WITHIN.min(until.saturating_duration_since(runtime.clock().now()));
+            if timeout().is_zero() {
+                return Err("other clients keep the supervisors busy; try again later".to_owned());
+            }
             let mut all = Vec::new();
-            for tree in runtime.trees_below(supervisors, REPLY_WITHIN).await {
+            for tree in runtime.trees_below(supervisors, &timeout).await {
                 let id = tree.label.as_deref().unwrap_or("supervisor").to_owned();
                 all.push(TreeRow {
                     id,

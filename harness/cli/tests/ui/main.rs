@@ -1,0 +1,229 @@
+//! `regatta ui`, in a browser. These tests need `chromedriver`.
+
+mod browser;
+#[path = "../command/terminal.rs"]
+mod terminal;
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use browser::{Browser, http};
+use terminal::Terminal;
+
+const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
+const LEFT_ARROW: &str = "\u{e012}";
+const RIGHT_ARROW: &str = "\u{e014}";
+const LOAD: &str = r#"
+about = "<script>alert(1)</script>"
+worlds = ["process"]
+node = [{ name = "n", count = 2 }]
+process = [{ on = "n2", behaviour = "echo", global = "echo" }]
+step = [{ id = "ready", await = "'echo' in nodes[0].names" }]
+load = [{ id = "calls", after = "ready", from = "n1", to = "echo", model = "closed", duration = "50s" }]
+"#;
+
+fn project() -> TempDir {
+    let home = tempfile::tempdir().expect("a folder");
+    let files = [
+        ("partition", include_str!("../../../../examples/partition.toml")),
+        ("leader", include_str!("../../../../examples/leader.toml")),
+        ("load", LOAD),
+        ("wrong", "about = 1"),
+    ];
+    for (name, text) in files {
+        regatta_scenario::files::write(&home.path().join(format!("scenarios/{name}.toml")), text)
+            .expect("written");
+    }
+    fs::create_dir(home.path().join("results")).expect("a folder");
+    home
+}
+
+/// Returns the server and its address.
+fn serve(home: &Path, options: &str) -> (Terminal, String) {
+    let mut server = Terminal::start(home, &format!("ui --listen {options}"));
+    let url = server.wait_for("Open ");
+    (server, url)
+}
+
+fn host(url: &str) -> &str {
+    url.split('/').nth(2).expect("a URL")
+}
+
+fn nodes(home: &Path) -> [Terminal; 3] {
+    [("a", "ticker", "on-b"), ("b", "relay", "on-c"), ("c", "echo", "none")].map(|(name, behaviour, to)| {
+        let process = format!("{{ behaviour = '{behaviour}', global = 'on-{name}', to = '{to}' }}");
+        fs::write(home.join(name), format!("name = '{name}'\nseeds = ['a']\nprocess = [{process}]"))
+            .expect("written");
+        let mut node = Terminal::start(home, &format!("node {name}"));
+        node.wait_for("ready");
+        node
+    })
+}
+
+#[test]
+fn a_partition_is_drawn_and_healed_and_the_run_passes() {
+    let home = project();
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+    let browser = Browser::open(&url);
+    browser.sees("scenarios", "wrong.toml");
+    browser.keys("[name=filter]", "parti");
+    browser.sees("heading", "(1)");
+    browser.assert_sound();
+    browser.press("#list .primary");
+    browser.press("#fast");
+    browser.sees("status", "pass");
+
+    // Step by step, no state can pass unseen.
+    browser.press("#stepwise");
+    let step_until = |condition: &str| {
+        while browser.evaluate(&format!("Boolean({condition})")) == false {
+            let at = browser.evaluate("slider.max");
+            browser.press("#step");
+            browser.find(&format!("#slider:not([max={at}])"));
+        }
+    };
+    browser.sees("step", "Next event");
+    browser.find("#events li");
+    step_until("beliefs.textContent.includes('conflict')");
+    browser.find(".graph[aria-label='n1, n2, n3 cut off from n4, n5'] .rift");
+    browser.sees("beliefs", "down n4, n5");
+    browser.find("#throughput rect.band");
+    assert_eq!(browser.evaluate("document.querySelectorAll('.edge.cut').length"), 6);
+    browser.assert_sound();
+    browser.press("#fast");
+    browser.sees("status", "pass");
+    assert_eq!(
+        browser.evaluate("['.edge.up', '.rift'].map(it => document.querySelectorAll(it).length)"),
+        json!([10, 0])
+    );
+    browser.press("nav a");
+    browser.sees("list", "pass in sim, seed 1");
+
+    Terminal::start(home.path(), "run scenarios/partition.toml").finish("");
+    let documents = fs::read_dir(home.path().join("results/runs")).expect("it exists").flatten();
+    let digest =
+        |text: String| serde_json::from_str::<Value>(&text).expect("JSON")["scenarios"][0]["digest"].take();
+    let digests: Vec<Value> =
+        documents.flat_map(|entry| fs::read_to_string(entry.path())).map(digest).collect();
+    assert!(
+        digests[0].is_string() && digests == [&digests[..1]; 3].concat(),
+        "watching changes the run: {digests:?}"
+    );
+}
+
+#[test]
+fn a_failure_is_found_among_seeds_reached_with_the_slider_and_shrunk() {
+    let home = project();
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+    let browser = Browser::open(&format!("{url}?filter=leader"));
+    browser.keys("[name=seeds]", "..4\u{e007}");
+    browser.sees("seeds", "3 of 3 seeds");
+    browser.press("#seeds button[value='2']");
+    browser.find("#slider");
+    browser.sees("status", "fail");
+    browser.sees("failure", r#"name.owners is ["n1", "n2"]"#);
+    browser.sees("failure", "regatta run scenarios/leader.toml --world sim --seed 2");
+    assert_eq!(browser.evaluate("document.images[0].decode().then(() => true)"), true);
+
+    browser.press("#to-failure");
+    browser.find("#latency .marker");
+    browser.keys("#slider", LEFT_ARROW);
+    browser.find("#expectations .running");
+    browser.keys("#slider", RIGHT_ARROW);
+    browser.find("#expectations .failed");
+    browser.sees("beliefs", "conflict");
+    browser.press("#shrink");
+    browser.sees("shrunk", "to    0 strikes, 1 step, 2 processes, 2 nodes");
+    browser.assert_sound();
+    browser.press("nav a");
+    browser.sees("list", "reported/");
+}
+
+#[test]
+fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
+    let home = project();
+    fs::write(home.path().join("short.toml"), LOAD.replace(r#"duration = "50s""#, "messages = 200"))
+        .expect("written");
+    for command in [
+        "bench short.toml --rounds 1 --save before",
+        concat!("gate --accept ", env!("CARGO_MANIFEST_DIR"), "/../../scenarios/exact"),
+    ] {
+        let (code, text) = Terminal::start(home.path(), command).finish("");
+        assert_eq!(code, 0, "{text}");
+    }
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+    let browser = Browser::open(&format!("{url}?filter=load"));
+    browser.sees("list", "<script>");
+    browser.press("#list .primary");
+    browser.sees("latency", "p99");
+    browser.find("#throughput .c0 path");
+    browser.press("#stop");
+    browser.sees("status", "interrupted");
+    browser.press("nav [href='/results']");
+    browser.find("#left .chart");
+    browser.sees("right", "Gate");
+    browser.assert_sound();
+    browser.keys("#right select", "before");
+    browser.find("#right .chart");
+}
+
+#[test]
+fn three_nodes_are_watched_and_one_is_killed() {
+    let home = project();
+    let [_a, _b, c] = nodes(home.path());
+    let (_server, url) = serve(home.path(), "127.0.0.1:0 --attach a");
+    let browser = Browser::open(&url);
+    browser.sees("status", "3 of 3");
+    browser.sees("check", "no findings on 3 nodes");
+    browser.sees("tree", "└─ on-a");
+    browser.press("//a[.='a#2']");
+    browser.press("#trace");
+    browser.sees("action", "on-c");
+    browser.assert_sound();
+    let (status, text) = http(host(&url), "POST /watch", FORM, "verb=kill&pid=%3C1.1%3E");
+    assert!(status == 400 && text.contains("only observes"), "{text}");
+
+    drop(c);
+    browser.sees("cluster", "c: no answer");
+    browser.sees("beliefs", "down c");
+    browser.sees("check", "lost node");
+
+    let (_operator, url) = serve(home.path(), "127.0.0.1:0 --attach b --operate");
+    assert_eq!(http(host(&url), "GET /watch", "", "").0, 403);
+    browser.post("/url", &json!({ "url": url }));
+    browser.press("//a[.='b#2']");
+    browser.press("#kill");
+    browser.post("/alert/accept", &json!({}));
+    browser.sees("action", "has ended: killed");
+}
+
+#[test]
+fn other_sites_other_files_and_requests_without_the_token_are_refused() {
+    let home = project();
+    let (_local, url) = serve(home.path(), "127.0.0.1:0");
+    let start = |headers: &str, file: &str, seeds: &str| {
+        http(
+            host(&url),
+            "POST /runs",
+            &format!("{FORM}{headers}"),
+            &format!("scenario={file}&world=sim&seeds={seeds}"),
+        )
+        .0
+    };
+    for headers in ["Origin: http://example.org\r\n", "Origin: null\r\n", "Host: example.org\r\n"] {
+        assert_eq!(start(headers, "scenarios/leader.toml", "1"), 403);
+    }
+    assert_eq!(start("", "results/../scenarios/leader.toml", "1"), 400);
+    for seeds in ["", "5..5", "9..1", "0..999999", "18446744073709551615"] {
+        assert_eq!(start("", "scenarios/leader.toml", seeds), 400);
+    }
+    let (_open, url) = serve(home.path(), "0.0.0.0:0");
+    let token = url.split_once('?').expect("a token").1;
+    assert_eq!(
+        ["", "token=0", token].map(|query| http(host(&url), &format!("GET /?{query}"), "", "").0),
+        [403, 403, 303]
+    );
+}

@@ -1,0 +1,160 @@
+//! What `regatta run --live` writes while it runs: one line of JSON for each update.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::ScenarioResult;
+use crate::words::words;
+
+/// Global names of each node in a frame.
+pub const FRAME_NAMES_MAX: usize = 8;
+/// Up to this many nodes, frames have the round-trip times and losses of connections.
+pub const GAUGED_NODES_MAX: usize = 16;
+
+/// One line.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Update {
+    /// The state of the run. A simulation then waits for a line on its standard input.
+    Frame(Frame),
+    /// A run has ended.
+    Ended(Box<Ending>),
+}
+
+impl Update {
+    /// The line, with its end. Empty if a path in it is not UTF-8.
+    #[must_use]
+    pub fn line(&self) -> String {
+        serde_json::to_string(self).map(|json| json + "\n").unwrap_or_default()
+    }
+}
+
+/// The end of a run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Ending {
+    /// Its result.
+    pub result: ScenarioResult,
+    /// The command that repeats it.
+    pub again: String,
+    /// The folder that explains it.
+    pub folder: Option<PathBuf>,
+}
+
+/// A run at one moment.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Frame {
+    /// Seconds since the start of the run.
+    pub at_s: f64,
+    /// What changes with events.
+    pub state: RunState,
+    /// What changes all the time, for each node.
+    pub gauges: Vec<Gauges>,
+    /// Messages that the scenario's processes have received so far.
+    pub received: u64,
+}
+
+/// Nodes, faults, steps and expectations, each in the order of the scenario.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunState {
+    /// The nodes.
+    pub nodes: Vec<NodeState>,
+    /// The names of the active faults.
+    pub faults: Vec<String>,
+    /// The steps.
+    pub steps: Vec<Stage>,
+    /// The expectations.
+    pub expectations: Vec<Stage>,
+}
+
+/// A node, and what it believes.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct NodeState {
+    /// Its name.
+    pub name: String,
+    /// What is wrong with it, such as `stopped`, `paused` or the name of a fault.
+    pub trouble: Option<String>,
+    /// How it sees each node, itself included. Empty if it does not run.
+    pub beliefs: Vec<Belief>,
+    /// What faults do to its packets to each node. Empty without faults.
+    pub paths: Vec<PathState>,
+    /// The first global names, each with the node of its holder.
+    pub names: Vec<(String, String)>,
+}
+
+/// What a node has measured.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Gauges {
+    /// Its connections.
+    pub connections: Vec<ConnectionGauge>,
+    /// Its loads, if they have had replies in the last interval.
+    pub load: Option<LoadGauge>,
+}
+
+/// A connection of a node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ConnectionGauge {
+    /// The other node.
+    pub peer: String,
+    /// The smoothed round-trip time.
+    pub rtt_ns: u64,
+    /// The share of all its packets that were lost, from 0 to 1.
+    pub loss: f64,
+}
+
+/// The replies of an interval.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct LoadGauge {
+    /// Replies per second.
+    pub rate: f64,
+    /// The median response time.
+    pub p50_ns: u64,
+    /// Its 99th percentile.
+    pub p99_ns: u64,
+}
+
+words! {
+    /// How a node sees another.
+    #[derive(Serialize, Deserialize)]
+    pub enum Belief {
+        /// They have not been connected.
+        Unknown = "not connected",
+        /// They are connected.
+        Up = "up",
+        /// It is silent.
+        Suspect = "suspect",
+        /// Only other nodes reach it.
+        Unreachable = "unreachable",
+        /// No node reaches it.
+        Down = "down",
+        /// It has left.
+        Left = "left",
+    }
+}
+
+words! {
+    /// What faults do to the packets from one node to another.
+    #[derive(Serialize, Deserialize)]
+    pub enum PathState {
+        /// Nothing.
+        Clear = "clear",
+        /// Some are lost, late or changed.
+        Impaired = "impaired",
+        /// All are lost.
+        Cut = "cut",
+    }
+}
+
+words! {
+    /// How far a step or an expectation has come.
+    #[derive(Serialize, Deserialize)]
+    pub enum Stage {
+        /// It has not begun.
+        Pending = "pending",
+        /// It is being done or judged.
+        Running = "running",
+        /// It is done, or was met.
+        Passed = "passed",
+        /// It has failed.
+        Failed = "failed",
+    }
+}

@@ -1,0 +1,50 @@
+//! What a node measures for a live view.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta::ClusterNode;
+use regatta::cluster::ConnectionInfo;
+use regatta_scenario::document::live::{ConnectionGauge, GAUGED_NODES_MAX, Gauges};
+
+use crate::load::Meter;
+use crate::world::context::RunContext;
+
+/// Gauges change only this often, because each change makes a new view.
+const EVERY: Duration = Duration::from_millis(250);
+
+pub(super) struct Sampler {
+    pub(super) meter: Arc<Meter>,
+    last: Mutex<(Duration, Gauges)>,
+}
+
+impl Sampler {
+    pub(super) fn new() -> Self {
+        Self { meter: Arc::new(Meter::new()), last: Mutex::default() }
+    }
+
+    pub(super) fn gauges(&self, node: &ClusterNode, context: &RunContext) -> Gauges {
+        let (mut last, now) = (self.last.lock(), context.shared.recorder.now());
+        if now >= last.0 + EVERY {
+            let all = if context.scenario.nodes.len() <= GAUGED_NODES_MAX {
+                node.connections()
+            } else {
+                Vec::new()
+            };
+            *last = (
+                now,
+                Gauges { connections: all.iter().map(gauge).collect(), load: self.meter.take(now - last.0) },
+            );
+        }
+        last.1.clone()
+    }
+}
+
+fn gauge(connection: &ConnectionInfo) -> ConnectionGauge {
+    ConnectionGauge {
+        peer: connection.peer.name.to_string(),
+        rtt_ns: connection.rtt.as_nanos() as u64,
+        loss: connection.lost_packets as f64 / connection.sent_packets.max(1) as f64,
+    }
+}

@@ -1,0 +1,136 @@
+//! The attached cluster. Nodes are asked only while a page shows them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use regatta::attach::{Answer, Entry, EntryPage, ListEntries, ListPeers, Peer};
+use regatta::{NodeId, Pid};
+use regatta_console::{Command, Console, Response};
+use regatta_scenario::Words;
+use regatta_scenario::document::live::{
+    Belief, ConnectionGauge, FRAME_NAMES_MAX, Frame, Gauges, NodeState, RunState,
+};
+
+/// A node that takes longer is drawn as silent, so that it does not hold up the picture.
+const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
+const CHECK_EVERY: Duration = Duration::from_secs(3);
+
+/// The pause after a refresh: at least so long that it takes 1 % of a core.
+pub(crate) fn pause(least: Duration, work: Duration) -> Duration {
+    work.saturating_mul(100).clamp(least, Duration::from_secs(60))
+}
+
+pub(crate) struct Attached {
+    pub(crate) console: Console,
+    pub(crate) may_operate: bool,
+    /// The last `check`, and when the next is due unless it is under way.
+    check: Mutex<(Option<Response>, Option<Instant>)>,
+    /// The last command that a button has given, and its response once there is one.
+    pub(crate) action: Mutex<Option<(String, Option<Response>)>>,
+}
+
+impl Attached {
+    pub(crate) fn new(console: Console, may_operate: bool) -> Self {
+        Self {
+            console,
+            may_operate,
+            check: Mutex::new((None, Some(Instant::now()))),
+            action: Mutex::default(),
+        }
+    }
+
+    pub(crate) async fn run(&self, words: &[&str]) -> Response {
+        match Command::from_words(words) {
+            Ok(command) => self.console.clone().run(&command).await,
+            Err(mistake) => Response { failures: vec![mistake.into()], ..Response::default() },
+        }
+    }
+
+    /// Returns the last `check`, and starts the next one if it is due.
+    pub(crate) fn check(self: &Arc<Self>) -> Option<Response> {
+        let mut check = self.check.lock();
+        if check.1.take_if(|due| *due <= Instant::now()).is_some() {
+            let this = self.clone();
+            tokio::spawn(async move {
+                let response = this.run(&["check"]).await;
+                let due = Instant::now() + pause(CHECK_EVERY, response.cost.work);
+                *this.check.lock() = (Some(response), Some(due));
+            });
+        }
+        check.0.clone()
+    }
+
+    /// Starts the command of a button.
+    pub(crate) fn act(self: &Arc<Self>, verb: String, pid: Pid) -> Result<(), String> {
+        let options: &[&str] = match verb.as_str() {
+            "trace" => &["--follow", "--time=5s", "--count=12"],
+            "suspend" | "resume" | "kill" if self.may_operate => &[],
+            _ => return Err("This page only observes. Start `regatta ui` with --operate.".to_owned()),
+        };
+        *self.action.lock() = Some((verb.clone(), None));
+        let this = self.clone();
+        tokio::spawn(async move {
+            let response = this.run(&[&[verb.as_str(), &pid.to_string()], options].concat()).await;
+            *this.action.lock() = Some((verb, Some(response)));
+        });
+        Ok(())
+    }
+
+    /// The cluster now, in the form of a run's frame, and the most that listing names has cost a node.
+    pub(crate) async fn frame(&self) -> (Frame, Duration) {
+        let all = self.console.attach.nodes();
+        let asked: Vec<_> = all.iter().map(|node| self.look_at(node, &all)).collect();
+        let (nodes, gauges, costs): (_, _, Vec<_>) = join_all(asked).await.into_iter().collect();
+        let frame = Frame { state: RunState { nodes, ..RunState::default() }, gauges, ..Frame::default() };
+        (frame, costs.into_iter().max().unwrap_or_default())
+    }
+
+    async fn look_at(&self, node: &NodeId, all: &[NodeId]) -> (NodeState, Gauges, Duration) {
+        let name = node.name.to_string();
+        let Ok(Some((peers, answer))) = tokio::time::timeout(ANSWER_WITHIN, self.ask(&name)).await else {
+            return (
+                NodeState { name, trouble: Some("no answer".to_owned()), ..NodeState::default() },
+                Gauges::default(),
+                Duration::ZERO,
+            );
+        };
+        let belief = |other: &NodeId| {
+            let status = peers
+                .iter()
+                .find(|peer| peer.name == other.name.as_str())
+                .and_then(|peer| Belief::from_name(&peer.status));
+            if other == node { Belief::Up } else { status.unwrap_or_default() }
+        };
+        let holder = |entry: Entry| {
+            let incarnation = entry.processes.first()?.incarnation;
+            Some((
+                entry.name,
+                all.iter().find(|node| node.incarnation.raw() == incarnation)?.name.to_string(),
+            ))
+        };
+        let (beliefs, names) =
+            (all.iter().map(belief).collect(), answer.reply.entries.into_iter().filter_map(holder).collect());
+        let gauges = Gauges { connections: peers.into_iter().filter_map(gauge).collect(), load: None };
+        (NodeState { name, beliefs, names, ..NodeState::default() }, gauges, answer.cost)
+    }
+
+    async fn ask(&self, node: &str) -> Option<(Vec<Peer>, Answer<EntryPage>)> {
+        let (attach, mut peers, mut more) = (&self.console.attach, Vec::<Peer>::new(), true);
+        while more {
+            let after = peers.last().map(|peer| peer.name.clone()).unwrap_or_default();
+            let page = attach.ask(node, &ListPeers { after }).await.ok()?.reply;
+            more = page.more;
+            peers.extend(page.peers);
+        }
+        let names = ListEntries { max: FRAME_NAMES_MAX as u32, ..ListEntries::default() };
+        Some((peers, attach.ask(node, &names).await.ok()?))
+    }
+}
+
+fn gauge(peer: Peer) -> Option<ConnectionGauge> {
+    let connection = peer.connection?;
+    let loss = connection.lost_packets as f64 / connection.sent_packets.max(1) as f64;
+    Some(ConnectionGauge { peer: peer.name, rtt_ns: connection.rtt_ns, loss })
+}

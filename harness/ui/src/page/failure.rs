@@ -1,0 +1,42 @@
+//! Why a run has not passed, and what to do next.
+
+use maud::{Markup, html};
+use regatta_scenario::World;
+use regatta_scenario::document::live::Ending;
+
+use crate::run::{Record, Run};
+
+pub(super) fn card(run: &Run, record: &Record) -> Markup {
+    let Some(Ending { result, again, folder }) =
+        record.ending.as_deref().filter(|ending| !ending.result.findings.is_empty())
+    else {
+        return html! {};
+    };
+    let (address, shrinking) = (format!("/runs/{}", run.id), &record.shrinking);
+    html! {
+        section.card.columns #failure aria-label="Why the run did not pass" {
+            div {
+                @for finding in &result.findings {
+                    strong.(finding.outcome.name()) { (finding.what) }
+                    @if let Some(line) = finding.line { span.note { " " (result.file) ":" (line) } }
+                    p { (finding.message) }
+                    @if let Some(values) = &finding.values { pre.scroll tabindex="0" { (values) } }
+                }
+                p.note { "Replay it with" }
+                pre { (again) }
+                form.row #shrinking method="post" action={ (address) "/shrink" } {
+                    @if shrinking.is_running() {
+                        button #shrink formaction={ (address) "/stop" } { "Stop shrinking" }
+                    } @else if run.request.world == World::Sim && folder.is_some() && !record.is_busy() {
+                        button.primary #shrink { "Shrink" }
+                        span.note { "Writes the smallest scenario that fails in the same way." }
+                    }
+                }
+                @if !shrinking.log.is_empty() { pre #shrunk role="log" { (shrinking.log) } }
+            }
+            @if folder.is_some() {
+                a.scroll.from-end href={ (address) "/sequence.svg" } { img src={ (address) "/sequence.svg" } alt="Sequence diagram of the time before the failure"; }
+            }
+        }
+    }
+}

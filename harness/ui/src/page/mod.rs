@@ -1,0 +1,26 @@
+//! HTML and SVG.
+//!
+//! | File | What it draws |
+//! |---|---|
+//! | `layout` | what all pages share |
+//! | `scenarios`, `run`, `watch`, `results` | the pages |
+//! | `graph`, `beliefs` | a cluster as it is, and as its nodes see it |
+//! | `curves` | latency and throughput of a run |
+//! | `progress`, `failure` | its steps, expectations and events; why it has failed |
+
+mod beliefs;
+mod curves;
+mod failure;
+mod graph;
+mod layout;
+mod progress;
+mod results;
+mod run;
+mod scenarios;
+mod watch;
+
+pub(crate) use layout::{Selection, Tab, document, notice};
+pub(crate) use results::results;
+pub(crate) use run::run;
+pub(crate) use scenarios::scenarios;
+pub(crate) use watch::watch;

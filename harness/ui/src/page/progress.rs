@@ -1,0 +1,62 @@
+//! The steps, expectations and events of a run.
+
+use maud::{Markup, html};
+use regatta_scenario::Scenario;
+use regatta_scenario::document::ScenarioResult;
+use regatta_scenario::document::live::{RunState, Stage};
+
+use super::layout::{Selection, card};
+use crate::run::Moment;
+
+const EVENTS_SHOWN: usize = 8;
+
+pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&ScenarioResult>) -> Markup {
+    let item = |stage: Stage, id: Option<&str>, line: usize, key: &str| {
+        let stage = match result {
+            Some(result) if result.findings.iter().any(|finding| finding.line == Some(line)) => Stage::Failed,
+            Some(result) if result.findings.is_empty() => Stage::Passed,
+            Some(_) if stage == Stage::Running => Stage::Pending,
+            _ => stage,
+        };
+        html! {
+            li {
+                span.mark.(stage.name()) role="img" aria-label=(stage.name()) title=(stage.name()) { (["○", "●", "✓", "✗"][stage as usize]) }
+                span.muted[stage == Stage::Pending] { @if let Some(id) = id { strong { (id) } " " } code { (written(scenario, line, key)) } }
+            }
+        }
+    };
+    html! {
+        @if !scenario.steps.is_empty() {
+            (card("steps", "Steps", &html! {
+                ol.list { @for (step, stage) in scenario.steps.iter().zip(&state.steps) { (item(*stage, step.id.as_deref(), step.line, step.verb)) } }
+            }))
+        }
+        @if !scenario.expectations.is_empty() {
+            (card("expectations", "Expectations", &html! {
+                ul.list { @for (it, stage) in scenario.expectations.iter().zip(&state.expectations) { (item(*stage, Some(&it.id), it.line, it.kind)) } }
+            }))
+        }
+    }
+}
+
+/// The first line of a key in the table that starts at `line`. Only the key if the table is written in another way.
+fn written(scenario: &Scenario, line: usize, key: &str) -> String {
+    let mut rest = scenario.source.lines().skip(line.saturating_sub(1)).map(str::trim_start);
+    let mut table = rest.next().into_iter().chain(rest.take_while(|text| !text.starts_with("[[")));
+    let value =
+        table.find_map(|text| text.strip_prefix(key)?.trim_start().strip_prefix('=')?.split(" # ").next());
+    format!("{key} {}", value.unwrap_or_default().trim().trim_matches('"'))
+}
+
+pub(super) fn events(moments: &[Moment], selection: &Selection) -> Markup {
+    let latest =
+        moments.iter().rev().flat_map(|moment| moment.events.iter().map(move |event| (moment, event)));
+    let list = html! {
+        ol.list {
+            @for (moment, event) in latest.take(EVENTS_SHOWN) {
+                li { time { a href=(selection.link(|to| to.at = Some(moment.number))) { (format!("{:.2} s", moment.frame.at_s)) } } span { (event) } }
+            }
+        }
+    };
+    card("events", "Latest events", &list)
+}

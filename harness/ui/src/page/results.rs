@@ -1,0 +1,54 @@
+//! Stored benchmarks and gates, side by side.
+
+use std::path::{Path, PathBuf};
+
+use maud::{Markup, html};
+use regatta_perf::bench::Benchmark;
+use regatta_perf::gate::GateResult;
+use regatta_perf::results::{MANIFEST, read};
+use regatta_scenario::name_text;
+
+use super::layout::{Selection, card};
+use crate::catalog;
+
+pub(crate) fn results(selection: &Selection) -> Markup {
+    let folders = catalog::stored(|folder| folder.join(MANIFEST).is_file());
+    if folders.is_empty() {
+        let how = html! { p { "Benchmarks and gates in results/runs appear here. Make one with:" } pre { "regatta bench --save before" } };
+        return card("empty", "No results are stored", &how);
+    }
+    // By default, the latest is on the right.
+    let sides = [("left", &selection.left, folders.get(1)), ("right", &selection.right, folders.first())];
+    html! {
+        header #heading { h1 { "Results" } p.sub { "Stored benchmarks and regression gates, side by side." } }
+        div.columns #reports {
+            @for (side, chosen, default) in sides {
+                @if let Some(folder) = folders.iter().find(|folder| Some(name(folder)) == *chosen).or(default) { (column(side, folder, &folders)) }
+            }
+        }
+    }
+}
+
+fn column(side: &str, folder: &Path, all: &[PathBuf]) -> Markup {
+    let manifest = folder.join(MANIFEST);
+    let gate = read::<GateResult>(&manifest).map(|gate| gate.as_ref().map(GateResult::report));
+    let report = gate
+        .or_else(|_| read::<Benchmark>(&manifest).map(|benchmark| benchmark.as_ref().map(Benchmark::report)));
+    html! {
+        div.stack id=(side) {
+            form { select name=(side) aria-label={ "Result on the " (side) } {
+                @for other in all { option value=(name(other)) selected[other == folder] { (name(other)) } }
+            } }
+            article.card {
+                @match report {
+                    Ok(report) => (report.unwrap_or_default().body()),
+                    Err(error) => p.bad { (error) },
+                }
+            }
+        }
+    }
+}
+
+fn name(folder: &Path) -> String {
+    name_text(folder.file_name().unwrap_or_default())
+}

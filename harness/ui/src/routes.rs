@@ -1,0 +1,220 @@
+//! Answers requests: pages, their event streams, and buttons.
+
+use std::convert::Infallible;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Form, Path, Query, State};
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use axum::routing::{get, post};
+use axum::{Router, middleware};
+use futures_util::future::{BoxFuture, FutureExt, pending, ready};
+use futures_util::stream;
+use maud::Markup;
+use regatta::Pid;
+use regatta_perf::report::STYLE;
+use regatta_scenario::printable;
+use serde::Deserialize;
+use tokio::task::block_in_place;
+use tokio::time::sleep;
+
+use super::app::App;
+use super::guard::{self, Guard};
+use super::page::{self, Selection, Tab};
+use super::run::{RunRequest, Speed};
+
+/// The least time between two updates of a run. A slow browser skips those in between.
+const UPDATE_EVERY: Duration = Duration::from_millis(80);
+/// How often the list of scenarios is compared with the files.
+const LIST_EVERY: Duration = Duration::from_secs(2);
+const SEEDS_MAX: u64 = 100_000;
+
+pub(crate) fn router(app: Arc<App>, guard: Guard) -> Router {
+    let show = |page: Page| get(move |app, headers, selection| show(page, app, headers, selection));
+    Router::new()
+        .route("/", show(Page::Scenarios))
+        .route("/runs", post(start))
+        .route(
+            "/runs/{id}",
+            get(|Path(id), app, headers, selection| self::show(Page::Run(id), app, headers, selection)),
+        )
+        .route("/runs/{id}/speed", post(choose_speed))
+        .route("/runs/{id}/stop", post(stop))
+        .route("/runs/{id}/shrink", post(shrink))
+        .route("/runs/{id}/sequence.svg", get(sequence))
+        .route("/watch", show(Page::Watch).post(act))
+        .route("/results", show(Page::Results))
+        .route(
+            "/page.css",
+            get(([(CONTENT_TYPE, "text/css")], [STYLE, include_str!("../assets/page.css")].concat())),
+        )
+        .route("/page.js", get(([(CONTENT_TYPE, "text/javascript")], include_str!("../assets/page.js"))))
+        .fallback(async || (StatusCode::NOT_FOUND, Refusal("There is no such page.".to_owned())))
+        .layer(middleware::from_fn_with_state(Arc::new(guard), guard::check))
+        .with_state(app)
+}
+
+/// Why a request is not carried out, for the user.
+struct Refusal(String);
+
+impl<E: std::fmt::Display> From<E> for Refusal {
+    fn from(error: E) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        (StatusCode::BAD_REQUEST, Html(page::document(None, &page::notice(&self.0)))).into_response()
+    }
+}
+
+/// The browser stays on its page, which the event stream updates.
+const DONE: Result<StatusCode, Refusal> = Ok(StatusCode::NO_CONTENT);
+
+#[derive(Clone, Copy)]
+enum Page {
+    Scenarios,
+    Run(u64),
+    Watch,
+    Results,
+}
+
+impl Page {
+    const fn tab(self) -> Tab {
+        match self {
+            Self::Scenarios | Self::Run(_) => Tab::Run,
+            Self::Watch => Tab::Watch,
+            Self::Results => Tab::Results,
+        }
+    }
+
+    /// The content, and a future that completes when it may have changed.
+    async fn render(self, app: &App, selection: &Selection) -> (Markup, BoxFuture<'static, ()>) {
+        match self {
+            Self::Scenarios => {
+                (block_in_place(|| page::scenarios(app, selection)), sleep(LIST_EVERY).boxed())
+            }
+            Self::Results => (block_in_place(|| page::results(selection)), pending().boxed()),
+            Self::Watch => {
+                let (content, pause) = page::watch(app.cluster.as_ref(), selection).await;
+                (content, sleep(pause).boxed())
+            }
+            Self::Run(id) => match app.run(id) {
+                Ok(run) => {
+                    let mut record = run.record.subscribe();
+                    let content = page::run(&run, &record.borrow_and_update(), selection);
+                    (content, sleep(UPDATE_EVERY).then(async move |()| _ = record.changed().await).boxed())
+                }
+                Err(why) => (page::notice(&why), pending().boxed()),
+            },
+        }
+    }
+}
+
+async fn show(
+    page: Page,
+    State(app): State<Arc<App>>,
+    headers: HeaderMap,
+    Query(selection): Query<Selection>,
+) -> Response {
+    if headers.get(ACCEPT).is_none_or(|accepted| accepted != "text/event-stream") {
+        return Html(page::document(Some(page.tab()), &page.render(&app, &selection).await.0))
+            .into_response();
+    }
+    let updates = stream::unfold((String::new(), ready(()).boxed()), move |(last, mut changed)| {
+        let (app, selection) = (app.clone(), selection.clone());
+        async move {
+            loop {
+                changed.await;
+                let (content, next) = page.render(&app, &selection).await;
+                if content.0 != last {
+                    return Some((
+                        Ok::<_, Infallible>(Event::default().data(printable(&content.0))),
+                        (content.0, next),
+                    ));
+                }
+                changed = next;
+            }
+        }
+    });
+    Sse::new(updates).keep_alive(KeepAlive::default()).into_response()
+}
+
+#[derive(Deserialize)]
+struct StartForm {
+    scenario: String,
+    world: String,
+    seeds: String,
+    #[serde(default)]
+    speed: Speed,
+}
+
+async fn start(State(app): State<Arc<App>>, Form(form): Form<StartForm>) -> Result<Redirect, Refusal> {
+    let scenario = block_in_place(|| app.catalog.find(&form.scenario))
+        .ok_or("The scenario is no longer in the list, or its file has mistakes.")?;
+    let world = *scenario
+        .worlds
+        .iter()
+        .find(|world| world.name() == form.world)
+        .ok_or("The scenario does not list this world.")?;
+    let seeds = seeds(&form.seeds).ok_or_else(|| {
+        format!("{:?} is neither a seed nor a range of at most {SEEDS_MAX}, such as 0..100.", form.seeds)
+    })?;
+    Ok(Redirect::to(&format!(
+        "/runs/{}",
+        app.start(RunRequest { scenario, world, seeds, speed: form.speed })?
+    )))
+}
+
+fn seeds(text: &str) -> Option<Range<u64>> {
+    let (first, end) = text.split_once("..").unzip();
+    let first: u64 = first.unwrap_or(text).trim().parse().ok()?;
+    let end = end.map_or(first.checked_add(1), |end| end.trim().parse().ok())?;
+    (1..=SEEDS_MAX).contains(&end.checked_sub(first)?).then_some(first..end)
+}
+
+#[derive(Deserialize)]
+struct SpeedForm {
+    speed: Speed,
+}
+
+async fn choose_speed(
+    State(app): State<Arc<App>>,
+    Path(id): Path<u64>,
+    Form(form): Form<SpeedForm>,
+) -> Result<StatusCode, Refusal> {
+    app.run(id)?.choose(form.speed);
+    DONE
+}
+
+async fn stop(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<StatusCode, Refusal> {
+    app.run(id)?.stop();
+    DONE
+}
+
+async fn shrink(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<StatusCode, Refusal> {
+    app.run(id)?.shrink(&app.launcher)?;
+    DONE
+}
+
+async fn sequence(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<Response, Refusal> {
+    let folder = app.run(id)?.record.borrow().ending.as_ref().and_then(|ending| ending.folder.clone());
+    let svg = std::fs::read(folder.ok_or("The run has no diagram.")?.join("sequence.svg"))?;
+    Ok(([(CONTENT_TYPE, "image/svg+xml")], svg).into_response())
+}
+
+#[derive(Deserialize)]
+struct ActForm {
+    verb: String,
+    pid: Pid,
+}
+
+async fn act(State(app): State<Arc<App>>, Form(form): Form<ActForm>) -> Result<StatusCode, Refusal> {
+    app.cluster.as_ref().ok_or("No cluster is attached.")?.act(form.verb, form.pid)?;
+    DONE
+}

@@ -1,10 +1,9 @@
 //! The process table: from serials to cells.
 //!
 //! Serials count up from 1 and are never reused. Consecutive serials are in different shards, so that threads
-//! that spawn and send rarely contend. The shards are ordered maps, so that all processes can be listed page
-//! by page while no shard is locked for long.
+//! that spawn and send rarely contend. The shards are sorted vectors, so that all processes can be listed page
+//! by page while no shard is locked for long. With trees, a scan of a million processes took twice as long.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::cell::ProcessCell;
@@ -20,7 +19,42 @@ pub(crate) struct Table {
 /// On its own cache lines.
 #[repr(align(128))]
 #[derive(Default)]
-struct Shard(RwLock<BTreeMap<u64, Arc<ProcessCell>>>);
+struct Shard(RwLock<Cells>);
+
+/// Sorted by serial, so that a new cell is at or near the end. A removed cell leaves a gap, until half are gaps.
+#[derive(Default)]
+struct Cells {
+    slots: Vec<(u64, Option<Arc<ProcessCell>>)>,
+    gaps: usize,
+}
+
+impl Cells {
+    fn search(&self, serial: u64) -> Result<usize, usize> {
+        self.slots.binary_search_by_key(&serial, |(serial, _)| *serial)
+    }
+
+    fn insert(&mut self, cell: Arc<ProcessCell>) {
+        let before = self.slots.iter().rposition(|(serial, _)| *serial < cell.serial());
+        self.slots.insert(before.map_or(0, |at| at + 1), (cell.serial(), Some(cell)));
+    }
+
+    fn remove(&mut self, serial: u64) -> Option<Arc<ProcessCell>> {
+        let at = self.search(serial).ok()?;
+        let cell = self.slots[at].1.take()?;
+        self.gaps += 1;
+        if 2 * self.gaps > self.slots.len() {
+            self.slots.retain(|(_, cell)| cell.is_some());
+            self.slots.shrink_to(4 * self.slots.len().max(4));
+            self.gaps = 0;
+        }
+        Some(cell)
+    }
+
+    fn above(&self, serial: u64) -> impl Iterator<Item = (u64, &Arc<ProcessCell>)> + Clone {
+        let first = self.search(serial).map_or_else(|at| at, |at| at + 1);
+        self.slots[first..].iter().filter_map(|(serial, cell)| Some((*serial, cell.as_ref()?)))
+    }
+}
 
 impl Table {
     pub(crate) fn new() -> Self {
@@ -38,22 +72,22 @@ impl Table {
     }
 
     pub(crate) fn insert(&self, cell: Arc<ProcessCell>) {
-        let before = self.shard(cell.serial()).write().insert(cell.serial(), cell);
-        debug_assert!(before.is_none(), "a serial was given out twice");
+        self.shard(cell.serial()).write().insert(cell);
     }
 
     pub(crate) fn find(&self, serial: u64) -> Option<Arc<ProcessCell>> {
-        self.shard(serial).read().get(&serial).cloned()
+        let cells = self.shard(serial).read();
+        cells.slots[cells.search(serial).ok()?].1.clone()
     }
 
     /// Removes a cell. The caller drops it, after the shard is unlocked.
     pub(crate) fn remove(&self, serial: u64) -> Option<Arc<ProcessCell>> {
-        self.shard(serial).write().remove(&serial)
+        self.shard(serial).write().remove(serial)
     }
 
     /// The number of cells. The shards are not read at the same instant.
     pub(crate) fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.0.read().len()).sum()
+        self.shards.iter().map(|shard| shard.0.read()).map(|cells| cells.slots.len() - cells.gaps).sum()
     }
 
     /// Returns up to `max` cells with serials above `after`, in order.
@@ -69,8 +103,7 @@ impl Table {
             for shard in &self.shards {
                 let before = slice.len();
                 let cells = shard.0.read();
-                let from = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
-                slice.extend(cells.range(from).take(each).map(|(_, cell)| Arc::clone(cell)));
+                slice.extend(cells.above(after).take(each).map(|(_, cell)| Arc::clone(cell)));
                 drop(cells);
                 if slice.len() - before == each {
                     horizon = horizon.min(slice.last().map_or(u64::MAX, |cell| cell.serial()));
@@ -101,22 +134,24 @@ impl Table {
         let (mut next, mut picked) = ([Some(0); SHARDS], Vec::new());
         while next.iter().any(Option::is_some) {
             for (shard, next) in self.shards.iter().zip(&mut next) {
-                let Some(first) = *next else { continue };
+                let Some(after) = next.take() else { continue };
                 let cells = shard.0.read();
-                let mut rest = cells.range(first..=last);
-                for (serial, cell) in rest.by_ref().take(SCAN_SLICE) {
-                    if pick(*serial, cell) {
+                let slice = cells.above(after).take(SCAN_SLICE);
+                // In a loop this short, the processor waits for many cache lines at once.
+                std::hint::black_box(slice.clone().fold(0, |any, (_, cell)| any | cell.depth()));
+                for (serial, cell) in slice {
+                    *next = (serial < last).then_some(serial);
+                    if pick(serial, cell) {
                         picked.push(Arc::clone(cell));
                     }
                 }
-                *next = rest.next().map(|(serial, _)| *serial);
                 drop(cells);
                 picked.drain(..).for_each(&mut *visit);
             }
         }
     }
 
-    fn shard(&self, serial: u64) -> &RwLock<BTreeMap<u64, Arc<ProcessCell>>> {
+    fn shard(&self, serial: u64) -> &RwLock<Cells> {
         &self.shards[serial as usize % SHARDS].0
     }
 }

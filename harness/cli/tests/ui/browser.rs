@@ -48,7 +48,7 @@ impl Browser {
             "--disable-dev-shm-usage",
             "--window-size=1400,1000",
         ];
-        let wishes = json!({ "goog:chromeOptions": { "args": args }, "timeouts": { "implicit": 90_000 } });
+        let wishes = json!({ "goog:chromeOptions": { "args": args }, "timeouts": { "implicit": 45_000 } });
         let session = browser.post("", &json!({ "capabilities": { "alwaysMatch": wishes } }));
         browser.session += &format!("/{}", session["sessionId"].as_str().expect("an id"));
         browser.post("/url", &json!({ "url": url }));

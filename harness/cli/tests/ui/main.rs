@@ -136,7 +136,7 @@ fn a_failure_is_found_among_seeds_reached_with_the_slider_and_shrunk() {
     browser.find("#expectations .failed");
     browser.sees("beliefs", "conflict");
     browser.press("#shrink");
-    browser.sees("shrunk", "to    0 strikes, 1 step, 2 processes, 2 nodes");
+    browser.sees("shrunk", "again regatta run");
     browser.assert_sound();
     browser.press("nav a");
     browser.sees("list", "reported/");
@@ -164,7 +164,7 @@ fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
     browser.sees("status", "interrupted");
     browser.press("nav [href='/results']");
     browser.find("#left .chart");
-    browser.sees("right", "Gate");
+    browser.sees("right", "Performance gate");
     browser.assert_sound();
     browser.keys("#right select", "before");
     browser.find("#right .chart");

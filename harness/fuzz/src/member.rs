@@ -57,7 +57,11 @@ pub fn frames(input: &[u8]) {
         };
         let only_ends_something = matches!(
             signal,
-            Signal::Unlink { .. } | Signal::TraceMark { .. } | Signal::UnlinkAck { .. } | Signal::LinkExit(_) | Signal::Demonitor { .. }
+            Signal::Unlink { .. }
+                | Signal::TraceMark { .. }
+                | Signal::UnlinkAck { .. }
+                | Signal::LinkExit(_)
+                | Signal::Demonitor { .. }
         );
         assert!(is_granted || only_ends_something, "{signal:?} to {to:?}");
     }

@@ -40,9 +40,11 @@ pub struct Window {
 impl Verdict {
     /// How far the expectation has come.
     #[must_use]
-    pub const fn stage(&self) -> Stage {
+    pub const fn stage(&self, expectation: &Expectation) -> Stage {
+        let must_be_met = matches!(expectation.rule, Rule::Sometimes(_) | Rule::Eventually { .. });
         match () {
             () if self.failed.is_some() => Stage::Failed,
+            () if self.closed && must_be_met && !self.met => Stage::Failed,
             () if self.met || self.closed => Stage::Passed,
             () if self.judged => Stage::Running,
             () => Stage::Pending,

@@ -88,7 +88,11 @@ fn state(session: &Session, views: &Views, verdicts: &[Verdict]) -> RunState {
             .iter()
             .map(|step| Stage::from_name(step.outcome).unwrap_or(Stage::Passed))
             .collect(),
-        expectations: verdicts.iter().map(Verdict::stage).collect(),
+        expectations: verdicts
+            .iter()
+            .zip(&session.scenario.expectations)
+            .map(|(verdict, expectation)| verdict.stage(expectation))
+            .collect(),
     }
 }
 

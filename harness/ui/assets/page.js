@@ -43,6 +43,7 @@ function morph(old, fresh) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   }
   if (old.type === "range") old.value = new URLSearchParams(location.search).get(old.name) ?? fresh.getAttribute("value");
+  if (old.type === "search" && old !== document.activeElement) old.value = fresh.value;
   morphChildren(old, fresh);
 }
 
@@ -56,7 +57,10 @@ function listen() {
   stream.onmessage = ({ data }) => {
     const fresh = document.createElement("template");
     fresh.innerHTML = data;
+    const focused = document.activeElement.id;
     morphChildren(main, fresh.content);
+    // A link that has moved to another row takes the focus along.
+    document.getElementById(focused)?.focus({ preventScroll: true });
     offline.hidden = true;
     if (loading && loading !== location.href) listen();
     else loading = undefined;

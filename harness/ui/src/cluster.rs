@@ -1,6 +1,6 @@
 //! The attached cluster. Nodes are asked only while a page shows them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -17,7 +17,7 @@ use regatta_scenario::document::live::{
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
 const CHECK_EVERY: Duration = Duration::from_secs(3);
 
-/// The pause after a refresh: at least so long that it takes 1 % of a core.
+/// The pause after a refresh: long enough to keep refreshes below 1 % of a core.
 pub(crate) fn pause(least: Duration, work: Duration) -> Duration {
     work.saturating_mul(100).clamp(least, Duration::from_secs(60))
 }
@@ -27,8 +27,14 @@ pub(crate) struct Attached {
     pub(crate) may_operate: bool,
     /// The last `check`, and when the next is due unless it is under way.
     check: Mutex<(Option<Response>, Option<Instant>)>,
-    /// The last command that a button has given, and its response once there is one.
-    pub(crate) action: Mutex<Option<(String, Option<Response>)>>,
+    pub(crate) last_action: Mutex<Option<Arc<Action>>>,
+}
+
+/// The command of a button.
+pub(crate) struct Action {
+    pub(crate) verb: String,
+    pub(crate) pid: String,
+    pub(crate) response: OnceLock<Response>,
 }
 
 impl Attached {
@@ -37,7 +43,7 @@ impl Attached {
             console,
             may_operate,
             check: Mutex::new((None, Some(Instant::now()))),
-            action: Mutex::default(),
+            last_action: Mutex::default(),
         }
     }
 
@@ -69,11 +75,12 @@ impl Attached {
             "suspend" | "resume" | "kill" if self.may_operate => &[],
             _ => return Err("This page only observes. Start `regatta ui` with --operate.".to_owned()),
         };
-        *self.action.lock() = Some((verb.clone(), None));
+        let action = Arc::new(Action { verb, pid: pid.to_string(), response: OnceLock::new() });
+        *self.last_action.lock() = Some(action.clone());
         let this = self.clone();
         tokio::spawn(async move {
-            let response = this.run(&[&[verb.as_str(), &pid.to_string()], options].concat()).await;
-            *this.action.lock() = Some((verb, Some(response)));
+            let response = this.run(&[&[action.verb.as_str(), &action.pid], options].concat()).await;
+            action.response.get_or_init(|| response);
         });
         Ok(())
     }
@@ -105,10 +112,8 @@ impl Attached {
         };
         let holder = |entry: Entry| {
             let incarnation = entry.processes.first()?.incarnation;
-            Some((
-                entry.name,
-                all.iter().find(|node| node.incarnation.raw() == incarnation)?.name.to_string(),
-            ))
+            let node = all.iter().find(|node| node.incarnation.raw() == incarnation);
+            Some((entry.name, node.map_or("an unknown node", |node| node.name.as_str()).to_owned()))
         };
         let (beliefs, names) =
             (all.iter().map(belief).collect(), answer.reply.entries.into_iter().filter_map(holder).collect());

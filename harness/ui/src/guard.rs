@@ -1,4 +1,4 @@
-//! Decides whose requests are answered.
+//! Authorizes requests.
 //!
 //! The page starts programs. So other web sites must not reach it through the user's browser: neither with a form, nor
 //! with a name of theirs that resolves to loopback.
@@ -9,18 +9,17 @@ use std::sync::Arc;
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, COOKIE, HOST, ORIGIN, SET_COOKIE};
+use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, HOST, ORIGIN};
 use axum::http::uri::Authority;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Response};
 use ring::digest::{SHA256, digest};
 
 const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; form-action 'self'; frame-ancestors 'none'";
 
 pub(crate) struct Guard {
+    /// The first segment of every path. A cookie would also be sent to the other servers of the host.
     token: Option<String>,
-    /// The start of the cookie. Browsers do not keep cookies apart by port.
-    cookie: String,
 }
 
 impl Guard {
@@ -29,20 +28,24 @@ impl Guard {
             .map_err(|_| io::Error::other("no random numbers"))?;
         let token = (operates || !addr.ip().is_loopback())
             .then(|| format!("{:032x}", u128::from_le_bytes(random.expose())));
-        Ok(Self { token, cookie: format!("regatta-{}=", addr.port()) })
+        Ok(Self { token })
     }
 
-    /// What the first address must end with.
-    pub(crate) fn query(&self) -> String {
-        self.token.as_ref().map(|token| format!("?token={token}")).unwrap_or_default()
+    /// The path below which everything is served.
+    pub(crate) fn root(&self) -> String {
+        self.token.as_ref().map_or_else(|| "/".to_owned(), |token| format!("/{token}/"))
     }
 
     /// The response to a request that may not go on.
     fn intercept(&self, request: &Request) -> Option<Response> {
-        let header = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
+        let header = |name: &str| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
         let refuse = |why: &'static str| Some((StatusCode::FORBIDDEN, why).into_response());
-        let host = header(HOST).unwrap_or_default();
-        if header(ORIGIN).is_some_and(|origin| origin.split_once("://").is_none_or(|(_, from)| from != host))
+        let host = header(HOST.as_str()).unwrap_or_default();
+        let is_embedded = matches!(header("sec-fetch-site"), Some("cross-site" | "same-site"))
+            && header("sec-fetch-dest") != Some("document");
+        if is_embedded
+            || header(ORIGIN.as_str())
+                .is_some_and(|origin| origin.split_once("://").is_none_or(|(_, from)| from != host))
         {
             return refuse("Requests from other sites are refused.");
         }
@@ -57,15 +60,7 @@ impl Guard {
         let is_token = |text: &str| {
             digest(&SHA256, text.as_bytes()).as_ref() == digest(&SHA256, token.as_bytes()).as_ref()
         };
-        if request.uri().query().and_then(|query| query.strip_prefix("token=")).is_some_and(is_token) {
-            let cookie = format!("{}{token}; Path=/; HttpOnly; SameSite=Lax", self.cookie);
-            return Some(([(SET_COOKIE, cookie)], Redirect::to(request.uri().path())).into_response());
-        }
-        let mut cookies = header(COOKIE)
-            .unwrap_or_default()
-            .split("; ")
-            .filter_map(|cookie| cookie.strip_prefix(&self.cookie));
-        if cookies.any(is_token) {
+        if request.uri().path().split('/').nth(1).is_some_and(is_token) {
             None
         } else {
             refuse("Use the address with the token that `regatta ui` has printed.")

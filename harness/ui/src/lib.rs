@@ -6,7 +6,7 @@
 //! | File or folder | Its one job |
 //! |---|---|
 //! | `verb` | the command line |
-//! | `routes`, `guard` | answers requests; decides whose |
+//! | `routes`, `guard` | answers requests; authorizes them |
 //! | `page` | HTML and SVG |
 //! | `app` | the server's state |
 //! | `catalog` | the scenario files, and their last results |

@@ -35,24 +35,26 @@ const SEEDS_MAX: u64 = 100_000;
 
 pub(crate) fn router(app: Arc<App>, guard: Guard) -> Router {
     let show = |page: Page| get(move |app, headers, selection| show(page, app, headers, selection));
+    // All paths have the same depth, so that relative links work below any root.
+    let at = |path: &str| guard.root() + path;
     Router::new()
-        .route("/", show(Page::Scenarios))
-        .route("/runs", post(start))
+        .route(&at(""), show(Page::Scenarios))
+        .route(&at("runs"), post(start))
         .route(
-            "/runs/{id}",
+            &at("run-{id}"),
             get(|Path(id), app, headers, selection| self::show(Page::Run(id), app, headers, selection)),
         )
-        .route("/runs/{id}/speed", post(choose_speed))
-        .route("/runs/{id}/stop", post(stop))
-        .route("/runs/{id}/shrink", post(shrink))
-        .route("/runs/{id}/sequence.svg", get(sequence))
-        .route("/watch", show(Page::Watch).post(act))
-        .route("/results", show(Page::Results))
+        .route(&at("speed-{id}"), post(choose_speed))
+        .route(&at("stop-{id}"), post(stop))
+        .route(&at("shrink-{id}"), post(shrink))
+        .route(&at("sequence-{id}"), get(sequence))
+        .route(&at("watch"), show(Page::Watch).post(act))
+        .route(&at("results"), show(Page::Results))
         .route(
-            "/page.css",
+            &at("page.css"),
             get(([(CONTENT_TYPE, "text/css")], [STYLE, include_str!("../assets/page.css")].concat())),
         )
-        .route("/page.js", get(([(CONTENT_TYPE, "text/javascript")], include_str!("../assets/page.js"))))
+        .route(&at("page.js"), get(([(CONTENT_TYPE, "text/javascript")], include_str!("../assets/page.js"))))
         .fallback(async || (StatusCode::NOT_FOUND, Refusal("There is no such page.".to_owned())))
         .layer(middleware::from_fn_with_state(Arc::new(guard), guard::check))
         .with_state(app)
@@ -165,10 +167,7 @@ async fn start(State(app): State<Arc<App>>, Form(form): Form<StartForm>) -> Resu
     let seeds = seeds(&form.seeds).ok_or_else(|| {
         format!("{:?} is neither a seed nor a range of at most {SEEDS_MAX}, such as 0..100.", form.seeds)
     })?;
-    Ok(Redirect::to(&format!(
-        "/runs/{}",
-        app.start(RunRequest { scenario, world, seeds, speed: form.speed })?
-    )))
+    Ok(Redirect::to(&format!("run-{}", app.start(RunRequest { scenario, world, seeds, speed: form.speed })?)))
 }
 
 fn seeds(text: &str) -> Option<Range<u64>> {

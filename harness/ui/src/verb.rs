@@ -76,7 +76,7 @@ impl UiArgs {
         let (mut interrupt, mut terminate) =
             (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
         let page = if self.attach.is_some() { "watch" } else { "" };
-        writeln!(io::stdout(), "Open http://{addr}/{page}{}", guard.query())?;
+        writeln!(io::stdout(), "Open http://{addr}{}{page}", guard.root())?;
         let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
         tokio::select! {
             served = axum::serve(listener, router(app.clone(), guard)).into_future() => served?,

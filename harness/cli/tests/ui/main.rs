@@ -73,23 +73,21 @@ fn a_partition_is_drawn_and_healed_and_the_run_passes() {
     browser.sees("heading", "(1)");
     browser.assert_sound();
     browser.press("#list .primary");
-    browser.press("#fast");
     browser.sees("status", "pass");
 
     // Step by step, no state can pass unseen.
     browser.press("#stepwise");
     let step_until = |condition: &str| {
         while browser.evaluate(&format!("Boolean({condition})")) == false {
-            let at = browser.evaluate("slider.max");
+            let at = browser.evaluate("events.querySelector('a').search");
             browser.press("#step");
-            browser.find(&format!("#slider:not([max={at}])"));
+            browser.find(&format!("#events li:first-child a:not([href={at}])"));
         }
     };
     browser.sees("step", "Next event");
     browser.find("#events li");
-    step_until("beliefs.textContent.includes('conflict')");
+    step_until("['conflict', 'down n4, n5'].every(it => beliefs.textContent.includes(it))");
     browser.find(".graph[aria-label='n1, n2, n3 cut off from n4, n5'] .rift");
-    browser.sees("beliefs", "down n4, n5");
     browser.find("#throughput rect.band");
     assert_eq!(browser.evaluate("document.querySelectorAll('.edge.cut').length"), 6);
     browser.assert_sound();
@@ -162,7 +160,7 @@ fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
     browser.find("#throughput .c0 path");
     browser.press("#stop");
     browser.sees("status", "interrupted");
-    browser.press("nav [href='/results']");
+    browser.press("nav [href='results']");
     browser.find("#left .chart");
     browser.sees("right", "Performance gate");
     browser.assert_sound();
@@ -213,7 +211,12 @@ fn other_sites_other_files_and_requests_without_the_token_are_refused() {
         )
         .0
     };
-    for headers in ["Origin: http://example.org\r\n", "Origin: null\r\n", "Host: example.org\r\n"] {
+    for headers in [
+        "Origin: http://example.org\r\n",
+        "Origin: null\r\n",
+        "Sec-Fetch-Site: cross-site\r\n",
+        "Host: example.org\r\n",
+    ] {
         assert_eq!(start(headers, "scenarios/leader.toml", "1"), 403);
     }
     assert_eq!(start("", "results/../scenarios/leader.toml", "1"), 400);
@@ -221,9 +224,9 @@ fn other_sites_other_files_and_requests_without_the_token_are_refused() {
         assert_eq!(start("", "scenarios/leader.toml", seeds), 400);
     }
     let (_open, url) = serve(home.path(), "0.0.0.0:0");
-    let token = url.split_once('?').expect("a token").1;
+    let token = url.split('/').nth(3).expect("a token");
     assert_eq!(
-        ["", "token=0", token].map(|query| http(host(&url), &format!("GET /?{query}"), "", "").0),
-        [403, 403, 303]
+        ["", "0", token].map(|root| http(host(&url), &format!("GET /{root}/"), "", "").0),
+        [403, 403, 200]
     );
 }

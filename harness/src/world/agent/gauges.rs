@@ -11,8 +11,8 @@ use regatta_scenario::document::live::{ConnectionGauge, GAUGED_NODES_MAX, Gauges
 use crate::load::Meter;
 use crate::world::context::RunContext;
 
-/// Gauges change only this often, because each change makes a new view.
-const EVERY: Duration = Duration::from_millis(250);
+/// Gauges change only this often, because each change makes a new view. Frames come more often, so none is missed.
+const EVERY: Duration = Duration::from_millis(500);
 
 pub(super) struct Sampler {
     pub(super) meter: Arc<Meter>,

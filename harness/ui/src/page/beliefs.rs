@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use regatta_console::Value;
 use regatta_scenario::Words;
-use regatta_scenario::document::live::{Belief, Frame, NodeState};
+use regatta_scenario::document::live::{Belief, FRAME_NAMES_MAX, Frame, NodeState};
 
 use super::layout::{self, Selection, badge};
 use crate::run::some_of;
@@ -43,6 +43,7 @@ pub(super) fn card(frame: &Frame, selection: &Selection) -> Markup {
                 }
             }
         }
+        @if nodes.iter().any(|node| node.names.len() >= FRAME_NAMES_MAX) { p.note { "Only the first " (FRAME_NAMES_MAX) " names are shown and compared." } }
         @if camps.len() > ROWS_MAX { p.note { (camps.len() - ROWS_MAX) " more views. Choose a node in the graph to see its own." } }
     };
     html! { (layout::card("beliefs", "What each node believes", &content)) (connections(frame, selection).unwrap_or_default()) }
@@ -70,7 +71,7 @@ fn connections(frame: &Frame, selection: &Selection) -> Option<Markup> {
         .find(|(node, gauges)| node.name == *name && !gauges.connections.is_empty())?;
     let content = html! {
         table {
-            thead { tr { th.text scope="col" { "Peer" } th scope="col" { "Round trip" } th scope="col" { "Packets lost" } } }
+            thead { tr { th.text scope="col" { "Peer" } th scope="col" { "Round trip" } th scope="col" { "Lost since connecting" } } }
             tbody { @for connection in &gauges.connections {
                 tr { td.text { (connection.peer) } td { (Value::Nanos(connection.rtt_ns)) } td { (Value::Percent(100.0 * connection.loss)) } }
             } }

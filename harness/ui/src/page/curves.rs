@@ -22,8 +22,7 @@ pub(super) fn cards(moments: &[Moment], shown: Option<&Moment>) -> Markup {
     let chart = |title: &str, note: &str, y, mut lines: Vec<Line>| {
         lines.retain(|line| !line.points.is_empty());
         let values = lines.iter().flat_map(|line| &line.points).map(|(_, value, _)| *value);
-        let scale =
-            if title == "Latency" { Scale::log(values) } else { Scale::from_zero(values.chain([5.0])) };
+        let scale = if lines.len() > 1 { Scale::log(values) } else { Scale::from_zero(values.chain([1.0])) };
         let chart = Chart::new(
             title,
             ("seconds into the run", Scale::from_zero([end, 1.0].into_iter())),
@@ -38,7 +37,9 @@ pub(super) fn cards(moments: &[Moment], shown: Option<&Moment>) -> Markup {
     };
     if moments.iter().any(|moment| loads(&moment.frame).next().is_some()) {
         let percentile = |name, of: fn(LoadGauge) -> u64| {
-            line(name, &|interval| worst_ms(interval, |frame: &Frame| loads(frame).map(of).max()))
+            let line = line(name, &|interval| worst_ms(interval, |frame: &Frame| loads(frame).map(of).max()));
+            // A solid line would hide a time without replies.
+            Line { style: LineStyle::Dots, ..line }
         };
         let latency = vec![percentile("median", |load| load.p50_ns), percentile("p99", |load| load.p99_ns)];
         return html! {
@@ -58,9 +59,12 @@ pub(super) fn cards(moments: &[Moment], shown: Option<&Moment>) -> Markup {
 /// Each interval starts with the last moment of the one before it.
 fn intervals(mut moments: &[Moment], length_s: f64) -> Vec<&[Moment]> {
     let mut intervals = Vec::new();
+    let end = moments.last().map_or(0.0, |last| last.frame.at_s);
     while let Some(last) =
         moments.iter().position(|moment| moment.frame.at_s >= moments[0].frame.at_s + length_s)
     {
+        // A remainder that is too short for a rate belongs to the last interval.
+        let last = if end < moments[last].frame.at_s + length_s { moments.len() - 1 } else { last };
         intervals.push(&moments[..=last]);
         moments = &moments[last..];
     }

@@ -12,7 +12,7 @@ pub(super) fn card(run: &Run, record: &Record) -> Markup {
     else {
         return html! {};
     };
-    let (address, shrinking) = (format!("/runs/{}", run.id), &record.shrinking);
+    let shrinking = &record.shrinking;
     html! {
         section.card.columns #failure aria-label="Why the run did not pass" {
             div {
@@ -24,9 +24,9 @@ pub(super) fn card(run: &Run, record: &Record) -> Markup {
                 }
                 p.note { "Replay it with" }
                 pre { (again) }
-                form.row #shrinking method="post" action={ (address) "/shrink" } {
+                form.row #shrinking method="post" action={ "shrink-" (run.id) } {
                     @if shrinking.is_running() {
-                        button #shrink formaction={ (address) "/stop" } { "Stop shrinking" }
+                        button #shrink formaction={ "stop-" (run.id) } { "Stop shrinking" }
                     } @else if run.request.world == World::Sim && folder.is_some() && !record.is_busy() {
                         button.primary #shrink { "Shrink" }
                         span.note { "Writes the smallest scenario that fails in the same way." }
@@ -35,7 +35,7 @@ pub(super) fn card(run: &Run, record: &Record) -> Markup {
                 @if !shrinking.log.is_empty() { pre #shrunk role="log" { (shrinking.log) } }
             }
             @if folder.is_some() {
-                a.scroll.from-end href={ (address) "/sequence.svg" } { img src={ (address) "/sequence.svg" } alt="Sequence diagram of the time before the failure"; }
+                a.scroll.from-end href={ "sequence-" (run.id) } { img src={ "sequence-" (run.id) } alt="Sequence diagram of the time before the failure"; }
             }
         }
     }

@@ -13,11 +13,11 @@ const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 320.0;
 /// The space between two sides.
 const RIFT: f64 = 36.0;
-/// More sides are drawn as one.
+/// Further sides share the last box.
 const SIDES_MAX: usize = 3;
 /// With more nodes, only the connections of the selected one have labels.
 const LABELLED_MAX: usize = 5;
-/// With more nodes, only those are drawn at all, and nodes are dots.
+/// With more nodes, only the selected node's connections are drawn, and nodes are dots.
 const DETAILED_MAX: usize = 12;
 
 struct Graph<'a> {
@@ -45,7 +45,7 @@ pub(super) fn card(frame: &Frame, selection: &Selection) -> Markup {
             g { @for node in 0..nodes.len() { (graph.node(node, selection)) } }
         }
         ul.legend {
-            @for (class, meaning) in [("up", "connected"), ("impaired", "impaired"), ("suspect", "silent"), ("down", "cut or lost")] {
+            @for (class, meaning) in [("up", "connected"), ("impaired", "impaired"), ("suspect", "suspect"), ("down", "cut or lost")] {
                 li { span.key.stroke.(class) {} (meaning) }
             }
             @for fault in &frame.state.faults { li { span.badge.bad { "fault: " (fault) } } }
@@ -87,7 +87,14 @@ fn sides(nodes: &[NodeState]) -> Vec<Vec<usize>> {
     let has_lost_nodes =
         |side: &&Vec<usize>| side.iter().any(|node| nodes[*node].beliefs.contains(&Belief::Down));
     let is_partition = has_cuts || sides.iter().filter(has_lost_nodes).count() > 1;
-    if is_partition && sides.len() <= SIDES_MAX { sides } else { vec![(0..nodes.len()).collect()] }
+    if !is_partition {
+        return vec![(0..nodes.len()).collect()];
+    }
+    let is_running = |side: &Vec<usize>| has_cuts || side.iter().any(|node| !nodes[*node].beliefs.is_empty());
+    sides.sort_by_key(|side| !is_running(side));
+    let last = sides.split_off(sides.partition_point(is_running).min(SIDES_MAX) - 1).concat();
+    sides.push(last);
+    sides
 }
 
 impl Graph<'_> {
@@ -159,7 +166,7 @@ impl Graph<'_> {
         let (x, y) = ((x1 + share * (x2 - x1)).round(), (y1 + share * (y2 - y1)).round());
         Some(html! {
             text x=(x) y=(y + 5.0) { (Value::Nanos(there.rtt_ns)) }
-            @if loss >= 0.05 { text.state.warn x=(x) y=(y + 21.0) { (Value::Percent(loss)) " lost" } }
+            @if loss >= 0.05 { text.state.warn x=(x) y=(y + 21.0) { (Value::Percent(loss)) " lost so far" } }
         })
     }
 
@@ -183,12 +190,30 @@ impl Graph<'_> {
                     @if self.is_dense() {
                         circle r=((400 / self.nodes.len()).clamp(2, 10)) {}
                     } @else {
-                        circle r="25" {}
+                        @let half = (5 * name.len() + 12).max(25);
+                        rect x={ "-" (half) } y="-25" width=(2 * half) height="50" rx="25" {}
                         text.name y="6" { (name) }
                         @if let Some(trouble) = trouble { text.state y="44" { (trouble) } }
                     }
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopped_nodes_neither_make_nor_hide_a_partition() {
+        let alone = |own| NodeState {
+            beliefs: (0..4).map(|at| if at == own { Belief::Up } else { Belief::Down }).collect(),
+            ..NodeState::default()
+        };
+        let stopped = NodeState::default;
+        assert_eq!(sides(&[stopped(), alone(1), stopped(), stopped()]).len(), 1);
+        assert_eq!(sides(&[stopped(), alone(1), alone(2), stopped()]), [vec![1], vec![2, 0, 3]]);
+        assert_eq!(sides(&[0, 1, 2, 3].map(alone)).len(), SIDES_MAX);
     }
 }

@@ -46,13 +46,13 @@ pub(crate) fn document(current: Option<Tab>, content: &Markup) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { @if let Some(tab) = current { (format!("{tab:?} · ")) } "Regatta" }
                 link rel="icon" href="data:,";
-                link rel="stylesheet" href="/page.css";
-                script src="/page.js" defer {}
+                link rel="stylesheet" href="page.css";
+                script src="page.js" defer {}
             }
             body {
                 nav {
                     strong { "Regatta" }
-                    @for (tab, path) in [(Tab::Run, "/"), (Tab::Watch, "/watch"), (Tab::Results, "/results")] {
+                    @for (tab, path) in [(Tab::Run, "./"), (Tab::Watch, "watch"), (Tab::Results, "results")] {
                         a href=(path) aria-current=[(current == Some(tab)).then_some("page")] { (format!("{tab:?}")) }
                     }
                 }
@@ -65,7 +65,7 @@ pub(crate) fn document(current: Option<Tab>, content: &Markup) -> String {
 }
 
 pub(crate) fn notice(text: &str) -> Markup {
-    html! { section.card { p { (text) } p { a href="/" { "All scenarios" } } } }
+    html! { section.card { p { (text) } p { a href="./" { "All scenarios" } } } }
 }
 
 pub(super) fn card(id: &str, title: &str, content: &Markup) -> Markup {
@@ -80,7 +80,7 @@ pub(super) fn badge(word: &str) -> Markup {
 /// A form that starts a scenario. `controls` provide `seeds`, and `world` unless it is given.
 pub(super) fn start_form(scenario: &Scenario, world: Option<&str>, controls: &Markup) -> Markup {
     html! {
-        form.row method="post" action="/runs" {
+        form.row method="post" action="runs" {
             input type="hidden" name="scenario" value=(catalog::key(scenario));
             @if let Some(world) = world { input type="hidden" name="world" value=(world); }
             (controls)

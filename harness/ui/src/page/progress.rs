@@ -15,7 +15,6 @@ pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&Scena
         let stage = match result {
             Some(result) if result.findings.iter().any(|finding| finding.line == Some(line)) => Stage::Failed,
             Some(result) if result.findings.is_empty() => Stage::Passed,
-            Some(_) if stage == Stage::Running => Stage::Pending,
             _ => stage,
         };
         html! {
@@ -39,7 +38,7 @@ pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&Scena
     }
 }
 
-/// The first line of a key in the table that starts at `line`. Only the key if the table is written in another way.
+/// A key of the table at `line` and its value, as written. For an inline table, only the key.
 fn written(scenario: &Scenario, line: usize, key: &str) -> String {
     let mut rest = scenario.source.lines().skip(line.saturating_sub(1)).map(str::trim_start);
     let mut table = rest.next().into_iter().chain(rest.take_while(|text| !text.starts_with("[[")));

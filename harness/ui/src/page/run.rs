@@ -60,13 +60,13 @@ fn controls(run: &Run, record: &Record, seeds: &str) -> Markup {
     }
     let step = if now == Speed::Step { "Next event" } else { "Step by step" };
     html! {
-        form.row #controls method="post" action={ "/runs/" (run.id) "/speed" } aria-label="Speed" {
+        form.row #controls method="post" action={ "speed-" (run.id) } aria-label="Speed" {
             @if has_speed {
                 @for (speed, value, label) in [(Speed::Step, "step", step), (Speed::Real, "real", "Real time"), (Speed::Fast, "fast", "Fast")] {
                     button id=(value) name="speed" value=(value) aria-pressed=(speed == now) { (label) }
                 }
             }
-            button #stop formaction={ "/runs/" (run.id) "/stop" } { "Stop" }
+            button #stop formaction={ "stop-" (run.id) } { "Stop" }
         }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn scenarios(app: &App, selection: &Selection) -> Markup {
             div.row #recent {
                 span.sub { "Recent runs" }
                 @for run in runs.iter().rev() {
-                    a.button href={ "/runs/" (run.id) } { (run.request.scenario.name) " " (badge(run.status(&run.record.borrow()))) }
+                    a.button href={ "run-" (run.id) } { (run.request.scenario.name) " " (badge(run.status(&run.record.borrow()))) }
                 }
             }
         }

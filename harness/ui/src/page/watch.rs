@@ -34,6 +34,7 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
         Some(check) if check.has_findings => table(check, selection),
         Some(check) => html! { p.good { (check.lines.concat()) } (errors(check)) },
     };
+    let pause = pause(REFRESH_EVERY, cost.saturating_add(work));
     let content = html! {
         header #heading {
             h1 {
@@ -42,14 +43,14 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
                     (answering.len()) " of " (frame.state.nodes.len()) " nodes answer"
                 }
             }
-            p.sub { "Choose a node, and then a process to trace it. " @if !cluster.may_operate { "This page only observes." } }
+            p.sub { "Refreshed every " (pause.as_secs()) " s. Choose a node, and then a process to trace it. " @if !cluster.may_operate { "This page only observes." } }
         }
         div.columns #now {
             div.stack { (graph::card(&frame, selection)) (beliefs::card(&frame, selection)) }
             div.stack { (card("check", "Health check", &findings)) (inside) }
         }
     };
-    (content, pause(REFRESH_EVERY, cost.saturating_add(work)))
+    (content, pause)
 }
 
 /// The processes and supervisors of a node, and what they have cost.
@@ -80,9 +81,13 @@ async fn inside(cluster: &Attached, node: &str, selection: &Selection) -> (Marku
 }
 
 fn process(cluster: &Attached, name: &str, info: &Response) -> Markup {
+    let json = info.json();
+    let pid = json["rows"][0]["full_pid"].as_str();
+    // A process that was killed has no pid to compare.
+    let action = cluster.last_action.lock().clone().filter(|action| pid.is_none_or(|pid| pid == action.pid));
     html! {
-        @if let Some(pid) = info.json()["rows"][0]["full_pid"].as_str() {
-            form.row #actions method="post" action="/watch" {
+        @if let Some(pid) = pid {
+            form.row #actions method="post" action="watch" {
                 input type="hidden" name="pid" value=(pid);
                 button.primary #trace name="verb" value="trace" { "Trace" }
                 @if cluster.may_operate {
@@ -93,7 +98,7 @@ fn process(cluster: &Attached, name: &str, info: &Response) -> Markup {
             }
         }
         div #action role="status" {
-            @match &*cluster.action.lock() {
+            @match action.as_ref().map(|action| (&action.verb, action.response.get())) {
                 None => {}
                 Some((verb, None)) => p.note { "The " (verb) " is under way…" },
                 Some((verb, Some(response))) => {
@@ -110,7 +115,9 @@ fn process(cluster: &Attached, name: &str, info: &Response) -> Markup {
 fn table(response: &Response, selection: &Selection) -> Markup {
     let table = &response.table;
     let cell = |key: &str, value: &Value| match key {
-        "pid" => html! { a href=(selection.link(|to| to.process = Some(value.to_string()))) { (value) } },
+        "pid" => {
+            html! { a id=(value) href=(selection.link(|to| to.process = Some(value.to_string()))) { (value) } }
+        }
         "problem" => html! { span.badge.bad { (value) } },
         "see" => html! { code { (value) } },
         _ => html! { (value) },

@@ -60,7 +60,7 @@ pub(crate) struct Record {
     pub(crate) recording: Recording,
     /// The seeds that have ended, by outcome.
     pub(crate) outcomes: BTreeMap<String, Vec<u64>>,
-    /// That of the first seed that did not pass, or else of the last one.
+    /// The ending of the first seed that did not pass, or else of the last one.
     pub(crate) ending: Option<Box<Ending>>,
     pub(crate) shrinking: Job,
 }
@@ -166,11 +166,14 @@ impl Run {
                     if self.request.world == World::Sim {
                         self.pace.wait(resumed, simulated, has_event);
                         resumed = Instant::now();
-                        // If the run has ended, so do its updates.
+                        // A write error means that the child has exited.
                         let _ = input.write_all(b"\n");
                     }
                 }
                 Ok(Update::Ended(ending)) => self.record.send_modify(|record| {
+                    if !ending.result.findings.is_empty() {
+                        record.recording.note_failure();
+                    }
                     record
                         .outcomes
                         .entry(ending.result.outcome.clone())
@@ -179,7 +182,7 @@ impl Run {
                     record.ending =
                         record.ending.take().filter(|first| first.result.outcome != "pass").or(Some(ending));
                 }),
-                // The suite's own `main` has printed it.
+                // Not an update: output of the suite's `main`.
                 Err(_) => self.record.send_modify(|record| record.job.append(&line)),
             }
         }

@@ -47,6 +47,11 @@ impl Recording {
         has_event
     }
 
+    /// Some failures are found only at the end of the run. They belong to its last moment.
+    pub(super) fn note_failure(&mut self) {
+        self.failure = self.failure.or_else(|| Some(self.moments.last()?.number));
+    }
+
     /// Keeps evenly spaced moments, and the latest ones with events.
     fn thin_out(&mut self, now: u64, max: u64) {
         let stride = (4 * now / max).next_power_of_two();
@@ -66,5 +71,25 @@ impl Recording {
     pub(crate) fn until(&self, number: Option<u64>) -> &[Moment] {
         &self.moments
             [..self.moments.partition_point(|moment| number.is_none_or(|number| moment.number <= number))]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thinning_always_makes_room_and_keeps_the_lead_up_to_the_failure() {
+        let mut recording = Recording { failure: Some(777), ..Recording::default() };
+        for number in 0..50_000 {
+            if recording.moments.len() >= MOMENTS_MAX {
+                recording.thin_out(number, MOMENTS_MAX as u64);
+                assert!(recording.moments.len() < MOMENTS_MAX * 2 / 3);
+            }
+            recording.moments.push(Moment { number, frame: Frame::default(), events: vec![String::new()] });
+        }
+        for number in (777 - LEAD_UP..=777).chain([0, 49_999]) {
+            assert_eq!(recording.until(Some(number)).last().map(|moment| moment.number), Some(number));
+        }
     }
 }

@@ -9,6 +9,8 @@ use regatta_scenario::exit;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
+use crate::load::allocation::uncounted;
+
 /// Signals that follow the first one this closely belong to it: `timeout` signals the process, and then its group.
 const SAME_INTERRUPTION: Duration = Duration::from_millis(500);
 
@@ -32,8 +34,8 @@ pub(super) fn interruption() -> watch::Receiver<bool> {
             std::process::exit(exit::INTERRUPTED.into());
         });
     };
-    // The thread lives as long as the process.
-    let _ = thread::Builder::new().name("interruption".to_owned()).spawn(listen);
+    // The thread lives as long as the process. On a busy machine it may start during a load.
+    let _ = thread::Builder::new().name("interruption".to_owned()).spawn(|| uncounted(listen));
     stopped
 }
 

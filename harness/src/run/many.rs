@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::options::RunOptions;
 use super::report::RunReport;
 use super::single::run;
+use crate::load::allocation::uncounted;
 
 /// From this many nodes on, a run in real time takes two places. Five nodes, which mostly wait, keep half a
 /// core busy.
@@ -129,7 +130,7 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
         let late = done.clone();
         // It ends with the process, or with the source of interruptions.
         let wait = move || is_late(stop) && late.send(None).is_ok();
-        let _ = thread::Builder::new().name("late runs".to_owned()).spawn(wait);
+        let _ = thread::Builder::new().name("late runs".to_owned()).spawn(|| uncounted(wait));
     }
     loop {
         while go_on
@@ -149,7 +150,7 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
         if running.is_empty() {
             return;
         }
-        let Ok(Some((index, result))) = ended.recv() else { break };
+        let Ok(Some((index, result))) = uncounted(|| ended.recv()) else { break };
         free += jobs[index].weight(places);
         running.remove(&index);
         go_on &= report(Progress::Ended(index, Box::new(result)));

@@ -71,7 +71,8 @@ fn one_more_allocation_for_each_message_is_named_by_the_exact_tier() {
     assert!(first.differences.is_empty(), "two runs of the same build differ: {first:?}");
     let accepted = first.accept(&results, &suite.info.machine).expect("accepted");
     assert_eq!(accepted, Some(results.join("exact/load/cost.json")), "it was measured: {first:?}");
-    assert_eq!(check("").verdict, Verdict::Pass);
+    let again = check("");
+    assert_eq!(again.verdict, Verdict::Pass, "{again:?}");
 
     let dearer = check("args = { work_allocations = 1 }");
     assert_eq!(dearer.verdict, Verdict::Regression, "{dearer:?}");

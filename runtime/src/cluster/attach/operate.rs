@@ -26,8 +26,6 @@ const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 /// How often a draining node checks whether it is idle. The first pause lets peers see that it has left the groups.
 const DRAIN_PAUSE: Duration = Duration::from_millis(500);
 
-pub(super) type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
-
 impl ClusterNode {
     /// Lets operators change the log level, with `log LEVEL` in `regatta attach`. `set` applies it, for example through
     /// a `reload` handle of `tracing-subscriber`.

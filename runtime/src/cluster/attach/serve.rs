@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use prost::Message;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, QueryReply, QueryReplyKind};
+use tracing::level_filters::LevelFilter;
 
-use super::operate::LogHook;
 use super::page::cut;
 use super::processes::Window;
 use crate::attach::{Inspect, StartTrace, Target, VERSION};
@@ -23,6 +23,8 @@ use crate::cluster::core::Core;
 
 /// Queries of one certificate that wait for their answer.
 const PENDING_MAX: usize = 64;
+
+type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
 
 /// A peer that waits for an answer.
 #[derive(Debug)]

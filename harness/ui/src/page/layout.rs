@@ -87,3 +87,8 @@ pub(super) fn start_form(scenario: &Scenario, world: Option<&str>, controls: &Ma
         }
     }
 }
+
+/// Shows what stands between backticks as code.
+pub(super) fn prose(text: &str) -> Markup {
+    html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 0 { (part) } @else { code { (part) } } } }
+}

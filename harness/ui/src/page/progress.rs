@@ -44,7 +44,8 @@ fn written(scenario: &Scenario, line: usize, key: &str) -> String {
     let mut table = rest.next().into_iter().chain(rest.take_while(|text| !text.starts_with("[[")));
     let value =
         table.find_map(|text| text.strip_prefix(key)?.trim_start().strip_prefix('=')?.split(" # ").next());
-    format!("{key} {}", value.unwrap_or_default().trim().trim_matches('"'))
+    let value = value.unwrap_or_default().trim().trim_matches('"');
+    format!("{key} {}", if value.is_empty() { "…" } else { value })
 }
 
 pub(super) fn events(moments: &[Moment], selection: &Selection) -> Markup {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use regatta_scenario::World;
 
-use super::layout::{Selection, badge, card, start_form};
+use super::layout::{Selection, badge, card, prose, start_form};
 use super::{beliefs, curves, failure, graph, progress};
 use crate::run::{Moment, Record, Run, RunRequest, Speed};
 
@@ -24,7 +24,7 @@ pub(crate) fn run(run: &Run, record: &Record, selection: &Selection) -> Markup {
         header.row #heading {
             div {
                 h1 { (scenario.full_title()) " " span #status role="status" { (badge(run.status(record))) } " " span.badge.muted { (world) ", seed " (seeds) } }
-                p.sub { (scenario.about) }
+                p.sub { (prose(&scenario.about)) }
             }
             (controls(run, record, &seeds))
         }

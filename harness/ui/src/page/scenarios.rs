@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use regatta_scenario::Scenario;
 
-use super::layout::{Selection, badge, start_form};
+use super::layout::{Selection, badge, prose, start_form};
 use crate::app::App;
 use crate::catalog::{self, LastResult};
 
@@ -59,7 +59,7 @@ fn item(scenario: &Scenario, last: Option<LastResult>, selection: &Selection) ->
                 strong { (title) }
                 @for tag in &scenario.tags { " " a.badge href=(selection.link(|to| to.filter = Some(tag.clone()))) { (tag) } }
                 @for world in &scenario.worlds { " " span.badge.muted { (world) } }
-                p.note { (scenario.about) }
+                p.note { (prose(&scenario.about)) }
             }
             span {
                 @if let Some(LastResult { outcome, world, seed }) = last {

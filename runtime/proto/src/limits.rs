@@ -46,8 +46,13 @@ const SHORT_ANSWER_BYTES: usize = 32 + SHORT_REASON_BYTES;
 
 /// How many times a process is a member of one group, as other nodes see it.
 pub const GROUP_JOINS_MAX: u32 = 1_024;
-/// Replies to other peers' calls at which a connection is closed.
-pub const FORGED_REPLIES_MAX: u32 = 3;
+/// Forgeries at which a connection is closed: replies to other peers' calls, and withdrawals of their names.
+pub const FORGERIES_MAX: u32 = 3;
+/// Bytes of skipped frames that a peer may send beyond [`SKIPPED_BYTES_PER_SIGNAL`]. More are padding, and close the
+/// connection.
+pub const SKIPPED_BYTES_MAX: u64 = 1024 * 1024;
+/// Bytes of skipped frames that may accompany each signal, on average.
+pub const SKIPPED_BYTES_PER_SIGNAL: u64 = 256;
 
 /// Members of the full mesh that only one peer's gossip stands for. A peer that reports more is disconnected.
 pub const UNVERIFIED_PER_PEER_MAX: usize = 1_024;
@@ -69,7 +74,8 @@ pub struct Limits {
     pub message_bytes_max: usize,
     /// Unfinished large bodies and the frames held behind them, per peer. Default 32 MiB.
     pub reassembly_bytes_max: usize,
-    /// How long a peer with unfinished large bodies may send no signal data at all. Default 30 s.
+    /// How long a peer with unfinished large bodies may send no signal data at all. Then their streams are reset,
+    /// or the connection is closed if a message would be lost. Default 30 s.
     pub reassembly_timeout: Duration,
     /// Memory for all peers together: reassembly, links and monitors, control streams, names of clients, and
     /// queues above their high-water marks. Above it, the certificate that holds the most loses its largest

@@ -63,7 +63,16 @@ impl ClusterNode {
             ("regatta_false_suspicions_total", node.false_suspicions, "Suspicions that proved wrong"),
             ("regatta_nodes_down_total", node.nodes_down, "Nodes that were found to be down"),
             ("regatta_signals_received_total", node.signals_received, "Signals received from peers"),
-            ("regatta_replies_forged_total", node.replies_forged, "Replies that another peer owed"),
+            (
+                "regatta_forgeries_total",
+                node.forgeries,
+                "Replies and withdrawals sent in another node's place",
+            ),
+            (
+                "regatta_streams_reset_total",
+                node.streams_reset,
+                "Large bodies that were not finished in time",
+            ),
             (
                 "regatta_signals_dropped_total",
                 node.signals_dropped,

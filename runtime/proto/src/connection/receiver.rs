@@ -33,6 +33,8 @@ pub(crate) enum ReceiveError {
     Twice(u64),
     #[error("large body {id} has {got} of {announced} bytes")]
     Length { id: u64, announced: u64, got: u64 },
+    #[error("large body {0} was not finished in time")]
+    Abandoned(u64),
     #[error("a message of {len} bytes exceeds the limit of {max}")]
     Message { len: u64, max: usize },
     #[error("bodies and frames held for the peer exceed the limit of {max} bytes")]
@@ -50,7 +52,14 @@ pub(crate) enum ReceiveError {
 impl ReceiveError {
     /// Whether the peer exceeded a limit, rather than violated the format.
     pub(crate) fn is_limit(&self) -> bool {
-        matches!(self, Self::TooLong(_) | Self::Message { .. } | Self::Held { .. } | Self::PendingAcks { .. })
+        matches!(
+            self,
+            Self::TooLong(_)
+                | Self::Abandoned(_)
+                | Self::Message { .. }
+                | Self::Held { .. }
+                | Self::PendingAcks { .. }
+        )
     }
 }
 
@@ -104,6 +113,8 @@ pub(crate) struct Receiver {
     whole: FxHashMap<u64, Bytes>,
     /// The sender that waits for each body.
     expected: FxHashMap<u64, u64>,
+    /// The highest number of an abandoned body. No sender may wait for one up to it.
+    abandoned: Option<u64>,
     /// Held frames by sender. The first one is the stub of the body that the sender waits for.
     held: FxHashMap<u64, HeldFrames>,
     /// Memory for unfinished bodies, complete ones without a stub, and held frames.
@@ -121,6 +132,7 @@ impl Receiver {
             fenced: 0,
             whole: FxHashMap::default(),
             expected: FxHashMap::default(),
+            abandoned: None,
             held: FxHashMap::default(),
             held_bytes: 0,
             held_bytes_max,
@@ -258,6 +270,12 @@ impl Receiver {
         }
     }
 
+    /// Gives up an unfinished large body. Its stub is an error from now on.
+    pub(crate) fn abandon(&mut self, id: u64, len: u64) {
+        self.held_bytes -= body_bytes(len as usize);
+        self.abandoned = self.abandoned.max(Some(id));
+    }
+
     fn preface(&mut self, start: &[u8]) -> Result<Option<(Stream, usize)>, ReceiveError> {
         match start {
             [STREAM_LANE, lane, ..] => {
@@ -326,6 +344,9 @@ impl Receiver {
 
     /// Holds the frames of a sender until body `bulk` is complete.
     fn wait(&mut self, queue: HeldFrames, from: u64, bulk: u64) -> Result<(), ReceiveError> {
+        if Some(bulk) <= self.abandoned {
+            return Err(ReceiveError::Abandoned(bulk));
+        }
         if self.expected.insert(bulk, from).is_some() {
             return Err(ReceiveError::Twice(bulk));
         }

@@ -283,7 +283,13 @@ impl Sender {
         self.streams_exhausted = false;
     }
 
-    /// Handles the end of a stream: the peer has received all of it, or has stopped it.
+    /// Whether the stream is a lane, or carries a large body that the peer has not acknowledged.
+    pub(crate) fn is_ordered(&self, stream: StreamId) -> bool {
+        self.streams.contains_key(&stream)
+            || self.lanes.iter().any(|lane| lane.writer.stream() == Some(stream))
+    }
+
+    /// Handles the end of a stream that the peer has received completely.
     pub(crate) fn finished(&mut self, stream: StreamId) {
         if let Some(bulk) = self.streams.remove(&stream) {
             self.in_flight_bytes -= bulk.len;

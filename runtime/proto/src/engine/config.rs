@@ -83,8 +83,10 @@ pub struct NodeStats {
     pub datagrams_dropped: u64,
     /// Signals delivered to the host.
     pub signals_received: u64,
-    /// Replies and `Down`s that were ignored because another peer owed them.
-    pub replies_forged: u64,
+    /// Replies, `Down`s and withdrawals of names that were ignored because only another node could send them.
+    pub forgeries: u64,
+    /// Streams of large bodies that were reset after `reassembly_timeout`.
+    pub streams_reset: u64,
     /// UDP datagrams sent, on all connections so far.
     pub datagrams_sent: u64,
     /// UDP datagrams received.

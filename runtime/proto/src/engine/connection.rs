@@ -116,8 +116,10 @@ pub(crate) struct PeerConnection {
     /// Queries that wait for a stream: the call and the encoded query.
     pub(crate) queued_queries: VecDeque<(u64, Bytes)>,
     pub(crate) watches: Watches,
-    /// Replies of the peer to calls that went to other peers.
-    pub(crate) replies_forged: u32,
+    /// Replies and withdrawals that the peer has sent in another node's place.
+    pub(crate) forgeries: u32,
+    /// Bytes of skipped frames beyond the allowance of the peer's signals.
+    pub(crate) skipped_bytes: u64,
     /// What the connection counts towards [`Limits::held_bytes_max`].
     pub(crate) held_bytes: usize,
     /// The peer's names and memberships, if it is a client.
@@ -185,7 +187,8 @@ impl PeerConnection {
             writing: BTreeSet::new(),
             queued_queries: VecDeque::new(),
             watches: Watches::default(),
-            replies_forged: 0,
+            forgeries: 0,
+            skipped_bytes: 0,
             held_bytes: 0,
             client_claims: 0,
             streams_idle: Duration::ZERO,

@@ -10,6 +10,7 @@ use super::connection::{PeerConnection, Phase, Stop};
 use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
+use crate::connection::close::CloseReason;
 use crate::host::{CallError, ConnectError, Event, Host};
 use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX};
 
@@ -281,7 +282,15 @@ impl Engine {
                 connection.sender.writable(id);
                 Ok(())
             }
-            Quic::Stream(StreamEvent::Finished { id } | StreamEvent::Stopped { id, .. }) => {
+            Quic::Stream(StreamEvent::Stopped { id, .. }) if connection.sender.is_ordered(id) => {
+                Err(CloseReason::protocol("the peer stopped a stream of signals").into())
+            }
+            Quic::Stream(StreamEvent::Stopped { id, .. }) => {
+                // The next write discards the rest.
+                connection.sender.writable(id);
+                Ok(())
+            }
+            Quic::Stream(StreamEvent::Finished { id }) => {
                 connection.sender.finished(id);
                 Ok(())
             }

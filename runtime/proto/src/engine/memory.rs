@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use quinn_proto::VarInt;
+
 use super::connection::{PeerConnection, Phase};
 use super::state::Engine;
 use crate::connection::close::{CloseCode, CloseReason};
+use crate::connection::receiver::Stream;
 use crate::host::Host;
 
 /// Memory for a link or monitor, in the engine and in the process.
@@ -19,6 +22,9 @@ impl Engine {
     /// # Errors
     /// The peer does not read the answers that it causes, or does not finish its large bodies.
     pub(super) fn count_held(&mut self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
+        if connection.receiver.held_bytes() > 0 && connection.streams_idle > self.limits.reassembly_timeout {
+            self.reset_bodies(connection)?;
+        }
         let (limits, sender) = (&self.limits, &connection.sender);
         let held = connection.receiver.held_bytes()
             + connection.watches.len() * WATCH_BYTES
@@ -32,8 +38,27 @@ impl Engine {
             let detail = format!("{answers} bytes of unread answers exceed the limit of {max}");
             return Err(CloseReason::new(CloseCode::Limit, detail));
         }
-        let max = limits.reassembly_timeout;
-        if connection.receiver.held_bytes() > 0 && connection.streams_idle > max {
+        Ok(())
+    }
+
+    /// Resets the streams of unfinished large bodies, because their time is up.
+    ///
+    /// # Errors
+    /// The peer has begun a message that cannot be completed. Only the end of a connection may lose messages.
+    #[cold]
+    fn reset_bodies(&mut self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
+        let mut ids: Vec<_> = connection.streams.keys().copied().collect();
+        ids.sort_unstable();
+        for stream in ids {
+            let Stream::Bulk { id, len, .. } = connection.streams[&stream] else { continue };
+            connection.streams.remove(&stream);
+            connection.receiver.abandon(id, len);
+            // Fails only on a stream that has ended.
+            let _ = connection.quic.recv_stream(stream).stop(VarInt::from_u32(CloseCode::Limit as u32));
+            self.stats.streams_reset += 1;
+        }
+        if connection.receiver.held_bytes() > 0 {
+            let max = self.limits.reassembly_timeout;
             let detail =
                 format!("a body made no progress for {:?}; the limit is {max:?}", connection.streams_idle);
             return Err(CloseReason::new(CloseCode::Limit, detail));

@@ -243,6 +243,10 @@ impl Engine {
         names: control::Names,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
+        let forged = self.names.forged_withdrawals(connection.peer_id(), &names);
+        if forged > 0 {
+            self.count_forgeries(connection, forged, "a withdrawal of another node's name")?;
+        }
         let peer = connection.peer_id();
         let (version, is_last) = (names.version, !names.more);
         check_numbers(&names)?;

@@ -16,7 +16,7 @@ use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::receiver::{Ready, ReceiveError, Stream};
 use crate::host::{CallOutcome, Event, Host, PeerConnectionId};
 use crate::id::{NodeId, Pid};
-use crate::limits::{FORGED_REPLIES_MAX, MTU_MAX, PENDING_ACKS_MAX};
+use crate::limits::{FORGERIES_MAX, MTU_MAX, PENDING_ACKS_MAX, SKIPPED_BYTES_MAX, SKIPPED_BYTES_PER_SIGNAL};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
@@ -74,6 +74,7 @@ impl Engine {
             signals: 0,
             others: &self.connections,
             forged: 0,
+            skipped_bytes: connection.skipped_bytes,
         };
         let mut receive = connection.quic.recv_stream(id);
         let Ok(mut chunks) = receive.read(true) else {
@@ -119,18 +120,47 @@ impl Engine {
             }
             (result, _) => result.map(|_| ()),
         };
-        self.stats.signals_received += inbox.signals;
+        let Inbox { signals, forged, skipped_bytes, .. } = inbox;
+        self.stats.signals_received += signals;
         result?;
-        if inbox.forged > 0 {
-            self.stats.replies_forged += u64::from(inbox.forged);
-            connection.replies_forged += inbox.forged;
-            if connection.replies_forged >= FORGED_REPLIES_MAX {
-                let detail = format!("{} replies to calls of other peers", connection.replies_forged);
-                return Err(CloseReason::protocol(detail).into());
-            }
+        if forged > 0 {
+            self.count_forgeries(connection, forged, "a reply to another peer's call")?;
+        }
+        if skipped_bytes > 0 {
+            connection.skipped_bytes = check_skipped(skipped_bytes, signals)?;
         }
         Ok(connection.check_watches(&self.limits)?)
     }
+
+    /// Counts what a peer has sent in another node's place.
+    ///
+    /// # Errors
+    /// It has reached [`FORGERIES_MAX`].
+    #[cold]
+    pub(super) fn count_forgeries(
+        &mut self,
+        connection: &mut PeerConnection,
+        count: u32,
+        what: &str,
+    ) -> Result<(), CloseReason> {
+        self.stats.forgeries += u64::from(count);
+        connection.forgeries += count;
+        match connection.forgeries {
+            ..FORGERIES_MAX => Ok(()),
+            all => Err(CloseReason::protocol(format_args!("{all} forgeries; the last was {what}"))),
+        }
+    }
+}
+
+/// Returns the skipped bytes beyond the allowance of `signals`, if they are within their limit.
+#[cold]
+fn check_skipped(bytes: u64, signals: u64) -> Result<u64, CloseReason> {
+    let excess = bytes.saturating_sub(signals * SKIPPED_BYTES_PER_SIGNAL);
+    if excess > SKIPPED_BYTES_MAX {
+        let detail = format!("{excess} bytes of padding exceed the limit of {SKIPPED_BYTES_MAX}");
+        return Err(CloseReason::new(CloseCode::Limit, detail));
+    }
+    Ok(excess)
 }
 
 fn refusal(error: &ReceiveError) -> CloseReason {
@@ -152,6 +182,7 @@ struct Inbox<'a, H> {
     others: &'a [Option<Box<PeerConnection>>],
     /// Replies that another peer owes. Late replies, which honest peers send too, are owed by none.
     forged: u32,
+    skipped_bytes: u64,
 }
 
 impl<H: Host> Inbox<'_, H> {
@@ -189,7 +220,7 @@ impl<H: Host> Inbox<'_, H> {
                     self.forged += u32::from(self.calls.contains(call));
                 }
             }
-            FrameBody::Skipped => {}
+            FrameBody::Skipped => self.skipped_bytes += frame.len() as u64,
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quinn_proto::Dir;
+use quinn_proto::{Dir, Side, StreamId};
 use regatta::{ExitReason, Limits, Pid};
 use regatta_proto::limits::{BIDI_STREAMS, SHORT_REASON_BYTES};
 
@@ -21,9 +21,9 @@ fn monitors(round: u32, target: u64) -> Vec<u8> {
     frames.concat()
 }
 
-/// 250 messages of one byte, each in a large packet.
-fn padded_messages(to: Pid) -> Vec<u8> {
-    [frame(MESSAGE, &[1, to.serial()], b"!"), frame(PADDING, &[2, 0], &[0; 4_000])].concat().repeat(250)
+/// 250 messages of one byte, each in a packet that a frame of kind `filler` makes large.
+fn padded_messages(to: Pid, filler: u8) -> Vec<u8> {
+    [frame(MESSAGE, &[1, to.serial()], b"!"), frame(filler, &[2, 1 << 40], &[0; 4_000])].concat().repeat(250)
 }
 
 fn mailbox_depth(cluster: &Cluster) -> u64 {
@@ -74,9 +74,23 @@ async fn unread_answers_close_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn padded_messages_close_the_connection() {
+    let mut cluster = Cluster::new().await;
+    let to = cluster.leader.serial();
+    let extended =
+        [frame(PADDING, &[1, to], &[0; 200]), frame(MESSAGE, &[1, to], b"!")].concat().repeat(1_000);
+    cluster.flood(10, |_, raw| raw.lane(&extended)).await;
+    cluster.assert_unharmed(None).await;
+
+    let padded = padded_messages(cluster.leader, PADDING);
+    cluster.flood(1_000, |_, raw| raw.lane(&padded)).await;
+    cluster.assert_unharmed(Some("bytes of padding exceed the limit of 1048576")).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn small_messages_in_a_long_mailbox_do_not_hold_their_packets() {
     let mut cluster = Cluster::new().await;
-    let messages = padded_messages(cluster.leader);
+    let messages = padded_messages(cluster.leader, MESSAGE);
     cluster.flood(80, |_, raw| raw.lane(&messages)).await;
     cluster.assert_unharmed(None).await;
     assert_eq!(mailbox_depth(&cluster), 20_000);
@@ -85,7 +99,7 @@ async fn small_messages_in_a_long_mailbox_do_not_hold_their_packets() {
 #[tokio::test(start_paused = true)]
 async fn frames_behind_a_missing_body_do_not_hold_their_packets_and_time_out() {
     let mut cluster = Cluster::new().await;
-    let messages = padded_messages(cluster.leader);
+    let messages = padded_messages(cluster.leader, MESSAGE);
     cluster.attack("a", |raw| raw.lane(&frame(BULK, &[1, 1, 0, 100_000], &[])));
     cluster.flood(80, |_, raw| raw.lane(&messages)).await;
     cluster.run_for(Limits::default().reassembly_timeout).await;
@@ -134,9 +148,11 @@ async fn empty_bodies_close_the_connection() {
 #[tokio::test(start_paused = true)]
 async fn half_sent_streams_are_limited_in_number_and_time() {
     let mut cluster = Cluster::new().await;
+    let mut bodies = Vec::new();
     cluster.attack("a", |raw| {
         for number in 0..100 {
             let stream = begin_body(raw, number, 100_000);
+            bodies.push(stream);
             raw.quic().send_stream(stream).write(&[0; 50_000]).expect("it is open");
         }
         let mut streams = 1;
@@ -147,9 +163,28 @@ async fn half_sent_streams_are_limited_in_number_and_time() {
         assert_eq!(streams, BIDI_STREAMS);
     });
     cluster.run_for(Limits::default().reassembly_timeout - SOON - 100 * STEP).await;
-    cluster.assert_unharmed(None).await;
-    cluster.assert_unharmed(Some("(0x15): a body made no progress")).await;
+    for code in [None, Some(0x15u32.into())] {
+        cluster.assert_unharmed(None).await;
+        for body in &bodies {
+            assert_eq!(cluster.attack("a", |raw| raw.quic().send_stream(*body).stopped()), Ok(code));
+        }
+    }
+    assert_eq!(cluster.a.stats().streams_reset, 100);
     assert!(allocator::peak_mib() <= 32);
+
+    // The message of such a body would be missing from its sender's order.
+    cluster.attack("a", |raw| raw.lane(&frame(BULK, &[1, 1, 7, 100_000], &[])));
+    cluster.assert_unharmed(Some("(0x15): large body 7 was not finished in time")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_lane_closes_the_connection_instead_of_losing_signals() {
+    let mut cluster = Cluster::new().await;
+    cluster.attack("a", |raw| raw.lane(&frame(MONITOR, &[1, 1 << 40, 1], &[])));
+    cluster.run_for(5 * STEP).await;
+    let lane = StreamId::new(Side::Server, Dir::Uni, 0);
+    cluster.attack("a", |raw| raw.quic().recv_stream(lane).stop(0u32.into())).expect("the `Down` came on it");
+    cluster.assert_unharmed(Some("(0x14): the peer stopped a stream of signals")).await;
 }
 
 #[tokio::test(start_paused = true)]

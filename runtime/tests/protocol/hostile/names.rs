@@ -7,7 +7,7 @@ use regatta_proto::wire::control::{
     Ballot, Ballots, Claim, ControlBody, GroupMembership, Names, Verdict, Vote, Votes,
 };
 
-use super::cluster::{Cluster, STEP};
+use super::cluster::{ATTACKER, Cluster, STEP};
 use crate::protocol::world::{SOON, ca, certified, connect, ends, engine, issue, mesh, owner};
 
 fn memberships(processes: u64, count: u32) -> ControlBody {
@@ -68,6 +68,30 @@ async fn a_confirmed_name_is_neither_taken_without_votes_nor_withdrawn_by_anothe
         });
     }
     cluster.assert_unharmed(None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn withdrawals_of_another_nodes_name_are_counted_and_the_third_closes_the_connection() {
+    let withdraw =
+        |version| ControlBody::Names(Names { withdrawn: vec!["leader".into()], version, ..Names::default() });
+    let mut cluster = Cluster::new().await;
+    // Two versions are a claim of the sender, and its withdrawal.
+    for (version, forgeries) in [(2, 0), (1, 1), (0, 2)] {
+        cluster.attack("b", |raw| raw.control(withdraw(version)));
+        cluster.assert_unharmed(None).await;
+        assert_eq!(cluster.b.stats().forgeries, forgeries);
+    }
+    cluster.attack("b", |raw| raw.control(withdraw(1)));
+    cluster.assert_unharmed(Some("(0x14): 3 forgeries; the last was a withdrawal")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_is_always_for_a_process_of_its_sender() {
+    let mut cluster = Cluster::new().await;
+    let serial = cluster.leader.serial();
+    cluster.attack("b", |raw| raw.control(claim("free", serial, 0)));
+    cluster.run_for(STEP).await;
+    assert_eq!(cluster.b.whereis_global_pid("free").map(|pid| pid.incarnation().raw()), Some(ATTACKER));
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,7 +39,7 @@ fn forged_replies_are_ignored_and_the_third_closes_the_connection() {
     assert!(!is_refused(&mut mesh, &frame(REPLY, &[2, 1, 5], b"\0forged")));
     assert!(!is_refused(&mut mesh, &frame(DOWN, &[2, 1, 5], &[0; 3])));
     assert!(is_refused(&mut mesh, &frame(ACK, &[0, 0, 6], &[0])));
-    assert_eq!(mesh.nodes[0].engine.stats().replies_forged, 3);
+    assert_eq!(mesh.nodes[0].engine.stats().forgeries, 3);
 
     let (caller, reply) =
         (pid(&mesh, 0, 1), Signal::Reply { reference: reference(5), result: Ok("real".into()) });

@@ -86,6 +86,8 @@ pub(super) struct OwnerState {
     /// Version of the owner's claims; 0 until the copy is complete.
     pub(super) version: u64,
     pub(super) digest: u64,
+    /// A recent version with its digest, as the owner has announced them.
+    pub(super) announced: (u64, u64),
     pub(super) claims: usize,
     /// Claims to names; `claims` also counts each join of a group.
     pub(super) names: usize,
@@ -116,6 +118,7 @@ impl OwnerState {
             id,
             version: 0,
             digest: 0,
+            announced: (0, 0),
             claims: 0,
             names: 0,
             index: Vec::new(),

@@ -33,6 +33,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
+mod tests_forgery;
+#[cfg(test)]
 mod tests_groups;
 
 pub(crate) use self::change::{Change, TooMany};

@@ -34,6 +34,30 @@ impl Names {
         self.number(peer).map_or(0, |number| self.owner_state(number).claims)
     }
 
+    /// How many names of other nodes an update withdraws that its sender cannot have claimed.
+    ///
+    /// An honest node may withdraw a claim that it never announced, such as one that lost at once. But each claim
+    /// and each withdrawal raises its version, so its update has versions to spare.
+    pub(crate) fn forged_withdrawals(&self, peer: &NodeId, update: &control::Names) -> u32 {
+        let number = self.number(peer);
+        let claimed = update.withdrawn.iter().filter_map(|name| self.claims.get(name.as_str()));
+        let foreign = claimed
+            .filter(|claimants| claimants.all().iter().all(|entry| Some(entry.owner) != number))
+            .count();
+        // The pages of a full transfer contain no withdrawals.
+        if update.all {
+            return foreign as u32;
+        }
+        // Only a complete copy shows that the claims were not made before `base`.
+        let state = number.map(|number| self.owner_state(number));
+        let is_complete =
+            update.base == 0 || state.is_some_and(|state| state.announced == (update.base, state.digest));
+        let listed = update.claimed.len() + update.withdrawn.len() + update.memberships.len();
+        let changes = if is_complete { listed + foreign } else { listed };
+        let versions = update.version.saturating_sub(update.base);
+        (changes as u64).saturating_sub(versions).min(foreign as u64) as u32
+    }
+
     /// Applies an update, or a page of a full transfer, from the owner.
     pub(crate) fn handle_update(
         &mut self,
@@ -44,6 +68,9 @@ impl Names {
         let mut changes = Vec::new();
         let number = self.number_or_add(peer, &mut changes);
         let state = self.owner_state_mut(number);
+        if message.digest != 0 {
+            state.announced = (message.version, message.digest);
+        }
         let everything = message.all;
         if everything && (message.first || !state.is_syncing) {
             state.is_syncing = true;
@@ -126,6 +153,7 @@ impl Names {
         }
         let number = self.number_or_add(peer, changes);
         let state = self.owner_state_mut(number);
+        state.announced = (version, digest);
         let wrong = state.version < version
             || state.version == version && state.differs(digest)
             || state.omitted == Omitted::ForNow;

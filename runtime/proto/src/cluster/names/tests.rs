@@ -7,14 +7,14 @@ use crate::wire::control;
 use proptest::prelude::*;
 use std::collections::VecDeque;
 
-const POLICY: ConflictPolicy = ConflictPolicy::NotifyLoser;
+pub(super) const POLICY: ConflictPolicy = ConflictPolicy::NotifyLoser;
 
-fn node(name: &str) -> NodeId {
+pub(super) fn node(name: &str) -> NodeId {
     let incarnation = Incarnation::from_raw(name.bytes().map(u64::from).sum());
     NodeId { name: NodeName::new(name).unwrap(), incarnation }
 }
 
-fn name(text: &str) -> Name {
+pub(super) fn name(text: &str) -> Name {
     Name::new(text).unwrap()
 }
 

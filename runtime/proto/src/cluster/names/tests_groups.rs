@@ -1,20 +1,12 @@
 use super::change::TooMany;
 use super::table::OWN;
+use super::tests::{name, node};
 use super::*;
-use crate::id::{Incarnation, Name, NodeId, NodeName, Pid};
+use crate::id::Pid;
 use crate::registry::ConflictPolicy;
 use crate::wire::control;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-
-fn node(name: &str) -> NodeId {
-    let incarnation = Incarnation::from_raw(name.bytes().map(u64::from).sum());
-    NodeId { name: NodeName::new(name).unwrap(), incarnation }
-}
-
-fn name(text: &str) -> Name {
-    Name::new(text).unwrap()
-}
 
 /// Sends `to` everything that its copy of `from` lacks, and returns the changes.
 fn catch_up(from: &Names, to: &mut Names) -> Vec<Change> {

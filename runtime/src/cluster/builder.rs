@@ -1,5 +1,6 @@
 //! Configures and starts a node.
 
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
 use rustls::{KeyLog, NoKeyLog};
 use tokio::runtime::Handle;
-use tracing::Instrument as _;
+use tracing::{Instrument as _, Span};
 
 use super::access::{Acl, AuditLog, read_acl};
 use super::core::Core;
@@ -255,7 +256,35 @@ impl ClusterNodeBuilder {
     ///
     /// # Errors
     /// [`BindError`]. The node was not started.
-    pub fn start(mut self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
+    pub fn start(self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
+        let (spin, goodbye, fallback_driver) = (self.spin, self.goodbye, self.fallback_driver);
+        let (addr, may_fragment) = (socket.local_addr(), socket.may_fragment());
+        let start_driver = move |core: &Arc<Core>, tokio: &Handle, span: &Span| {
+            let runtime = &core.runtime;
+            let has_one_worker = tokio.metrics().num_workers() == 1;
+            let spin = spin.unwrap_or(if has_one_worker { SPIN } else { Duration::ZERO });
+            let own_spin = if has_one_worker { spin } else { Duration::ZERO };
+            let driver = Driver::new(DrivenNode(core.clone()), socket, own_spin, runtime.clock().clone());
+            let mut driver = driver.goodbye(goodbye);
+            if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
+                driver = span.in_scope(|| driver.with_spinner(spin)).map_err(BindError::Thread)?;
+            }
+            if fallback_driver.unwrap_or(runtime.is_on_tokio()) {
+                driver = driver.with_fallback().map_err(BindError::Thread)?;
+            }
+            runtime.run(driver.instrument(span.clone()));
+            Ok(())
+        };
+        self.start_node(addr, may_fragment, Box::new(start_driver))
+    }
+
+    /// The part of [`start`](Self::start) that does not depend on the socket's type, and is compiled only once.
+    fn start_node(
+        mut self,
+        addr: io::Result<SocketAddr>,
+        may_fragment: bool,
+        start_driver: StartDriver,
+    ) -> Result<ClusterNode, BindError> {
         let (asked, max) = (self.limits.message_bytes_max, MESSAGE_BYTES_CEILING);
         if asked > max {
             return Err(BindError::MessageBytes { asked, max });
@@ -270,7 +299,7 @@ impl ClusterNodeBuilder {
         self.identity
             .check(SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us()))?;
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
-        let addr = socket.local_addr().map_err(|source| BindError::Address { addr: unknown, source })?;
+        let addr = addr.map_err(|source| BindError::Address { addr: unknown, source })?;
         self.complete_addresses(addr)?;
 
         let Self { runtime, identity, entropy, .. } = self;
@@ -288,7 +317,7 @@ impl ClusterNodeBuilder {
             limits: self.limits,
             endpoint: trust::endpoint_config(&identity, &id.name, entropy),
             credentials: Box::new(credentials.clone()),
-            may_discover_mtu: !socket.may_fragment(),
+            may_discover_mtu: !may_fragment,
         });
         let core = Core::new(id, runtime.clone(), engine, addr, advertised, credentials, self.audit);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
@@ -309,18 +338,7 @@ impl ClusterNodeBuilder {
         }
 
         let span = tracing::debug_span!("node", name = %core.id.name, incarnation = %core.id.incarnation);
-        let has_one_worker = tokio.metrics().num_workers() == 1;
-        let spin = self.spin.unwrap_or(if has_one_worker { SPIN } else { Duration::ZERO });
-        let own_spin = if has_one_worker { spin } else { Duration::ZERO };
-        let driver = Driver::new(DrivenNode(core.clone()), socket, own_spin, runtime.clock().clone());
-        let mut driver = driver.goodbye(self.goodbye);
-        if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
-            driver = span.in_scope(|| driver.with_spinner(spin)).map_err(BindError::Thread)?;
-        }
-        if self.fallback_driver.unwrap_or(runtime.is_on_tokio()) {
-            driver = driver.with_fallback().map_err(BindError::Thread)?;
-        }
-        runtime.run(driver.instrument(span.clone()));
+        start_driver(&core, &tokio, &span)?;
         if let Some(folder) = folder {
             runtime.run(reload::watch_identity(&core, folder).instrument(span.clone()));
         }
@@ -370,6 +388,9 @@ impl ClusterNodeBuilder {
         Ok(())
     }
 }
+
+/// Starts the network loop of a node.
+type StartDriver = Box<dyn FnOnce(&Arc<Core>, &Handle, &Span) -> Result<(), BindError>>;
 
 /// A discovery with a `Debug`, for the builder.
 #[derive(Clone)]

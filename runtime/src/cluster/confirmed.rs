@@ -170,7 +170,7 @@ impl Core {
         let (done, outcome) = oneshot::channel();
         self.confirms.lock().insert(call, done);
         let mut attempt = Attempting { core: self, call, name: &name, pid, confirmed: false };
-        let wish = ConfirmRequest {
+        let request = ConfirmRequest {
             call,
             name: name.clone(),
             serial: pid.serial(),
@@ -181,7 +181,7 @@ impl Core {
             },
             deadline: deadline.unwrap_or(self.call_timeout),
         };
-        self.with_engine(|now, engine, host| engine.confirm(now, wish, host));
+        self.confirm(request);
         // If the process has ended by now, that may have been handled before there was an attempt to
         // withdraw.
         if !self.runtime.is_alive(pid) {
@@ -190,6 +190,10 @@ impl Core {
         let token = outcome.await.unwrap_or(Err(regatta_proto::registry::ConfirmError::Shutdown))?;
         attempt.confirmed = true;
         Ok(token)
+    }
+
+    fn confirm(&self, request: ConfirmRequest) {
+        self.with_engine(|now, engine, host| engine.confirm(now, request, host));
     }
 
     /// A majority no longer confirms a name of a local process. The engine has withdrawn the claim already.

@@ -199,6 +199,8 @@ impl Core {
     }
 
     /// Calls `act` with the engine, does the resulting work, and wakes the loop to send what came of it.
+    ///
+    /// Do not call it from a generic or `async` function: each crate that uses one would compile the engine again.
     pub(crate) fn with_engine<T>(&self, act: impl FnOnce(Instant, &mut Engine, &mut NodeHost<'_>) -> T) -> T {
         let mut engine = self.engine.lock();
         let (result, work) = self.drive(self.runtime.clock().now(), &mut engine, act);

@@ -52,7 +52,8 @@ impl Shrink {
             files::project().join(REPORTED).join(format!("{name}-{seed}.toml"))
         });
         if out.exists() {
-            let message = format!("`{}` is there already; name another one with --out", name_text(&out));
+            let message =
+                format!("`{}` is there already; delete it, or name another file with --out", name_text(&out));
             return Err(Failure::usage(message));
         }
         Failure::unless_writable(&out)?;

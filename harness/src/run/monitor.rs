@@ -91,7 +91,12 @@ impl Monitor {
     }
 
     /// Observes the cluster whenever it changes.
-    pub(super) async fn watch(&self) {
+    pub(super) async fn watch(self: Arc<Self>) {
+        let this = self.clone();
+        let refresh = Arc::new(move || this.state.lock().frame.refresh(&this.session));
+        if self.session.options.live.is_some() {
+            self.session.cluster.between_tasks(Arc::downgrade(&refresh) as _);
+        }
         let mut changes = self.session.shared.changes();
         let real = self.session.cluster.context().settings.poll_every;
         let every = if self.session.world == World::Sim { EVERY_SIM } else { real };

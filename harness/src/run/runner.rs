@@ -59,8 +59,7 @@ impl ScenarioRunner {
         let waits =
             options.breakpoint.is_some() || options.turns.is_some() && self.session.world != World::Sim;
         let within = if waits { TIMEOUT_INTERACTIVE } else { scenario.timeout };
-        let monitor = self.monitor.clone();
-        let observing = self.session.cluster.spawn(async move { monitor.watch().await });
+        let observing = self.session.cluster.spawn(self.monitor.clone().watch());
         let nemeses: Vec<Task<()>> = (0..scenario.nemeses.len())
             .map(|index| self.session.cluster.spawn(self.injector.clone().nemesis(index)))
             .collect();

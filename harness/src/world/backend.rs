@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures_util::future::{BoxFuture, ready};
 use regatta::{Identity, Pid};
@@ -33,6 +33,9 @@ pub(crate) struct NodeLaunch {
     pub(crate) addr: Option<SocketAddr>,
 }
 
+/// A function that a backend calls for as long as it exists.
+pub(crate) type Hook = Weak<dyn Fn() + Send + Sync>;
+
 /// Starts nodes.
 pub(crate) trait Backend: Send + Sync {
     /// Starts a node, without the scenario's processes.
@@ -42,6 +45,9 @@ pub(crate) trait Backend: Send + Sync {
     fn spawn(&self, task: Boxed<()>) {
         tokio::spawn(task);
     }
+
+    /// Calls `hook` after each poll of a task, if the backend has virtual time.
+    fn between_tasks(&self, _hook: Hook) {}
 
     /// Applies these rules if the backend has one network for all nodes. Otherwise returns `false`, and each
     /// node has to be told.
@@ -72,6 +78,11 @@ pub(crate) trait NodeControl: Send + Sync {
 
     /// The node's latest view.
     fn view(&self) -> Arc<NodeView>;
+
+    /// A view with at least members and statuses. Taking it does not affect a simulation.
+    fn membership(&self) -> Arc<NodeView> {
+        self.view()
+    }
 
     /// Whether the node has ended without being asked to.
     fn is_gone(&self) -> bool {

@@ -12,7 +12,7 @@ use regatta::{Identity, Pid};
 use regatta_scenario::Scenario;
 use regatta_scenario::model::Connect;
 
-use super::backend::{Backend, Capture, NodeHandle, NodeLaunch};
+use super::backend::{Backend, Capture, Hook, NodeHandle, NodeLaunch};
 use super::command::NodeCommand;
 use super::context::RunContext;
 use super::error::{Cause, NodeError, StartError};
@@ -400,6 +400,11 @@ impl Cluster {
     pub(crate) fn views(&self) -> BTreeMap<String, Arc<NodeView>> {
         let running = self.nodes().into_iter().filter(|node| !node.control.is_gone());
         running.map(|node| (node.name.clone(), node.control.view())).collect()
+    }
+
+    /// See [`Backend::between_tasks`].
+    pub(crate) fn between_tasks(&self, hook: Hook) {
+        self.backend.between_tasks(hook);
     }
 
     /// Removes a node that is about to end.

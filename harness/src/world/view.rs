@@ -121,17 +121,22 @@ impl LongCall {
 impl NodeView {
     /// The node's view now, with what was counted.
     pub(crate) fn of(node: &ClusterNode, parts: ViewParts, counted: Counted) -> Self {
-        let (names_count, known) = (node.global_names_count(), node.members());
+        let names_count = node.global_names_count();
         Self {
             connections: node.peers(),
-            members: members(node, &known),
-            statuses: statuses(&known),
             view: if parts.view { agreed_view(node) } else { String::new() },
             names_count: names_count as u64,
             names_digest: node.global_names_digest(),
             names: parts.names(names_count).then(|| node.global_names()),
             counted,
+            ..Self::membership(node)
         }
+    }
+
+    /// Only the node's members and statuses.
+    pub(crate) fn membership(node: &ClusterNode) -> Self {
+        let known = node.members();
+        Self { members: members(node, &known), statuses: statuses(&known), ..Self::default() }
     }
 
     /// Global names and the nodes of their owners, sorted by name; empty if there are too many to show.

@@ -1,5 +1,6 @@
-//! The attached cluster. Nodes are asked only while a page shows them.
+//! The attached cluster. Nodes are asked only while a page shows them, and all pages share the answers.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -10,12 +11,14 @@ use regatta::{NodeId, Pid};
 use regatta_console::{Command, Console, Response};
 use regatta_scenario::Words;
 use regatta_scenario::document::live::{
-    Belief, ConnectionGauge, FRAME_NAMES_MAX, Frame, Gauges, NodeState, RunState,
+    Belief, ConnectionGauge, FRAME_NAMES_MAX, Frame, Gauges, NodeState, RecentLoss, RunState,
 };
 
 /// A node that takes longer is drawn as silent, so that it does not hold up the picture.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
+pub(crate) const REFRESH_EVERY: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_secs(3);
+const CACHED_MAX: usize = 64;
 
 /// The pause after a refresh: long enough to keep refreshes below 1 % of a core.
 pub(crate) fn pause(least: Duration, work: Duration) -> Duration {
@@ -25,6 +28,13 @@ pub(crate) fn pause(least: Duration, work: Duration) -> Duration {
 pub(crate) struct Attached {
     pub(crate) console: Console,
     pub(crate) may_operate: bool,
+    started: Instant,
+    /// The last frame, and when it expires. Locked while the next is made.
+    frame: tokio::sync::Mutex<(Frame, Instant)>,
+    /// By node.
+    losses: Mutex<BTreeMap<String, RecentLoss>>,
+    /// Responses by command, and when they expire.
+    cache: Mutex<BTreeMap<String, (Response, Instant)>>,
     /// The last `check`, and when the next is due unless it is under way.
     check: Mutex<(Option<Response>, Option<Instant>)>,
     pub(crate) last_action: Mutex<Option<Arc<Action>>>,
@@ -42,6 +52,10 @@ impl Attached {
         Self {
             console,
             may_operate,
+            started: Instant::now(),
+            frame: (Frame::default(), Instant::now()).into(),
+            losses: Mutex::default(),
+            cache: Mutex::default(),
             check: Mutex::new((None, Some(Instant::now()))),
             last_action: Mutex::default(),
         }
@@ -52,6 +66,22 @@ impl Attached {
             Ok(command) => self.console.clone().run(&command).await,
             Err(mistake) => Response { failures: vec![mistake.into()], ..Response::default() },
         }
+    }
+
+    /// Like [`run`](Self::run), but repeats the last response during its [`pause`].
+    pub(crate) async fn cached(&self, words: &[&str]) -> Response {
+        let command = format!("{words:?}");
+        self.cache.lock().retain(|_, (_, expires)| *expires > Instant::now());
+        if let Some((response, _)) = self.cache.lock().get(&command) {
+            return response.clone();
+        }
+        let response = self.run(words).await;
+        let mut cache = self.cache.lock();
+        if cache.len() >= CACHED_MAX {
+            cache.pop_first();
+        }
+        cache.insert(command, (response.clone(), Instant::now() + pause(REFRESH_EVERY, response.cost.work)));
+        response
     }
 
     /// Returns the last `check`, and starts the next one if it is due.
@@ -85,13 +115,18 @@ impl Attached {
         Ok(())
     }
 
-    /// The cluster now, in the form of a run's frame, and the most that listing names has cost a node.
-    pub(crate) async fn frame(&self) -> (Frame, Duration) {
-        let all = self.console.attach.nodes();
-        let asked: Vec<_> = all.iter().map(|node| self.look_at(node, &all)).collect();
-        let (nodes, gauges, costs): (_, _, Vec<_>) = join_all(asked).await.into_iter().collect();
-        let frame = Frame { state: RunState { nodes, ..RunState::default() }, gauges, ..Frame::default() };
-        (frame, costs.into_iter().max().unwrap_or_default())
+    /// The cluster, in the form of a run's frame.
+    pub(crate) async fn frame(&self) -> Frame {
+        let (frame, expires) = &mut *self.frame.lock().await;
+        if *expires <= Instant::now() {
+            let all = self.console.attach.nodes();
+            self.losses.lock().retain(|name, _| all.iter().any(|node| node.name.as_str() == name));
+            let asked: Vec<_> = all.iter().map(|node| self.look_at(node, &all)).collect();
+            let (nodes, gauges, costs): (_, _, Vec<_>) = join_all(asked).await.into_iter().collect();
+            *frame = Frame { state: RunState { nodes, ..RunState::default() }, gauges, ..Frame::default() };
+            *expires = Instant::now() + pause(REFRESH_EVERY, costs.into_iter().max().unwrap_or_default());
+        }
+        frame.clone()
     }
 
     async fn look_at(&self, node: &NodeId, all: &[NodeId]) -> (NodeState, Gauges, Duration) {
@@ -117,7 +152,8 @@ impl Attached {
         };
         let (beliefs, names) =
             (all.iter().map(belief).collect(), answer.reply.entries.into_iter().filter_map(holder).collect());
-        let gauges = Gauges { connections: peers.into_iter().filter_map(gauge).collect(), load: None };
+        let connections = peers.into_iter().filter_map(|peer| self.gauge(&name, peer)).collect();
+        let gauges = Gauges { connections, load: None };
         (NodeState { name, beliefs, names, ..NodeState::default() }, gauges, answer.cost)
     }
 
@@ -132,10 +168,12 @@ impl Attached {
         let names = ListEntries { max: FRAME_NAMES_MAX as u32, ..ListEntries::default() };
         Some((peers, attach.ask(node, &names).await.ok()?))
     }
-}
 
-fn gauge(peer: Peer) -> Option<ConnectionGauge> {
-    let connection = peer.connection?;
-    let loss = connection.lost_packets as f64 / connection.sent_packets.max(1) as f64;
-    Some(ConnectionGauge { peer: peer.name, rtt_ns: connection.rtt_ns, loss })
+    fn gauge(&self, node: &str, peer: Peer) -> Option<ConnectionGauge> {
+        let (connection, mut losses) = (peer.connection?, self.losses.lock());
+        let (sent, lost) = (connection.sent_packets, connection.lost_packets);
+        let loss =
+            losses.entry(node.to_owned()).or_default().share(self.started.elapsed(), &peer.name, sent, lost);
+        Some(ConnectionGauge { peer: peer.name, rtt_ns: connection.rtt_ns, loss })
+    }
 }

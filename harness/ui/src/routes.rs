@@ -23,12 +23,13 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use super::app::App;
+use super::cluster::REFRESH_EVERY;
 use super::guard::{self, Guard};
 use super::page::{self, Selection, Tab};
 use super::run::{RunRequest, Speed};
 
 /// The least time between two updates of a run. A slow browser skips those in between.
-const UPDATE_EVERY: Duration = Duration::from_millis(80);
+const UPDATE_EVERY: Duration = Duration::from_millis(50);
 /// How often the list of scenarios is compared with the files.
 const LIST_EVERY: Duration = Duration::from_secs(2);
 const SEEDS_MAX: u64 = 100_000;
@@ -102,10 +103,7 @@ impl Page {
                 (block_in_place(|| page::scenarios(app, selection)), sleep(LIST_EVERY).boxed())
             }
             Self::Results => (block_in_place(|| page::results(selection)), pending().boxed()),
-            Self::Watch => {
-                let (content, pause) = page::watch(app.cluster.as_ref(), selection).await;
-                (content, sleep(pause).boxed())
-            }
+            Self::Watch => (page::watch(app.cluster.as_ref(), selection).await, sleep(REFRESH_EVERY).boxed()),
             Self::Run(id) => match app.run(id) {
                 Ok(run) => {
                     let mut record = run.record.subscribe();

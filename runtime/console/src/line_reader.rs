@@ -1,6 +1,6 @@
 //! Reads commands. On a terminal, lines can be edited, and have a history and completion.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 
@@ -21,6 +21,8 @@ pub struct LineReader {
     /// `None` unless a person types.
     editor: Option<Editor<Completion, FileHistory>>,
     history: Option<PathBuf>,
+    /// Further lines that were pasted with the last one.
+    pasted: VecDeque<String>,
     /// Whether lines from a pipe are written out behind their prompt.
     pub(crate) echoes: bool,
     own_commands: Vec<&'static str>,
@@ -38,7 +40,7 @@ impl LineReader {
             // The prompt works without a history too, here and below.
             let _ = editor.load_history(history);
         }
-        Self { editor, history, echoes: true, own_commands: own_commands.to_vec() }
+        Self { editor, history, pasted: VecDeque::new(), echoes: true, own_commands: own_commands.to_vec() }
     }
 
     /// Whether a person types.
@@ -58,11 +60,17 @@ impl LineReader {
             }
             return Some(line);
         };
+        if let Some(line) = self.pasted.pop_front() {
+            return Some(line);
+        }
         editor.set_helper(Some(Completion { own_commands: self.own_commands.clone(), names }));
         let line = editor.readline(&format!("{node}> "));
         let _ = self.history.as_ref().map(|history| editor.append_history(history));
         match line {
-            Ok(line) => Some(line.trim().to_owned()),
+            Ok(text) => {
+                self.pasted.extend(text.lines().map(|line| line.trim().to_owned()));
+                Some(self.pasted.pop_front().unwrap_or_default())
+            }
             Err(ReadlineError::Interrupted) => Some(String::new()),
             Err(_) => Some("quit".to_owned()),
         }

@@ -101,13 +101,28 @@ fn a_partition_is_drawn_and_healed_and_the_run_passes() {
     browser.sees("list", "pass in sim, seed 1");
 
     Terminal::start(home.path(), "run scenarios/partition.toml").finish("");
-    let documents = fs::read_dir(home.path().join("results/runs")).expect("it exists").flatten();
+    assert_same_digests(home.path(), 3);
+}
+
+#[test]
+fn frames_between_the_tasks_of_a_slow_simulation_do_not_change_it() {
+    let home = project();
+    let mesh = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 20 }]\nstep = [{ await = 'nodes.all(n, n.members.size() == 20)' }]";
+    fs::write(home.path().join("mesh.toml"), mesh).expect("written");
+    for command in ["run mesh.toml", "run mesh.toml --live"] {
+        assert_eq!(Terminal::start(home.path(), command).finish("").0, 0);
+    }
+    assert_same_digests(home.path(), 2);
+}
+
+fn assert_same_digests(home: &Path, runs: usize) {
+    let documents = fs::read_dir(home.join("results/runs")).expect("it exists").flatten();
     let digest =
         |text: String| serde_json::from_str::<Value>(&text).expect("JSON")["scenarios"][0]["digest"].take();
     let digests: Vec<Value> =
         documents.flat_map(|entry| fs::read_to_string(entry.path())).map(digest).collect();
     assert!(
-        digests[0].is_string() && digests == [&digests[..1]; 3].concat(),
+        digests[0].is_string() && digests == vec![digests[0].clone(); runs],
         "watching changes the run: {digests:?}"
     );
 }

@@ -1,6 +1,8 @@
 //! What `regatta run --live` writes while it runs: one line of JSON for each update.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -97,8 +99,36 @@ pub struct ConnectionGauge {
     pub peer: String,
     /// The smoothed round-trip time.
     pub rtt_ns: u64,
-    /// The share of all its packets that were lost, from 0 to 1.
+    /// The share of its [recent](RecentLoss) packets that were lost, from 0 to 1.
     pub loss: f64,
+}
+
+/// Turns the packet counters of a node's connections into their loss in the last 3 to 6 s.
+#[derive(Debug, Default)]
+pub struct RecentLoss {
+    /// Sent and lost packets by peer: at the start of the previous window, and of this one.
+    windows: [BTreeMap<String, (u64, u64)>; 2],
+    window_ends: Duration,
+}
+
+impl RecentLoss {
+    const WINDOW: Duration = Duration::from_secs(3);
+
+    /// The loss from 0 to 1, given the packets since connecting.
+    pub fn share(&mut self, now: Duration, peer: &str, sent: u64, lost: u64) -> f64 {
+        let [previous, current] = &mut self.windows;
+        if now >= self.window_ends {
+            *previous = std::mem::take(current);
+            self.window_ends = now + Self::WINDOW;
+        }
+        current.entry(peer.to_owned()).or_insert((sent, lost));
+        // The counters of a new connection start at zero.
+        let recent =
+            previous.get(peer).and_then(|before| sent.checked_sub(before.0).zip(lost.checked_sub(before.1)));
+        let (sent, lost) = recent.unwrap_or((sent, lost));
+        // A loss is detected some time after its packet was sent.
+        (lost as f64 / sent.max(1) as f64).min(1.0)
+    }
 }
 
 /// The replies of an interval.
@@ -156,5 +186,24 @@ words! {
         Passed = "passed",
         /// It has failed.
         Failed = "failed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn old_losses_and_old_connections_are_forgotten() {
+        let mut loss = RecentLoss::default();
+        for (at_s, sent, lost, share) in [
+            (0, 1_000, 0, 0.0),
+            (3, 1_100, 50, 0.5),
+            (5, 1_200, 50, 0.25),
+            (6, 1_300, 50, 0.0),
+            (7, 10, 1, 0.1),
+        ] {
+            assert_eq!(loss.share(Duration::from_secs(at_s), "b", sent, lost), share, "at {at_s} s");
+        }
     }
 }

@@ -53,7 +53,7 @@ pub(crate) trait NodePlatform: Send + Sync {
 
 /// The agent of one running node.
 pub(crate) struct Agent {
-    pub(super) node: ClusterNode,
+    pub(crate) node: ClusterNode,
     /// The process on the node that acts for the harness.
     pub(crate) control_pid: Pid,
     pub(super) context: Arc<RunContext>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::ClusterNode;
 use regatta::cluster::ConnectionInfo;
-use regatta_scenario::document::live::{ConnectionGauge, GAUGED_NODES_MAX, Gauges};
+use regatta_scenario::document::live::{ConnectionGauge, GAUGED_NODES_MAX, Gauges, RecentLoss};
 
 use crate::load::Meter;
 use crate::world::context::RunContext;
@@ -17,11 +17,12 @@ const EVERY: Duration = Duration::from_millis(500);
 pub(super) struct Sampler {
     pub(super) meter: Arc<Meter>,
     last: Mutex<(Duration, Gauges)>,
+    loss: Mutex<RecentLoss>,
 }
 
 impl Sampler {
     pub(super) fn new() -> Self {
-        Self { meter: Arc::new(Meter::new()), last: Mutex::default() }
+        Self { meter: Arc::new(Meter::new()), last: Mutex::default(), loss: Mutex::default() }
     }
 
     pub(super) fn gauges(&self, node: &ClusterNode, context: &RunContext) -> Gauges {
@@ -32,19 +33,15 @@ impl Sampler {
             } else {
                 Vec::new()
             };
-            *last = (
-                now,
-                Gauges { connections: all.iter().map(gauge).collect(), load: self.meter.take(now - last.0) },
-            );
+            let connections = all.iter().map(|connection| self.gauge(now, connection)).collect();
+            *last = (now, Gauges { connections, load: self.meter.take(now - last.0) });
         }
         last.1.clone()
     }
-}
 
-fn gauge(connection: &ConnectionInfo) -> ConnectionGauge {
-    ConnectionGauge {
-        peer: connection.peer.name.to_string(),
-        rtt_ns: connection.rtt.as_nanos() as u64,
-        loss: connection.lost_packets as f64 / connection.sent_packets.max(1) as f64,
+    fn gauge(&self, now: Duration, connection: &ConnectionInfo) -> ConnectionGauge {
+        let peer = connection.peer.name.to_string();
+        let loss = self.loss.lock().share(now, &peer, connection.sent_packets, connection.lost_packets);
+        ConnectionGauge { peer, rtt_ns: connection.rtt.as_nanos() as u64, loss }
     }
 }

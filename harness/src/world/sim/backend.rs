@@ -24,7 +24,7 @@ use crate::fault::network::{Key, Network};
 use crate::history::enter;
 use crate::load::SocketCounts;
 use crate::world::agent::{Agent, NodePlatform};
-use crate::world::backend::{Backend, Boxed, Capture, NodeControl, NodeHandle, NodeLaunch};
+use crate::world::backend::{Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
@@ -97,6 +97,10 @@ impl Backend for SimBackend {
 
     fn spawn(&self, task: Boxed<()>) {
         self.sim.executor.spawn(OwnerId::HARNESS, Kind::Harness, task);
+    }
+
+    fn between_tasks(&self, hook: Hook) {
+        self.sim.executor.between_tasks.get_or_init(|| hook);
     }
 
     fn set_network(&self, network: &Network) -> bool {
@@ -180,6 +184,10 @@ impl NodeControl for SimControl {
 
     fn view(&self) -> Arc<NodeView> {
         self.agent().map(|agent| agent.view()).unwrap_or_default()
+    }
+
+    fn membership(&self) -> Arc<NodeView> {
+        Arc::new(self.agent().map(|agent| NodeView::membership(&agent.node)).unwrap_or_default())
     }
 
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {

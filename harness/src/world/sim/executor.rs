@@ -6,7 +6,7 @@
 //! received one batch of datagrams leave together, as on a real runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 
 use parking_lot::Mutex;
@@ -14,7 +14,7 @@ use regatta_scenario::random::Random;
 use tokio::sync::Notify;
 
 use crate::history::enter;
-use crate::world::backend::Boxed;
+use crate::world::backend::{Boxed, Hook};
 
 /// What a task is. The kinds run in this order within a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,6 +46,7 @@ impl OwnerId {
 pub(super) struct Executor {
     state: Mutex<State>,
     ready: Arc<Ready>,
+    pub(super) between_tasks: OnceLock<Hook>,
 }
 
 struct State {
@@ -97,7 +98,7 @@ impl Executor {
     pub(super) fn new(random: Random) -> Self {
         let owners = BTreeMap::from([(OwnerId::HARNESS, Owner::default())]);
         let state = State { owners, tasks: BTreeMap::new(), next_task: 0, random };
-        Self { state: Mutex::new(state), ready: Arc::default() }
+        Self { state: Mutex::new(state), ready: Arc::default(), between_tasks: OnceLock::new() }
     }
 
     /// Adds an owner for a node.
@@ -168,7 +169,12 @@ impl Executor {
             return false;
         }
         let tasks = self.state.lock().order(ready);
-        tasks.iter().for_each(|task| self.run(*task));
+        for task in &tasks {
+            self.run(*task);
+            if let Some(hook) = self.between_tasks.get().and_then(Hook::upgrade) {
+                hook();
+            }
+        }
         !tasks.is_empty()
     }
 

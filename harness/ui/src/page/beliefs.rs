@@ -71,7 +71,7 @@ fn connections(frame: &Frame, selection: &Selection) -> Option<Markup> {
         .find(|(node, gauges)| node.name == *name && !gauges.connections.is_empty())?;
     let content = html! {
         table {
-            thead { tr { th.text scope="col" { "Peer" } th scope="col" { "Round trip" } th scope="col" { "Lost since connecting" } } }
+            thead { tr { th.text scope="col" { "Peer" } th scope="col" { "Round trip" } th scope="col" { "Recent loss" } } }
             tbody { @for connection in &gauges.connections {
                 tr { td.text { (connection.peer) } td { (Value::Nanos(connection.rtt_ns)) } td { (Value::Percent(100.0 * connection.loss)) } }
             } }

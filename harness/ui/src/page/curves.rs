@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use regatta_perf::report::{Chart, Line, LineStyle, Marker, Scale, Span};
-use regatta_scenario::document::live::{Frame, LoadGauge};
+use regatta_scenario::document::live::{Frame, GAUGED_NODES_MAX, LoadGauge};
 
 use crate::run::Moment;
 
@@ -51,7 +51,9 @@ pub(super) fn cards(moments: &[Moment], shown: Option<&Moment>) -> Markup {
         frame.gauges.iter().flat_map(|node| &node.connections).map(|connection| connection.rtt_ns).max()
     };
     html! {
-        (chart("Latency", "Round trip of the slowest connection", "ms", vec![line("round trip", &|interval| worst_ms(interval, rtt))]))
+        @if moments.first().is_some_and(|first| first.frame.state.nodes.len() <= GAUGED_NODES_MAX) {
+            (chart("Latency", "Round trip of the slowest connection", "ms", vec![line("round trip", &|interval| worst_ms(interval, rtt))]))
+        }
         (chart("Throughput", "Messages that processes receive", "per second", vec![line("messages", &received)]))
     }
 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use regatta_scenario::World;
 use regatta_scenario::document::live::Ending;
 
+use super::layout::prose;
 use crate::run::{Record, Run};
 
 pub(super) fn card(run: &Run, record: &Record) -> Markup {
@@ -19,7 +20,7 @@ pub(super) fn card(run: &Run, record: &Record) -> Markup {
                 @for finding in &result.findings {
                     strong.(finding.outcome.name()) { (finding.what) }
                     @if let Some(line) = finding.line { span.note { " " (result.file) ":" (line) } }
-                    p { (finding.message) }
+                    p { (prose(&finding.message)) }
                     @if let Some(values) = &finding.values { pre.scroll tabindex="0" { (values) } }
                 }
                 p.note { "Replay it with" }

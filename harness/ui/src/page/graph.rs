@@ -166,7 +166,7 @@ impl Graph<'_> {
         let (x, y) = ((x1 + share * (x2 - x1)).round(), (y1 + share * (y2 - y1)).round());
         Some(html! {
             text x=(x) y=(y + 5.0) { (Value::Nanos(there.rtt_ns)) }
-            @if loss >= 0.05 { text.state.warn x=(x) y=(y + 21.0) { (Value::Percent(loss)) " lost" title { "Packets lost since connecting" } } }
+            @if loss >= 0.05 { text.state.warn x=(x) y=(y + 21.0) { (Value::Percent(loss)) " lost" title { "Packets lost in the last 3 to 6 s" } } }
         })
     }
 

@@ -20,7 +20,7 @@ pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&Scena
         html! {
             li {
                 span.mark.(stage.name()) role="img" aria-label=(stage.name()) title=(stage.name()) { (["○", "●", "✓", "✗"][stage as usize]) }
-                span.muted[stage == Stage::Pending] { @if let Some(id) = id { strong { (id) } " " } code { (written(scenario, line, key)) } }
+                span.muted[stage == Stage::Pending] { @if let Some(id) = id { strong { (id) } " " } code { (written(&scenario.source, line, key)) } }
             }
         }
     };
@@ -39,12 +39,18 @@ pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&Scena
 }
 
 /// A key of the table at `line` and its value, as written. For an inline table, only the key.
-fn written(scenario: &Scenario, line: usize, key: &str) -> String {
-    let mut rest = scenario.source.lines().skip(line.saturating_sub(1)).map(str::trim_start);
+fn written(source: &str, line: usize, key: &str) -> String {
+    let mut rest = source.lines().skip(line.saturating_sub(1)).map(str::trim_start);
     let mut table = rest.next().into_iter().chain(rest.take_while(|text| !text.starts_with("[[")));
     let value =
         table.find_map(|text| text.strip_prefix(key)?.trim_start().strip_prefix('=')?.split(" # ").next());
-    let value = value.unwrap_or_default().trim().trim_matches('"');
+    let mut value = value.unwrap_or_default().trim().to_owned();
+    while value.matches(r#"""""#).count() == 1
+        && let Some(next) = table.next()
+    {
+        value = format!("{} {next}", value.trim_end_matches(['\\', ' ']));
+    }
+    let value = value.trim_matches('"').trim();
     format!("{key} {}", if value.is_empty() { "…" } else { value })
 }
 
@@ -54,9 +60,18 @@ pub(super) fn events(moments: &[Moment], selection: &Selection) -> Markup {
     let list = html! {
         ol.list {
             @for (moment, event) in latest.take(EVENTS_SHOWN) {
-                li { time { a href=(selection.link(|to| to.at = Some(moment.number))) { (format!("{:.2} s", moment.frame.at_s)) } } span { (event) } }
+                li { time { a href=(selection.link(|to| to.at = Some(moment.number))) { (format!("{:.3} s", moment.frame.at_s)) } } span { (event) } }
             }
         }
     };
     card("events", "Latest events", &list)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_condition_of_several_lines_is_shown_in_one() {
+        let source = "[[expect]]\nalways = \"\"\"\na \\\n  && b\"\"\"\nuntil = 'end'";
+        assert_eq!(super::written(source, 1, "always"), "always a && b");
+    }
 }

@@ -72,7 +72,7 @@ fn controls(run: &Run, record: &Record, seeds: &str) -> Markup {
 }
 
 fn slider(record: &Record, moment: &Moment, selection: &Selection) -> Markup {
-    let (all, time) = (&record.recording.moments, format!("{:.2} s", moment.frame.at_s));
+    let (all, time) = (&record.recording.moments, format!("{:.3} s", moment.frame.at_s));
     let eventful = || all.iter().filter(|other| !other.events.is_empty()).map(|other| other.number);
     let jump = |id, at: Option<u64>, label| html! { a.button id=(id) href=(selection.link(|to| to.at = at)) { (label) } };
     html! {

@@ -1,41 +1,37 @@
 //! A running cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use maud::{Markup, PreEscaped, html};
 use regatta_console::{Response, Value};
 
 use super::layout::{Selection, card};
 use super::{beliefs, graph};
-use crate::cluster::{Attached, pause};
+use crate::cluster::{Attached, REFRESH_EVERY, pause};
 
-const REFRESH_EVERY: Duration = Duration::from_secs(1);
 const SORTS: [&str; 4] = ["mailbox", "messages", "memory", "age"];
 
-/// The content, and the time until its next refresh.
-pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection) -> (Markup, Duration) {
+pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection) -> Markup {
     let Some(cluster) = cluster else {
         let how = html! { p { "Give the address of any node, or the name of one on this machine:" } pre { "regatta ui --attach ADDR|NAME" } };
-        return (card("detached", "No cluster is attached", &how), Duration::MAX);
+        return card("detached", "No cluster is attached", &how);
     };
-    let (check, (frame, cost)) = (cluster.check(), cluster.frame().await);
+    let (check, frame) = (cluster.check(), cluster.frame().await);
     let answering: Vec<&String> =
         frame.state.nodes.iter().filter(|node| node.trouble.is_none()).map(|node| &node.name).collect();
     let node = selection.node.as_ref().unwrap_or(&cluster.console.node);
-    let (inside, work) = if answering.contains(&node) {
+    let inside = if answering.contains(&node) {
         inside(cluster, node, selection).await
     } else {
-        let why = cluster.run(&["why-down", "--", node]).await;
-        (card("why", &format!("{node} does not answer"), &text(&why)), why.cost.work)
+        let why = cluster.cached(&["why-down", "--", node]).await;
+        card("why", &format!("{node} does not answer"), &text(&why))
     };
     let findings = match &check {
         None => html! { p.note { "Checking…" } },
         Some(check) if check.has_findings => table(check, selection),
         Some(check) => html! { p.good { (check.lines.concat()) } (errors(check)) },
     };
-    let pause = pause(REFRESH_EVERY, cost.saturating_add(work));
-    let content = html! {
+    html! {
         header #heading {
             h1 {
                 "Live cluster "
@@ -43,41 +39,40 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
                     (answering.len()) " of " (frame.state.nodes.len()) " nodes answer"
                 }
             }
-            p.sub { "Refreshed every " (pause.as_secs()) " s. Choose a node, and then a process to trace it. " @if !cluster.may_operate { "This page only observes." } }
+            p.sub { "Choose a node, and then a process to trace it. " @if !cluster.may_operate { "This page only observes." } }
         }
         div.columns #now {
             div.stack { (graph::card(&frame, selection)) (beliefs::card(&frame, selection)) }
             div.stack { (card("check", "Health check", &findings)) (inside) }
         }
-    };
-    (content, pause)
+    }
 }
 
-/// The processes and supervisors of a node, and what they have cost.
-async fn inside(cluster: &Attached, node: &str, selection: &Selection) -> (Markup, Duration) {
+/// The processes and supervisors of a node.
+async fn inside(cluster: &Attached, node: &str, selection: &Selection) -> Markup {
     let (sort, filter) =
         (selection.sort.as_deref().unwrap_or(SORTS[0]), selection.filter.as_deref().unwrap_or_default());
     let processes = cluster
-        .run(&["ps", node, "--limit=12", &format!("--sort={sort}"), &format!("--filter={filter}")])
+        .cached(&["ps", node, "--limit=12", &format!("--sort={sort}"), &format!("--filter={filter}")])
         .await;
-    let tree = cluster.run(&["tree", node, "--limit=40"]).await;
+    let every = pause(REFRESH_EVERY, processes.cost.work);
+    let tree = cluster.cached(&["tree", node, "--limit=40"]).await;
     let info = match &selection.process {
-        Some(process) => Some((process, cluster.run(&["info", "--", process]).await)),
+        Some(process) => Some((process, cluster.cached(&["info", "--", process]).await)),
         None => None,
     };
-    let content = html! {
+    html! {
         (card("processes", &format!("Processes of {node}"), &html! {
             form.row {
                 label.sub { "Sort by " select name="sort" { @for column in SORTS { option selected[column == sort] { (column) } } } }
                 input type="search" name="filter" value=(filter) placeholder="Filter by name" aria-label="Filter";
             }
             (table(&processes, selection))
-            p.note { (processes.table.rows.len()) " of " (processes.summary.get("processes").unwrap_or(&0.into())) " shown; " (processes.cost) }
+            p.note { (processes.table.rows.len()) " of " (processes.summary.get("processes").unwrap_or(&0.into())) " shown, every " (every.as_secs()) " s; " (processes.cost) }
         }))
         @if let Some((name, info)) = info { (card("process", &format!("Process {name}"), &process(cluster, name, &info))) }
         (card("tree", &format!("Supervision tree of {node}"), &text(&tree)))
-    };
-    (content, processes.cost.work + tree.cost.work)
+    }
 }
 
 fn process(cluster: &Attached, name: &str, info: &Response) -> Markup {

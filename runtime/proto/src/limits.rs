@@ -51,7 +51,7 @@ pub const FORGERIES_MAX: u32 = 3;
 /// Bytes of skipped frames that a peer may send beyond [`SKIPPED_BYTES_PER_SIGNAL`]. More are padding, and close the
 /// connection.
 pub const SKIPPED_BYTES_MAX: u64 = 1024 * 1024;
-/// Bytes of skipped frames that may accompany each signal, on average.
+/// Bytes of skipped frames that each signal makes up for. They cannot be saved for later.
 pub const SKIPPED_BYTES_PER_SIGNAL: u64 = 256;
 
 /// Members of the full mesh that only one peer's gossip stands for. A peer that reports more is disconnected.

@@ -12,6 +12,7 @@ use quinn_proto::{Connection, Dir, StreamId};
 use rustc_hash::FxHashMap;
 
 use super::budget::SendBudget;
+use super::close::{CloseCode, CloseReason};
 use super::outgoing::{BulkBody, Outgoing};
 use super::streams::{PRIORITY_BULK, PRIORITY_CONTROL, PRIORITY_LANE, STREAM_BULK, STREAM_LANE};
 use super::unordered::Unordered;
@@ -283,10 +284,23 @@ impl Sender {
         self.streams_exhausted = false;
     }
 
-    /// Whether the stream is a lane, or carries a large body that the peer has not acknowledged.
-    pub(crate) fn is_ordered(&self, stream: StreamId) -> bool {
-        self.streams.contains_key(&stream)
-            || self.lanes.iter().any(|lane| lane.writer.stream() == Some(stream))
+    /// Handles the peer's request to stop a stream. An honest peer stops only large bodies that have timed out.
+    ///
+    /// # Errors
+    /// The connection has to end, because data would be lost.
+    pub(crate) fn stopped(&self, stream: StreamId, code: u64) -> Result<(), CloseReason> {
+        let is_lane = self.lanes.iter().any(|lane| lane.writer.stream() == Some(stream));
+        if code != CloseCode::Limit as u64
+            || stream.dir() == Dir::Bi
+            || is_lane
+            || self.unordered.is_writing(stream)
+        {
+            return Err(CloseReason::protocol("the peer stopped a stream"));
+        }
+        if self.streams.contains_key(&stream) {
+            return Err(CloseReason::new(CloseCode::Limit, "a large body did not reach the peer in time"));
+        }
+        Ok(())
     }
 
     /// Handles the end of a stream that the peer has received completely.

@@ -115,6 +115,10 @@ impl Unordered {
         (released, false)
     }
 
+    pub(crate) fn is_writing(&self, stream: StreamId) -> bool {
+        self.unfinished.iter().any(|writer| writer.stream() == Some(stream))
+    }
+
     /// Handles QUIC's report that a stream accepts data again, if it is one of these.
     pub(crate) fn writable(&mut self, stream: StreamId) {
         if let Some(writer) = self.unfinished.iter_mut().find(|writer| writer.stream() == Some(stream)) {

@@ -10,7 +10,6 @@ use super::connection::{PeerConnection, Phase, Stop};
 use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
-use crate::connection::close::CloseReason;
 use crate::host::{CallError, ConnectError, Event, Host};
 use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX};
 
@@ -282,13 +281,8 @@ impl Engine {
                 connection.sender.writable(id);
                 Ok(())
             }
-            Quic::Stream(StreamEvent::Stopped { id, .. }) if connection.sender.is_ordered(id) => {
-                Err(CloseReason::protocol("the peer stopped a stream of signals").into())
-            }
-            Quic::Stream(StreamEvent::Stopped { id, .. }) => {
-                // The next write discards the rest.
-                connection.sender.writable(id);
-                Ok(())
+            Quic::Stream(StreamEvent::Stopped { id, error_code }) => {
+                Ok(connection.sender.stopped(id, error_code.into_inner())?)
             }
             Quic::Stream(StreamEvent::Finished { id }) => {
                 connection.sender.finished(id);

@@ -178,13 +178,16 @@ async fn half_sent_streams_are_limited_in_number_and_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stopped_lane_closes_the_connection_instead_of_losing_signals() {
-    let mut cluster = Cluster::new().await;
-    cluster.attack("a", |raw| raw.lane(&frame(MONITOR, &[1, 1 << 40, 1], &[])));
-    cluster.run_for(5 * STEP).await;
-    let lane = StreamId::new(Side::Server, Dir::Uni, 0);
-    cluster.attack("a", |raw| raw.quic().recv_stream(lane).stop(0u32.into())).expect("the `Down` came on it");
-    cluster.assert_unharmed(Some("(0x14): the peer stopped a stream of signals")).await;
+async fn a_stopped_stream_closes_the_connection_instead_of_losing_data() {
+    let (lane, control) = (StreamId::new(Side::Server, Dir::Uni, 0), StreamId::new(Side::Client, Dir::Bi, 0));
+    for (stream, code) in [(lane, 0u32), (lane, 0x15), (control, 0x15)] {
+        let mut cluster = Cluster::new().await;
+        // The `Down` opens the lane.
+        cluster.attack("a", |raw| raw.lane(&frame(MONITOR, &[1, 1 << 40, 1], &[])));
+        cluster.run_for(5 * STEP).await;
+        cluster.attack("a", |raw| raw.quic().recv_stream(stream).stop(code.into())).expect("it is open");
+        cluster.assert_unharmed(Some("(0x14): the peer stopped a stream")).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -57,7 +57,7 @@ impl Artifacts {
         let counts = cluster.counts();
         let (events, forgotten) = shared.recorder.events();
         let with_counts = |(key, record)| (key, record, counts.get(&key).copied().unwrap_or_default());
-        let names = cluster.views().into_iter().map(|(node, view)| (node, view.names().to_vec()));
+        let names = cluster.views().map(|(node, view)| (node, view.names().to_vec()));
         Self {
             events,
             forgotten,

@@ -10,6 +10,7 @@ use regatta_scenario::model::{Expectation, Rule};
 
 use super::faults::FaultOrigin;
 use super::monitor::Monitor;
+use super::observe::Views;
 use super::session::{Session, finding};
 use crate::history::{EVENTS_MAX, History};
 
@@ -98,7 +99,7 @@ pub(super) fn judge_always(session: &Session) {
             session.find(finding(Outcome::Fail, "always on: every wait ends", message));
         }
     }
-    let views = session.cluster.views();
+    let views: Views = session.cluster.views().collect();
     let losses = views
         .values()
         .map(|view| &view.counted)

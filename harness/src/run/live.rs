@@ -40,7 +40,7 @@ pub(super) struct LastFrame {
     frame: Frame,
     /// The time of its observation.
     observed: Duration,
-    /// When the run went on after it.
+    /// When a simulation went on after it.
     resumed: Option<Instant>,
 }
 
@@ -80,8 +80,8 @@ impl LastFrame {
         if session.world == World::Sim {
             // At the end of the input, it goes on without waiting.
             let _ = io::stdin().read_line(&mut String::new());
+            self.resumed = Some(Instant::now());
         }
-        self.resumed = Some(Instant::now());
     }
 }
 

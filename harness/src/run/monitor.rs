@@ -144,7 +144,7 @@ impl Monitor {
     /// Takes an observation, and records what has changed since the last one.
     fn look(&self, state: &mut State) -> Arc<Observation> {
         let Session { cluster, shared, faults, kills, .. } = &*self.session;
-        let views = cluster.views();
+        let views = cluster.views().inspect(|_| state.frame.refresh(&self.session)).collect();
         let apart = faults.separate_nodes() || !cluster.paused().is_empty();
         for (at, node) in kills.lock().drain(..) {
             state.detection.killed(at, &node);

@@ -397,9 +397,9 @@ impl Cluster {
     }
 
     /// The views of the running nodes.
-    pub(crate) fn views(&self) -> BTreeMap<String, Arc<NodeView>> {
+    pub(crate) fn views(&self) -> impl Iterator<Item = (String, Arc<NodeView>)> {
         let running = self.nodes().into_iter().filter(|node| !node.control.is_gone());
-        running.map(|node| (node.name.clone(), node.control.view())).collect()
+        running.map(|node| (node.name.clone(), node.control.view()))
     }
 
     /// See [`Backend::between_tasks`].

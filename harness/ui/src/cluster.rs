@@ -18,6 +18,8 @@ use regatta_scenario::document::live::{
 const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
 pub(crate) const REFRESH_EVERY: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_secs(3);
+/// Peers that are read from one node.
+const PEERS_MAX: usize = 10_000;
 const CACHED_MAX: usize = 64;
 
 /// The pause after a refresh: long enough to keep refreshes below 1 % of a core.
@@ -162,7 +164,7 @@ impl Attached {
         while more {
             let after = peers.last().map(|peer| peer.name.clone()).unwrap_or_default();
             let page = attach.ask(node, &ListPeers { after }).await.ok()?.reply;
-            more = page.more;
+            more = page.more && !page.peers.is_empty() && peers.len() < PEERS_MAX;
             peers.extend(page.peers);
         }
         let names = ListEntries { max: FRAME_NAMES_MAX as u32, ..ListEntries::default() };

@@ -66,6 +66,10 @@ impl Inquiry {
         tokio::time::timeout(time, self.interrupted.clone().changed()).await.is_err()
     }
 
+    fn is_interrupted(&self) -> bool {
+        self.interrupted.has_changed().unwrap_or(true)
+    }
+
     pub(crate) async fn ask<R: Request>(&self, node: &str, request: &R) -> Result<R::Reply> {
         self.ask_with(node, request, false).await
     }
@@ -153,7 +157,7 @@ impl Inquiry {
             request.after = page.entries.last().map(|entry| entry.name.clone()).unwrap_or_default();
             request.max = request.max.saturating_sub(page.entries.len() as u32);
             entries.extend(page.entries);
-            if !page.more || request.max == 0 || request.after.is_empty() {
+            if !page.more || request.max == 0 || request.after.is_empty() || self.is_interrupted() {
                 return Ok((entries, page.more));
             }
         }
@@ -162,7 +166,11 @@ impl Inquiry {
     /// As many pages as `request.max` processes need, as one. A window has only one page.
     pub(crate) async fn processes(&self, node: &str, request: &ListProcesses) -> Result<ProcessPage> {
         let mut all = self.ask(node, request).await?;
-        while all.next.is_some() && all.processes.len() < request.max as usize && !request.window {
+        while all.next.is_some()
+            && all.processes.len() < request.max as usize
+            && !request.window
+            && !self.is_interrupted()
+        {
             let max = request.max - all.processes.len() as u32;
             let page = self.ask(node, &ListProcesses { after: all.next, max, ..request.clone() }).await?;
             all.next = page.next.filter(|_| !page.processes.is_empty());

@@ -22,7 +22,7 @@ pub struct LineReader {
     editor: Option<Editor<Completion, FileHistory>>,
     history: Option<PathBuf>,
     /// Further lines that were pasted with the last one.
-    pasted: VecDeque<String>,
+    pub(crate) pasted: VecDeque<String>,
     /// Whether lines from a pipe are written out behind their prompt.
     pub(crate) echoes: bool,
     own_commands: Vec<&'static str>,
@@ -56,7 +56,8 @@ impl LineReader {
             io::stdin().lock().read_until(b'\n', &mut line).ok().filter(|read| *read > 0)?;
             let line = String::from_utf8_lossy(&line).trim().to_owned();
             if self.echoes {
-                writeln!(io::stdout(), "{node}> {}", one_line(&line)).ok()?;
+                // The output of the command reports a write error.
+                let _ = writeln!(io::stdout(), "{node}> {}", one_line(&line));
             }
             return Some(line);
         };

@@ -2,6 +2,14 @@
 
 use regatta::attach::MessageKind;
 
+/// Parses a word of the command line. Refuses one that starts like bytes but is none.
+pub(crate) fn checked(word: &str) -> Result<String, &'static str> {
+    if word.starts_with("0x") && from_hex(word).is_none() {
+        return Err("after 0x, each byte needs two hexadecimal digits");
+    }
+    Ok(word.to_owned())
+}
+
 /// The bytes of `0x` and hexadecimal digits, or else those of the text.
 pub(crate) fn raw(word: &str) -> Vec<u8> {
     from_hex(word).unwrap_or_else(|| word.into())

@@ -128,6 +128,8 @@ messages! {
         4 digest: u64 = (fixed64),
         /// The time since a global name or a group last changed on this node.
         5 since_ns: u64 = (uint64),
+        /// The incarnations of the nodes of all its processes; at most 256.
+        6 homes: Vec<u64> = (fixed64, repeated),
     }
 }
 

@@ -108,6 +108,8 @@ messages! {
         7 groups: Vec<String> = (string, repeated),
         /// The oldest entries of its mailbox. Most of those that the process has fetched as a batch cannot be seen.
         8 mailbox: Vec<MailboxEntry> = (message, repeated),
+        /// Whether it has more names, links, monitors or groups than the 16 of each that are listed.
+        9 more: bool = (bool),
     }
 
     /// A message that waits.
@@ -128,7 +130,7 @@ messages! {
 
     /// Lists the supervision trees, depth first. Each page asks all supervisors.
     ListTree: Tree -> TreePage {
-        /// Only children with at least this many restarts.
+        /// Only children with at least this many restarts, and supervisors that do not reply.
         1 restarts_min: u64 = (uint64),
         /// The number of rows on earlier pages.
         2 skip: u32 = (uint32),

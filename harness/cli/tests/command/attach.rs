@@ -115,6 +115,23 @@ fn json_and_exit_codes_tell_findings_from_partial_answers() {
 }
 
 #[test]
+fn a_script_with_a_mistake_changes_nothing_and_operations_are_logged_at_any_level() {
+    let home = tempfile::tempdir().expect("a folder");
+    let [mut a, _b] = two_nodes(home.path());
+    let script = |lines: &str| Terminal::start(home.path(), "attach a").finish(lines);
+    for (lines, error) in [
+        ("use typo\nkill front\n", "no further command was run"),
+        ("send front 0xabc\n", "two hexadecimal digits"),
+        ("spawn echo --name front --dry-run\n", "`front` is taken"),
+    ] {
+        let (code, text) = script(lines);
+        assert!(code != 0 && text.contains(error) && !text.contains("killed"), "{text}");
+    }
+    assert_eq!(script("log error\nsuspend front\n").0, 0);
+    a.wait_for("attach: suspend");
+}
+
+#[test]
 fn mistakes_are_explained() {
     let home = tempfile::tempdir().expect("a folder");
     let files = [

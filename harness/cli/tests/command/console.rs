@@ -186,11 +186,17 @@ async fn nodes_that_connect_only_on_demand_do_not_disagree() {
     let builder = ClusterNode::builder("d", Runtime::new(), &world.ca.issue("d").expect("an identity"));
     let d = builder.connect_all(false).bind(([127, 0, 0, 1], 0).into()).expect("it starts");
     assert!(d.register_global("on-d", d.runtime().spawn(|_| pending::<()>()).pid()));
+    // More members than an entry lists come before the one on `d`.
+    for runtime in [world.nodes[0].runtime(); 8].into_iter().chain([d.runtime()]) {
+        runtime.join_group("g", runtime.spawn(|_| pending::<()>()).pid()).expect("it lives");
+    }
     d.connect(world.nodes[0].local_addr().expect("it runs")).await.expect("it connects");
     for node in world.nodes.iter().chain([&d]) {
         node.settled(|node| node.members().len() == 3).await;
     }
-    world.nodes[0].settled(|a| a.global_names_count() == 1).await;
+    world.nodes[0]
+        .settled(|a| a.global_names_count() == 1 && a.runtime().group_members("g").len() == 9)
+        .await;
     let diff = world.run("diff").await;
     assert!(!diff.has_findings, "{diff}");
 }
@@ -204,6 +210,19 @@ async fn a_tree_is_shown_although_its_supervisors_do_not_reply() {
         runtime.suspend(supervisor.expect("it starts").pid().expect("it is local"));
     }
     assert_eq!(world.run("tree").await.to_string().matches("busy").count(), 8);
+    assert!(world.run("check").await.to_string().contains("not all supervisors on a were checked"));
+}
+
+#[tokio::test]
+async fn info_says_when_a_list_is_cut() {
+    let mut world = World::new().await;
+    let runtime = world.nodes[0].runtime().clone();
+    for groups in 1..=17 {
+        runtime
+            .join_group(format!("g{groups}"), runtime.whereis("relay").expect("it runs"))
+            .expect("it lives");
+        assert_eq!(world.run("info relay").await.to_string().contains("only the first 16"), groups > 16);
+    }
 }
 
 #[cfg(feature = "top")]

@@ -229,7 +229,11 @@ impl Check<'_> {
     async fn restarts(&mut self) {
         let request = ListTree { restarts_min: RESTARTS_MANY, skip: 0, max: u32::MAX };
         for (node, page) in self.inquiry.ask_all(&request).await {
-            for child in page.rows {
+            if page.more || page.rows.iter().any(|row| row.state == "busy") {
+                self.inquiry
+                    .fail(format!("not all supervisors on {node} were checked; see `tree {node}`").into());
+            }
+            for child in page.rows.into_iter().filter(|child| child.restarts >= RESTARTS_MANY) {
                 let Some(since) = child.since_restart_ns.filter(|since| *since < RESTART_RECENT_NS) else {
                     continue;
                 };

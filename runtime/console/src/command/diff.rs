@@ -74,6 +74,8 @@ fn of_members(peers: &ByNode<Vec<Peer>>) -> Vec<Difference> {
     let members: BTreeSet<&str> = peers.values().flatten().map(|peer| peer.name.as_str()).collect();
     let difference = |member| {
         let mut difference = Difference::new("member", member);
+        let starts = peers.values().flatten().filter(|peer| peer.name == member).map(|peer| peer.incarnation);
+        let latest = starts.max();
         for (node, known) in peers {
             let peer = known.iter().find(|peer| peer.name == member);
             let status = match peer.map(|peer| peer.status.as_str()) {
@@ -81,6 +83,7 @@ fn of_members(peers: &ByNode<Vec<Peer>>) -> Vec<Difference> {
                 // The node has only heard of it.
                 Some("discovered") => continue,
                 None | Some("left") => "no member",
+                Some("up") if peer.map(|peer| peer.incarnation) < latest => "up (an earlier start)",
                 Some(status) => status,
             };
             difference.add(node, (0, status.to_owned()), peer.map(|peer| peer.since_ns));
@@ -117,8 +120,8 @@ async fn of_table(
         .filter(|(_, more)| *more)
         .filter_map(|(entries, _)| Some(&entries.last()?.name))
         .min();
-    if last.is_some() {
-        inquiry.fail(format!("only the first {max} {kind}s were compared").into());
+    if let Some(last) = last {
+        inquiry.fail(format!("only the {kind}s up to `{last}` were compared").into());
     }
     let mut by_name: BTreeMap<&str, BTreeMap<&str, &Entry>> = BTreeMap::new();
     for (node, (entries, _)) in &tables {
@@ -128,8 +131,7 @@ async fn of_table(
     }
     let difference = |(name, entries): (&str, BTreeMap<&str, &Entry>)| {
         let mut difference = Difference::new(kind, name);
-        let homes: BTreeSet<u64> =
-            entries.values().flat_map(|entry| &entry.processes).map(|pid| pid.incarnation).collect();
+        let homes: BTreeSet<u64> = entries.values().flat_map(|entry| &entry.homes).copied().collect();
         for node in tables.keys() {
             let homes =
                 || peers.get(node).into_iter().flatten().filter(|peer| homes.contains(&peer.incarnation));

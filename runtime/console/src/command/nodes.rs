@@ -48,7 +48,11 @@ pub(crate) fn connection_table(before: &[Peer], peers: &[Peer]) -> Table {
             status = peer.status.clone(),
             since_ns = Nanos(peer.since_ns),
             rtt_ns = connection.map(|connection| Nanos(connection.rtt_ns)),
-            loss_percent = connection.map(|connection| Percent(loss_percent(connection))),
+            loss_percent = change
+                .as_ref()
+                .map(|(change, _)| change)
+                .or(connection)
+                .map(|counts| Percent(loss_percent(counts))),
             queue_bytes = connection.map(|connection| Bytes(connection.queued_bytes)),
             sent_bytes_per_s = rate(|change| change.sent_bytes),
             received_bytes_per_s = rate(|change| change.received_bytes),

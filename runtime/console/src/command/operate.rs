@@ -40,6 +40,7 @@ pub enum Operation {
         #[command(flatten)]
         to: OnProcess,
         /// A text, or 0x and bytes in hexadecimal.
+        #[arg(value_parser = payload::checked)]
         payload: String,
     },
     /// Call a server.
@@ -47,6 +48,7 @@ pub enum Operation {
         #[command(flatten)]
         to: OnProcess,
         /// The fields of the request: unsigned numbers, strings, or 0x and bytes. A variant of an enum is its number from 0.
+        #[arg(value_parser = payload::checked)]
         values: Vec<String>,
         /// How long to wait for the reply, at most 4s.
         #[arg(long, value_name = "TIME", default_value = "4s", value_parser = |text: &str| at_most(text, "4s"))]
@@ -69,6 +71,7 @@ pub enum Operation {
     Spawn {
         factory: String,
         /// For the factory: a text, or 0x and bytes in hexadecimal.
+        #[arg(value_parser = payload::checked)]
         argument: Option<String>,
         /// Register the process under this global name.
         #[arg(long)]

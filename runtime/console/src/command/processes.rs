@@ -104,7 +104,7 @@ impl Ps {
 
 pub(crate) async fn info(inquiry: &Inquiry, process: &str) -> Result {
     let (node, target) = inquiry.resolve(process).await?;
-    let Inspection { process, parent, trap_exit, links, monitors, monitored_by, groups, .. } =
+    let Inspection { process, parent, trap_exit, links, monitors, monitored_by, groups, more, .. } =
         inquiry.ask(node, &Inspect { target, mailbox_max: 0 }).await?;
     let pids = |pids: Vec<ProcessId>| Value::List(pids.into_iter().map(|pid| inquiry.pid(pid)).collect());
     let mut table = Table::default();
@@ -130,7 +130,9 @@ pub(crate) async fn info(inquiry: &Inquiry, process: &str) -> Result {
         monitored_by = pids(monitored_by),
         groups = Value::List(groups),
     );
-    Ok(Response { lines: table.record(), table, ..Response::default() })
+    let mut lines = table.record();
+    lines.extend(more.then(|| "(only the first 16 of each list are shown)".to_owned()));
+    Ok(Response { lines, table, summary: [("more", more.into())].into(), ..Response::default() })
 }
 
 /// The server of a call, as commands accept it.

@@ -21,6 +21,8 @@ use crate::response::{Response, counted};
 const READ_EVERY: Duration = Duration::from_millis(50);
 /// Pages that are read from a node at a time: more than it keeps.
 const PAGES_MAX: usize = 64;
+/// Events that are kept, even if a node ignores the limits of the trace.
+const EVENTS_MAX: usize = 1_000_000;
 
 /// Show the messages of a process as a sequence diagram.
 #[derive(Debug, Clone, Args)]
@@ -39,7 +41,7 @@ pub struct Trace {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     time: Duration,
     /// Call the process as `call` does, and stop after the reply.
-    #[arg(long, value_name = "VALUE", num_args = 0..)]
+    #[arg(long, value_name = "VALUE", num_args = 0.., value_parser = payload::checked)]
     pub(crate) call: Option<Vec<String>>,
     /// Show the first 64 bytes of each payload.
     #[arg(long)]
@@ -148,14 +150,19 @@ impl Trace {
                 inquiry.fail(format!("the call failed: {}", failure.error).into());
             }
         }
-        loop {
+        // The nodes stop the trace earlier, unless one is faulty.
+        for _ in 0..=2 * self.time.as_millis() / READ_EVERY.as_millis() {
             let stopped = match recording.read(false).await {
                 TraceState::CountLimit => Some("count limit"),
                 TraceState::RateLimit => Some("rate limit"),
                 TraceState::TimeLimit => Some("time limit"),
                 TraceState::Exited => Some("end of the process"),
                 TraceState::Running if !inquiry.answering().contains(&home) => Some("loss of the node"),
-                TraceState::Running if recording.delivered >= self.count as usize => Some("count limit"),
+                TraceState::Running
+                    if recording.delivered >= self.count as usize || recording.events.len() >= EVENTS_MAX =>
+                {
+                    Some("count limit")
+                }
                 TraceState::Running => self.call.as_ref().map(|_| "end of the call"),
             };
             // After a stop, this gives the last messages time to be handled.
@@ -164,6 +171,7 @@ impl Trace {
                 return stopped.or(Some("interrupt"));
             }
         }
+        Some("time limit")
     }
 }
 

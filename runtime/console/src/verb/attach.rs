@@ -75,7 +75,7 @@ impl AttachArgs {
             let Some(line) = line.filter(|line| line != "quit") else {
                 return if reader.is_by_hand() { exit::PASS } else { code };
             };
-            code = code.max(match Command::parse(&line) {
+            let result = match Command::parse(&line) {
                 _ if line.is_empty() || line.starts_with('#') => exit::PASS,
                 Ok(command) if reader.is_by_hand() => {
                     self.show(&tokio.block_on(run_interruptibly(&mut console, &command)))
@@ -84,7 +84,15 @@ impl AttachArgs {
                 Err(text) => text
                     .strip_prefix("error: ")
                     .map_or_else(|| write(&printable(&text)), |error| fail(exit::USAGE, error)),
-            });
+            };
+            code = code.max(result);
+            if result != exit::PASS && line.split_whitespace().next() == Some("use") {
+                // The commands that follow were meant for another node.
+                reader.pasted.clear();
+                if !reader.is_by_hand() {
+                    return fail(code, "`use` has failed, so no further command was run");
+                }
+            }
         }
     }
 

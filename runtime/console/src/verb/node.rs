@@ -7,6 +7,7 @@ use clap::Args;
 use regatta_scenario::exit;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{fmt, reload};
@@ -47,12 +48,14 @@ impl NodeArgs {
 }
 
 async fn serve(file: NodeFile) -> Result<(), Box<dyn Error>> {
-    let (level, log) = reload::Layer::new(LevelFilter::INFO);
+    // An operator must not be able to hide operations by changing the level.
+    let filter = |level| Targets::new().with_default(level).with_target("regatta::audit", LevelFilter::INFO);
+    let (level, log) = reload::Layer::new(filter(LevelFilter::INFO));
     let lines = fmt::layer().with_target(false).with_writer(std::io::stderr).log_internal_errors(false);
     tracing_subscriber::registry().with(level).with(lines).try_init()?;
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let (node, _listing) = file.start().await?;
-    node.on_log_level(move |level| drop(log.reload(level)));
+    node.on_log_level(move |level| drop(log.reload(filter(level))));
     tracing::info!("ready; look inside with `regatta attach {}`", node.name());
     tokio::select! {
         _ = interrupt.recv() => {}

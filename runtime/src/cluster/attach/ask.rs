@@ -13,6 +13,10 @@ use crate::attach::{Attach, AttachError, Exchange, GetStatus, ListProcesses, Lis
 use crate::cluster::node::ClusterNode;
 use crate::cluster::trust::IdentitySummary;
 
+/// Bounds for a list of all processes, which a hostile peer would never end.
+const PROCESSES_MAX: usize = 2_000_000;
+const PAGES_MAX: usize = 8_192;
+
 /// A process of another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoteProcess {
@@ -54,12 +58,16 @@ impl ClusterNode {
     /// be missing.
     ///
     /// # Errors
-    /// [`AttachError`].
+    /// [`AttachError`]; `BadReply` for more than 2,000,000 processes or 8,192 pages. Read those with
+    /// [`ListProcesses`].
     pub async fn remote_processes(&self, to_node: &str) -> Result<Vec<RemoteProcess>, AttachError> {
         let (attach, mut all) = (self.attach(), Vec::new());
         let mut request = ListProcesses { max: u32::MAX, ..ListProcesses::default() };
-        loop {
+        for _ in 0..PAGES_MAX {
             let page = attach.ask(to_node, &request).await?.reply;
+            if all.len() + page.processes.len() > PROCESSES_MAX {
+                break;
+            }
             all.extend(page.processes.into_iter().map(|row| RemoteProcess {
                 pid: row.pid.into(),
                 label: row.label,
@@ -72,6 +80,7 @@ impl ClusterNode {
                 return Ok(all);
             }
         }
+        Err(AttachError::BadReply)
     }
 
     /// The identity that a peer uses now. Compare it with [`Identity::summary`](crate::Identity::summary) to

@@ -14,6 +14,7 @@ use crate::cluster::name_table::hash;
 
 /// Members of a group that its entry lists.
 const MEMBERS_MAX: usize = 8;
+const HOMES_MAX: usize = 256;
 
 impl Core {
     pub(super) fn status(&self) -> Status {
@@ -140,6 +141,11 @@ fn connection(info: &ConnectionInfo) -> Connection {
 fn entry(name: &Name, pids: &mut dyn Iterator<Item = Pid>, since_ns: u64) -> Entry {
     let mut entry = Entry { name: name.to_string(), since_ns, ..Entry::default() };
     for pid in pids {
+        // Pids are sorted by incarnation.
+        let home = pid.incarnation().raw();
+        if entry.homes.last() != Some(&home) && entry.homes.len() < HOMES_MAX {
+            entry.homes.push(home);
+        }
         entry.count += 1;
         entry.digest = entry.digest.wrapping_add(hash("", pid));
         if entry.processes.len() < MEMBERS_MAX {

@@ -12,6 +12,7 @@ use tracing::level_filters::LevelFilter;
 use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, row};
 use super::serve::{Asker, Body, ready};
+use crate::actor::cell::ProcessCell;
 use crate::actor::timers::Deadline;
 use crate::actor::{ProcessHandle, foreign};
 use crate::attach::{Action, Operate, Operated, Process};
@@ -104,6 +105,9 @@ impl Core {
             let known: Vec<String> = self.factories.names().iter().map(ToString::to_string).collect();
             format!("there is no factory `{}`; the node has [{}]", request.text, known.join(", "))
         })?;
+        if let Some((name, owner, _)) = self.names.read().entry(&request.target.name) {
+            return Err(format!("the name `{name}` is taken, by a process on {}", owner.node));
+        }
         if request.dry_run {
             return Ok(None);
         }
@@ -154,10 +158,18 @@ impl Core {
         Ok(())
     }
 
+    /// One scan would miss a message to a process that it has already passed.
     fn is_idle(&self) -> bool {
-        let mut is_idle = true;
-        self.runtime.inner.table.scan(|_, cell| cell.has_work(), &mut |_| is_idle = false);
-        is_idle
+        let scan = || {
+            let (mut is_idle, mut arrived) = (true, 0);
+            let has_work = |_, cell: &ProcessCell| {
+                arrived += cell.shared.arrived.load(Ordering::Relaxed);
+                cell.has_work()
+            };
+            self.runtime.inner.table.scan(has_work, &mut |_| is_idle = false);
+            is_idle.then_some(arrived)
+        };
+        scan().is_some_and(|first| scan() == Some(first))
     }
 }
 

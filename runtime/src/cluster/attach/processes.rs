@@ -115,7 +115,16 @@ impl Core {
 
     pub(super) fn inspect(&self, request: &Inspect, payloads: bool) -> Result<Inspection, String> {
         let cell = self.find(&request.target)?;
-        let info = look(&cell, RELATIONS_MAX).ok_or(NO_PROCESS)?;
+        // One more than is listed shows whether there are more.
+        let mut info = look(&cell, RELATIONS_MAX + 1).ok_or(NO_PROCESS)?;
+        let lengths = [
+            info.names.len(),
+            info.links.len(),
+            info.monitors.len(),
+            info.monitored_by.len(),
+            info.groups.len(),
+        ];
+        info.names.truncate(RELATIONS_MAX);
         let mut mailbox = Vec::new();
         cell.waiting(
             request.mailbox_max.min(MAILBOX_ENTRIES_MAX) as usize,
@@ -130,15 +139,16 @@ impl Core {
                 });
             },
         );
-        let ids = |pids: &[Pid]| pids.iter().map(|pid| (*pid).into()).collect();
+        let ids = |pids: &[Pid]| pids.iter().take(RELATIONS_MAX).map(|pid| (*pid).into()).collect();
         Ok(Inspection {
             parent: info.parent.map(Into::into),
             trap_exit: info.trap_exit,
             links: ids(&info.links),
-            monitors: info.monitors.iter().map(|(_, pid)| (*pid).into()).collect(),
+            monitors: info.monitors.iter().take(RELATIONS_MAX).map(|(_, pid)| (*pid).into()).collect(),
             monitored_by: ids(&info.monitored_by),
             groups: info.groups.iter().take(RELATIONS_MAX).map(ToString::to_string).collect(),
             mailbox,
+            more: lengths.iter().any(|length| *length > RELATIONS_MAX),
             process: row_of(&cell, info),
         })
     }

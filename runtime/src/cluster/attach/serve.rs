@@ -217,7 +217,7 @@ impl Core {
                 "the audit log takes no more lines just now; nothing was done, try again later".to_owned()
             );
         }
-        tracing::info!(node = %self.id.name, %peer, target, "attach: {}", detail.escape_debug());
+        tracing::info!(target: "regatta::audit", node = %self.id.name, %peer, target, "attach: {}", detail.escape_debug());
         Ok(())
     }
 }

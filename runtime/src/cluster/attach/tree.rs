@@ -41,7 +41,7 @@ impl Core {
             }
             let mut rows = all
                 .into_iter()
-                .filter(|row| row.restarts >= request.restarts_min)
+                .filter(|row| row.restarts >= request.restarts_min || row.state == "busy")
                 .skip(request.skip as usize);
             Ok(TreePage { rows: fill(&mut rows, rows_max(request.max)), more: rows.next().is_some() }
                 .encode_to_vec())

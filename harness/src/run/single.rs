@@ -116,14 +116,19 @@ fn context(
             records,
             is_watched: options.live.is_some(),
             parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
-            // A time factor stands for a busy machine, and polling is most of the work of a quiet run.
-            poll_every: Duration::from_millis(5)
-                * options.time_factor.map_or(1, |factor| factor.get().min(4)),
+            poll_every: poll_every(options),
         },
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),
         shared: Arc::new(SharedState::new(recorder)),
     })
+}
+
+/// Polling is most of the work of a quiet run. It is rarer in a build without optimisation, and with a time factor, which
+/// stands for a busy machine.
+fn poll_every(options: &RunOptions) -> Duration {
+    let factor = options.time_factor.map_or(1, |factor| factor.get().min(4));
+    Duration::from_millis(5) * if cfg!(debug_assertions) { 4 } else { factor }
 }
 
 /// Adds what is complete only after all nodes have ended.

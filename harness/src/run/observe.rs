@@ -23,10 +23,18 @@ pub(super) struct Observer {
     scenario: Arc<Scenario>,
     /// Whether a condition uses `names`.
     uses_names: bool,
-    /// The last value of each node, and the view from which it was made.
-    made: BTreeMap<String, (Option<Arc<NodeView>>, Value)>,
+    made: BTreeMap<String, Made>,
     nodes: Value,
     names: Value,
+}
+
+/// The last value of a node, and what it was made from.
+#[derive(Debug)]
+struct Made {
+    view: Option<Arc<NodeView>>,
+    /// Of the members of its groups. A label comes from the member's node, and may arrive after the view.
+    labels: Vec<String>,
+    value: Value,
 }
 
 impl Observer {
@@ -39,17 +47,19 @@ impl Observer {
         let mut changed = self.made.is_empty();
         for described in &self.scenario.nodes {
             let view = views.get(&described.name);
-            let is_same = |(before, _): &(Option<Arc<NodeView>>, Value)| {
-                before.as_ref().map(Arc::as_ptr) == view.map(Arc::as_ptr)
+            let groups = view.into_iter().flat_map(|view| &view.counted.groups);
+            let labels: Vec<String> = groups.flat_map(|(_, members)| members).copied().map(&label).collect();
+            let is_same = |made: &Made| {
+                made.view.as_ref().map(Arc::as_ptr) == view.map(Arc::as_ptr) && made.labels == labels
             };
             if !self.made.get(&described.name).is_some_and(is_same) {
                 let value = node(described, view.map(|view| &**view), &label);
-                self.made.insert(described.name.clone(), (view.cloned(), value));
+                self.made.insert(described.name.clone(), Made { view: view.cloned(), labels, value });
                 changed = true;
             }
         }
         if changed {
-            self.nodes = list(self.scenario.nodes.iter().map(|node| self.made[&node.name].1.clone()));
+            self.nodes = list(self.scenario.nodes.iter().map(|node| self.made[&node.name].value.clone()));
             if self.uses_names {
                 self.names = names(&self.scenario, views);
             }
@@ -159,4 +169,24 @@ pub(super) fn view_text(view: View, scenario: &Scenario, views: &Views) -> Strin
         }
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use regatta_scenario::{Vocabulary, load_str};
+
+    use super::*;
+
+    #[test]
+    fn a_label_that_arrives_after_the_view_is_shown() {
+        let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
+        let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
+        let (mut observer, mut view) = (Observer::new(Arc::new(scenario), false), NodeView::default());
+        view.counted.groups.push(("g".to_owned(), vec!["<1.1>".parse().expect("a pid")]));
+        let views = Views::from([("a".to_owned(), Arc::new(view))]);
+        for label in ["<1.1>", "worker"] {
+            let (nodes, _) = observer.cluster(&views, |_| label.to_owned());
+            assert!(format!("{nodes:?}").contains(label), "{nodes:?}");
+        }
+    }
 }

@@ -9,6 +9,7 @@ use super::layout::{Selection, card};
 use crate::run::Moment;
 
 const EVENTS_SHOWN: usize = 8;
+const TRIPLE_QUOTE: &str = "\"\"\"";
 
 pub(super) fn cards(scenario: &Scenario, state: &RunState, result: Option<&ScenarioResult>) -> Markup {
     let item = |stage: Stage, id: Option<&str>, line: usize, key: &str| {
@@ -45,10 +46,11 @@ fn written(source: &str, line: usize, key: &str) -> String {
     let value =
         table.find_map(|text| text.strip_prefix(key)?.trim_start().strip_prefix('=')?.split(" # ").next());
     let mut value = value.unwrap_or_default().trim().to_owned();
-    while value.matches(r#"""""#).count() == 1
-        && let Some(next) = table.next()
-    {
-        value = format!("{} {next}", value.trim_end_matches(['\\', ' ']));
+    let mut is_open = value.matches(TRIPLE_QUOTE).count() == 1;
+    while is_open && let Some(next) = table.next() {
+        value.truncate(value.trim_end_matches(['\\', ' ']).len());
+        value.extend([" ", next]);
+        is_open = !next.contains(TRIPLE_QUOTE);
     }
     let value = value.trim_matches('"').trim();
     format!("{key} {}", if value.is_empty() { "…" } else { value })

@@ -191,6 +191,16 @@ async fn a_stopped_stream_closes_the_connection_instead_of_losing_data() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_sender_of_a_body_that_has_timed_out_closes_the_connection() {
+    let mut cluster = Cluster::new().await;
+    cluster.a.send("x", "any", &vec![0; 1_000_000]).await.expect("they are connected");
+    cluster.run_for(STEP).await;
+    let body = StreamId::new(Side::Server, Dir::Uni, 1);
+    cluster.attack("a", |raw| raw.quic().recv_stream(body).stop(0x15u32.into())).expect("it is open");
+    cluster.assert_unharmed(Some("(0x15): a large body did not reach the peer in time")).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_length_is_checked_before_memory_is_allocated() {
     let mut cluster = Cluster::new().await;
     cluster.attack("a", |raw| begin_body(raw, 0, 4 << 30));

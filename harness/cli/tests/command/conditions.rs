@@ -1,0 +1,1 @@
+//! What conditions accept and refuse, through the command.

@@ -1,0 +1,1 @@
+//! Node, ACL and seed files as people save them.

@@ -1,0 +1,1 @@
+//! The limits of a scenario file, and the words of earlier releases.

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use regatta::Name;
-use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb, read_acl};
+use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb};
+use regatta_console::load_acl;
 use regatta_harness::cli::{Output, Terminal};
-use regatta_scenario::exit;
+use regatta_text::diagnostic::Diagnostics;
+use regatta_text::{exit, printable};
 
 /// Check access rights and audit logs.
 #[derive(Debug, Args)]
@@ -43,7 +45,7 @@ struct Check {
     /// The name of a process, group or factory; for attach verbs, of a node.
     target: Name,
     /// The file of the ACL.
-    #[arg(long, value_name = "FILE", default_value = "acl.toml")]
+    #[arg(long, value_name = "FILE", default_value = "acl.toml", value_parser = regatta_console::arguments::path())]
     acl: PathBuf,
 }
 
@@ -60,7 +62,10 @@ impl AclArgs {
             Ok(true) => exit::PASS,
             Ok(false) => exit::EXPECTATION_FAILED,
             Err(error) => {
-                writeln!(terminal.err, "error: {error}");
+                match error.downcast_ref::<Diagnostics>() {
+                    Some(mistakes) => writeln!(terminal.err, "{mistakes}"),
+                    None => writeln!(terminal.err, "error: {}", printable(&error.to_string())),
+                }
                 exit::BAD_FILE
             }
         }
@@ -71,7 +76,7 @@ impl Check {
     fn run(&self, out: &mut Output<'_>) -> Answer {
         let (verb, target, file) = (self.verb, self.target.as_str(), self.acl.display());
         let peer = PeerCertificate::load(&self.cert)?.principal();
-        let decision = read_acl(&self.acl)?.check(&peer, verb, target);
+        let decision = load_acl(&self.acl)?.check(&peer, verb, target);
         match decision {
             Ok(line) => {
                 writeln!(out, "allowed: {peer} has `{verb}` on {target:?} by the grant at {file}:{line}");

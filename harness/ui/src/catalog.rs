@@ -1,6 +1,7 @@
 //! The scenario files, and their last results.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 use regatta_perf::results;
 use regatta_scenario::document::{RunDocument, ScenarioResult};
-use regatta_scenario::{Scenario, Vocabulary, name_text};
+use regatta_scenario::{Scenario, Vocabulary};
+use regatta_text::{name_text, printable};
 
 /// Documents of earlier `regatta run`s that are read at the start.
 const DOCUMENTS_MAX: usize = 50;
@@ -92,7 +94,17 @@ impl Catalog {
 
 /// Identifies a cell of a file.
 pub(crate) fn key(scenario: &Scenario) -> String {
-    name_text(&scenario.file) + &name_text(scenario.cell.to_string())
+    form_value(&scenario.file) + &form_value(scenario.cell.to_string())
+}
+
+/// A name as a browser sends it back. A page shows a sign in place of some characters, such as direction marks, so these
+/// are written as escapes.
+pub(crate) fn form_value(name: impl AsRef<OsStr>) -> String {
+    let escaped = |char: char| {
+        let text = char.to_string();
+        if printable(&text) == text { text } else { char.escape_unicode().to_string() }
+    };
+    name_text(name).chars().map(escaped).collect()
 }
 
 /// The entries of `results/runs` that `wanted` accepts, the latest first.

@@ -1,7 +1,6 @@
 //! Answers requests: pages, their event streams, and buttons.
 
 use std::convert::Infallible;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -162,17 +161,12 @@ async fn start(State(app): State<Arc<App>>, Form(form): Form<StartForm>) -> Resu
         .iter()
         .find(|world| world.name() == form.world)
         .ok_or("The scenario does not list this world.")?;
-    let seeds = seeds(&form.seeds).ok_or_else(|| {
+    let seeds =
+        regatta_text::seeds::range(&form.seeds).ok().filter(|seeds| seeds.end - seeds.start <= SEEDS_MAX);
+    let seeds = seeds.ok_or_else(|| {
         format!("{:?} is neither a seed nor a range of at most {SEEDS_MAX}, such as 0..100.", form.seeds)
     })?;
     Ok(Redirect::to(&format!("run-{}", app.start(RunRequest { scenario, world, seeds, speed: form.speed })?)))
-}
-
-fn seeds(text: &str) -> Option<Range<u64>> {
-    let (first, end) = text.split_once("..").unzip();
-    let first: u64 = first.unwrap_or(text).trim().parse().ok()?;
-    let end = end.map_or(first.checked_add(1), |end| end.trim().parse().ok())?;
-    (1..=SEEDS_MAX).contains(&end.checked_sub(first)?).then_some(first..end)
 }
 
 #[derive(Deserialize)]

@@ -36,7 +36,7 @@ pub struct UiArgs {
     #[arg(long, value_name = "ADDR|NAME")]
     attach: Option<String>,
     /// The folder of an operator's identity [default: the development identity].
-    #[arg(long, value_name = "FOLDER", requires = "attach")]
+    #[arg(long, value_name = "FOLDER", requires = "attach", value_parser = regatta_console::arguments::path())]
     identity: Option<PathBuf>,
     /// Let the page suspend, resume and kill processes. The printed address then has a token.
     #[arg(long, requires = "attach")]

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use regatta::attach::LocalNode;
 use regatta::{ClusterClient, Identity};
-use regatta_scenario::diagnostic::suggestion;
+use regatta_text::diagnostic::suggestion;
 
 use super::command::Console;
+use crate::arguments::path;
 
 /// The node to attach to.
 #[derive(Debug, Clone, clap::Args)]
@@ -17,7 +18,7 @@ pub struct Destination {
     #[arg(value_name = "ADDR|NAME")]
     pub address: Option<String>,
     /// The folder of an operator's identity [default: the development identity].
-    #[arg(long, value_name = "FOLDER", global = true)]
+    #[arg(long, value_name = "FOLDER", global = true, value_parser = path())]
     pub identity: Option<PathBuf>,
 }
 

@@ -10,7 +10,7 @@ use regatta::attach::{
     ProcessPage, QueryKind, Request, Target,
 };
 use regatta::{NodeId, Pid};
-use regatta_scenario::diagnostic::suggestion;
+use regatta_text::diagnostic::suggestion;
 use tokio::sync::watch;
 
 use super::response::{Cost, Failure, Response};

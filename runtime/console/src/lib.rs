@@ -5,6 +5,7 @@
 //! | File or folder | Its one job |
 //! |---|---|
 //! | `verb` | the command lines of the three verbs |
+//! | `arguments` | values of options that several commands have |
 //! | `node` | a node from a file, with built-in behaviours |
 //! | `top` | the full-screen view (feature `top`) |
 //! | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
@@ -12,6 +13,7 @@
 //! | `inquiry` | the requests of one command: their costs and failures |
 //! | `response`, `table`, `payload` | results as text and as JSON |
 
+pub mod arguments;
 mod command;
 mod connect;
 mod inquiry;
@@ -28,5 +30,6 @@ pub mod verb;
 pub use command::{Command, Console};
 pub use connect::Destination;
 pub use line_reader::LineReader;
+pub use node::load_acl;
 pub use response::{Cost, Failure, Response};
 pub use table::{Table, Value};

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 
 use regatta::attach::state_dir;
+use regatta_text::Source;
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
@@ -54,7 +55,7 @@ impl LineReader {
         let Some(editor) = &mut self.editor else {
             let mut line = Vec::new();
             io::stdin().lock().read_until(b'\n', &mut line).ok().filter(|read| *read > 0)?;
-            let line = String::from_utf8_lossy(&line).trim().to_owned();
+            let line = Source::decode(&line).text().trim().to_owned();
             if self.echoes {
                 // The output of the command reports a write error.
                 let _ = writeln!(io::stdout(), "{node}> {}", one_line(&line));

@@ -129,9 +129,3 @@ pub(crate) fn some_of(names: &[impl AsRef<str>]) -> String {
     let first = names.iter().take(3).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
     if names.len() > 3 { format!("{first} and {} more", names.len() - 3) } else { first }
 }
-
-/// `1 node`, `2 nodes`
-pub(crate) fn counted(count: u64, noun: &str) -> String {
-    let ending = if noun.ends_with('s') { "es" } else { "s" };
-    format!("{count} {noun}{}", if count == 1 { "" } else { ending })
-}

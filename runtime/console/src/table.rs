@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use regatta_scenario::{name_text, printable};
+use regatta_text::{columns, name_text, printable};
 use serde_json::json;
 
 /// Characters of a column.
@@ -147,14 +147,7 @@ impl Table {
                 .iter()
                 .map(|row| row.iter().map(|value| shortened(&value.to_string(), WIDTH_MAX)).collect()),
         );
-        for column in 0..self.keys.len() {
-            let width = cells.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-            let is_numeric = self.is_numeric(column);
-            for cell in cells.iter_mut().map(|row| &mut row[column]) {
-                *cell = if is_numeric { format!("{cell:>width$}") } else { format!("{cell:<width$}") };
-            }
-        }
-        cells.iter().map(|row| row.join("  ").trim_end().to_owned()).collect()
+        columns::align_by(cells.iter().map(Vec::as_slice), |column| self.is_numeric(column))
     }
 
     /// A line for each cell of the first row that has a value.

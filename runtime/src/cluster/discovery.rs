@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use regatta_proto::host::ConnectError;
+use regatta_text::Source;
 use tokio::sync::watch;
 
 use super::core::{Core, Life};
@@ -34,8 +35,6 @@ const ADDRS_MAX: usize = 1_024;
 const ERRORS_MAX: usize = 5;
 /// How many skipped lines of a file are logged.
 const SKIPPED_MAX: usize = 10;
-/// What some editors write at the start of a text in UTF-8.
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// What [`Discovery::addresses`] returns.
 pub type Found<'a> = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send + 'a>>;
@@ -82,8 +81,8 @@ impl Discovery for DnsSeeds {
     }
 }
 
-/// A file with one address and port per line. Empty lines and everything after a `#` are ignored, whatever its
-/// encoding. Lines that are no address are skipped and logged.
+/// A file with one address and port per line, in UTF-8 or UTF-16, of at most 16 MiB. Empty lines and everything
+/// after a `#` are ignored, whatever its encoding. Lines that are no address are skipped and logged.
 ///
 /// The file may change: it is read before each search, on one of tokio's blocking threads.
 #[derive(Debug, Clone)]
@@ -101,12 +100,10 @@ impl SeedFile {
     }
 
     /// The addresses, and the lines that are none, each with its number.
-    fn parse(file: &[u8]) -> (Vec<SocketAddr>, Vec<(usize, String)>) {
+    fn parse(file: &Source) -> (Vec<SocketAddr>, Vec<(usize, String)>) {
         let (mut addrs, mut skipped) = (Vec::new(), Vec::new());
-        let file = file.strip_prefix(BYTE_ORDER_MARK).unwrap_or(file);
-        for (line, number) in file.split(|byte| *byte == b'\n').zip(1..) {
-            let text = line.split(|byte| *byte == b'#').next().unwrap_or_default().trim_ascii();
-            let text = String::from_utf8_lossy(text);
+        for (line, number) in file.text().lines().zip(1..) {
+            let text = line.split('#').next().unwrap_or_default().trim();
             match text.parse() {
                 Ok(addr) => addrs.push(addr),
                 Err(_) if text.is_empty() || skipped.len() == SKIPPED_MAX => {}
@@ -130,7 +127,7 @@ impl Discovery for SeedFile {
     fn addresses(&self) -> Found<'_> {
         Box::pin(async {
             let path = self.path.clone();
-            let read = tokio::task::spawn_blocking(move || std::fs::read(path));
+            let read = tokio::task::spawn_blocking(move || Source::read(&path, Source::BYTES_MAX));
             let (addrs, skipped) = Self::parse(&read.await.map_err(io::Error::other)??);
             self.note(skipped);
             Ok(addrs)
@@ -252,11 +249,21 @@ mod tests {
     fn a_file_has_one_address_per_line_and_other_lines_are_skipped() {
         // With a byte order mark, a comment in Latin-1, and line ends of Windows.
         let file = b"\xef\xbb\xbf10.0.0.1:4000\r\n# caf\xe9\r\n\r\nl\xf6ndon\r\n  [::1]:4001  # h\xe9re\r\n";
-        let (addrs, skipped) = SeedFile::parse(file);
+        let (addrs, skipped) = SeedFile::parse(&Source::decode(file));
         assert_eq!(
             addrs.iter().map(ToString::to_string).collect::<Vec<_>>(),
             ["10.0.0.1:4000", "[::1]:4001"]
         );
         assert_eq!(skipped, [(4, "l\u{fffd}ndon".to_owned())]);
+    }
+
+    #[test]
+    fn a_file_in_utf_16_or_with_old_line_ends_has_the_same_addresses() {
+        let text = "\u{feff}10.0.0.1:4000\r[::1]:4001\r";
+        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for file in [text.as_bytes(), &wide] {
+            let (addrs, skipped) = SeedFile::parse(&Source::decode(file));
+            assert_eq!((addrs.len(), skipped), (2, Vec::new()));
+        }
     }
 }

@@ -31,7 +31,7 @@ use regatta_scenario::exit;
 #[command(args = regatta_console::verb::without_suite_options())]
 pub(super) struct CaArgs {
     /// The directory of the CA.
-    #[arg(long, global = true, default_value = "certs", display_order = 100)]
+    #[arg(long, global = true, default_value = "certs", display_order = 100, value_parser = regatta_console::arguments::path())]
     dir: PathBuf,
     #[command(subcommand)]
     verb: Verb,

@@ -4,19 +4,21 @@ use std::fmt::Display;
 use std::time::{Duration, SystemTime};
 
 use regatta_harness::cli::Output;
-use regatta_scenario::columns;
+use regatta_text::{columns, units};
 use time::OffsetDateTime;
 
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
-/// Reads a duration such as `90s`, `12h` or `30d`.
-pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
-    let read = |(unit, seconds)| Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * seconds);
-    let seconds: Option<u64> = UNITS.into_iter().find_map(read);
-    seconds
-        .filter(|seconds| *seconds > 0)
-        .map(Duration::from_secs)
-        .ok_or("expected a whole number above 0 with s, m, h or d, such as 12h")
+/// Longer than any certificate can be valid.
+const DURATION_MAX: Duration = Duration::from_secs(u32::MAX as u64 * 86_400);
+
+/// Reads a duration of at least a second, such as `90s`, `1h30m` or `30d`.
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    let duration = units::duration_at_most(text, DURATION_MAX)?;
+    if duration < Duration::from_secs(1) {
+        return Err("the least is 1s".to_owned());
+    }
+    Ok(duration)
 }
 
 /// A time and its distance from now: `2030-01-31 23:59 UTC (in 12h)`.

@@ -214,6 +214,19 @@ fn three_nodes_are_watched_and_one_is_killed() {
 }
 
 #[test]
+fn a_scenario_starts_whatever_characters_its_file_and_cell_have() {
+    let home = tempfile::tempdir().expect("a folder");
+    let text = "about = 'x'\nworlds = ['sim']\nmatrix = { k = [\"\\u202Bx\\t<&\"] }\n\
+                node = [{ name = 'n' }]\nstep = [{ barrier = true }]";
+    regatta_scenario::files::write(&home.path().join("scenarios/a\u{2067}.toml"), text).expect("written");
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+
+    let browser = Browser::open(&url);
+    browser.press("#list .primary");
+    browser.sees("heading", "pass");
+}
+
+#[test]
 fn other_sites_other_files_and_requests_without_the_token_are_refused() {
     let home = project();
     let (_local, url) = serve(home.path(), "127.0.0.1:0");

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::printable::name_text;
+use crate::name_text;
 use crate::tree::Value;
 
 /// One value for each key of the matrix, in the order of the file. Prints as `[nodes=3,loss=0.02]`; as nothing without a

@@ -10,7 +10,7 @@ use super::{
     Action, Cell, Expectation, Gate, Load, Nemesis, NetworkShape, Node, Process, Snapshot, Step, Trust,
 };
 use crate::diagnostic::suggestion;
-use crate::printable::name_text;
+use crate::name_text;
 use crate::words::{Words, words};
 
 /// The tag that excludes a scenario from ordinary runs.

@@ -14,7 +14,7 @@ use super::load::{gate, load};
 use super::step::step;
 use crate::diagnostic::Problem;
 use crate::model::{Action, Cell, Rule, Scenario, TIMEOUT_DEFAULT, Trust, World};
-use crate::printable::name_text;
+use crate::name_text;
 
 /// Where a cell comes from.
 #[derive(Default)]

@@ -32,9 +32,8 @@ pub fn schema() -> Json {
 /// The kinds of values that many keys take.
 fn definitions() -> Map<String, Json> {
     let quantity = |quantity: &Quantity| {
-        let units: Vec<_> = quantity.unit_names().collect();
         let about = format!("A {}, for example {}.", quantity.name, quantity.example);
-        parsed(&format!("[0-9][0-9_.]* *({})", units.join("|")), &about)
+        parsed(&quantity.pattern(), &about)
     };
     let words: Vec<_> = Target::WORDS.iter().map(|(word, _)| *word).collect();
     let described = |mut schema: Json, about: &str| {
@@ -44,7 +43,7 @@ fn definitions() -> Map<String, Json> {
     let definitions = [
         ("cell", json!({ "type": "string", "pattern": CELL, "description": "A value of the matrix." })),
         ("duration", quantity(&DURATION)),
-        ("signed-duration", parsed("-?[0-9][0-9_.]* *(us|µs|ms|s|m|h)", "A duration that may be negative.")),
+        ("signed-duration", parsed(&format!("-?{}", DURATION.pattern()), "A duration that may be negative.")),
         ("size", quantity(&SIZE)),
         ("bit-rate", quantity(&BIT_RATE)),
         ("percentage", parsed("[0-9][0-9.]* *%", "A percentage, for example 8%.")),

@@ -9,18 +9,17 @@
 //!
 //! | Files | Job |
 //! |---|---|
-//! | `units`, `schema`, `declared` | quantities, pieces of the JSON schema, the names that a file declares |
+//! | `schema`, `declared` | pieces of the JSON schema, the names that a file declares |
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names` | plain values, alternatives, references to declared names |
 //! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `step` | one kind of table each |
 //! | `file` | the whole file |
-//! | `decode`, `text`, `format` | from bytes to text; from text to scenarios; the JSON schema |
+//! | `text`, `format` | from text to scenarios; the JSON schema |
 
 mod behaviour;
 mod choice;
 mod cluster;
 mod declared;
-mod decode;
 mod discover;
 mod expect;
 mod fault;
@@ -33,13 +32,13 @@ mod names;
 mod schema;
 mod step;
 mod text;
-pub(crate) mod units;
 mod values;
 
 pub use behaviour::behaviours;
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
 pub use matrix::CELLS_MAX;
+pub(crate) use regatta_text::units;
 pub use text::{FILE_BYTES_MAX, load, load_fault, load_str, read_text};
 
 #[cfg(test)]

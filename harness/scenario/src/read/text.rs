@@ -6,14 +6,15 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use regatta_text::Source as Decoded;
+
 use super::declared::Names;
-use super::decode::{Decoded, decode};
 use super::fields::{Context, Fields};
 use super::file::{self, Source};
 use super::{fault, matrix};
 use crate::diagnostic::{Diagnostic, Diagnostics, Problem};
 use crate::model::{Fault, Scenario};
-use crate::printable::name_text;
+use crate::name_text;
 use crate::tree::{Problems, Table, parse};
 use crate::vocabulary::Vocabulary;
 
@@ -35,7 +36,7 @@ pub fn load(path: &Path, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagn
         return Err(unreadable(why));
     }
     let bytes = std::fs::read(path).map_err(|error| unreadable(format!("cannot be read: {error}")))?;
-    read(path, decode(&bytes), vocabulary)
+    read(path, &Decoded::decode(&bytes), vocabulary)
 }
 
 /// The text of a file, whatever editor has saved it: lines end with `\n`, and `U+FFFD` stands for what is not UTF-8.
@@ -43,7 +44,7 @@ pub fn load(path: &Path, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagn
 /// # Errors
 /// The file cannot be read.
 pub fn read_text(path: &Path) -> io::Result<String> {
-    Ok(decode(&std::fs::read(path)?).text)
+    Ok(Decoded::decode(&std::fs::read(path)?).into_text())
 }
 
 /// Reads the text of a scenario file. The stem of `file` names the scenario.
@@ -55,38 +56,26 @@ pub fn load_str(
     text: &str,
     vocabulary: &Vocabulary,
 ) -> Result<Vec<Scenario>, Diagnostics> {
-    read(file.as_ref(), decode(text.as_bytes()), vocabulary)
+    read(file.as_ref(), &Decoded::decode(text.as_bytes()), vocabulary)
 }
 
-fn read(
-    file: &Path,
-    Decoded { text, wrong }: Decoded,
-    vocabulary: &Vocabulary,
-) -> Result<Vec<Scenario>, Diagnostics> {
+fn read(file: &Path, decoded: &Decoded, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagnostics> {
+    let text = decoded.text();
     let problems = Problems::default();
     if text.trim().is_empty() {
         let problem = Problem::new(0..0, "the scenario file is empty");
         problems.report(problem.help("a scenario has at least `about`, a [[node]] and a [[step]]"));
     }
-    let document = parse(&text, &problems);
-    // Only keys and values need the letters that these bytes should be. In a comment they do no harm.
-    document.each_place(&mut |place| {
-        let next = wrong.partition_point(|(at, _)| *at < place.start);
-        if let Some((at, byte)) = wrong.get(next).filter(|(at, _)| *at < place.end) {
-            let letter = *at..at + char::REPLACEMENT_CHARACTER.len_utf8();
-            let problem = Problem::new(letter, format!("the byte 0x{byte:02x} is not UTF-8"));
-            problems.report(problem.help("save the file in UTF-8, the encoding of TOML"));
-        }
-    });
+    let document = parse(text, &problems);
+    decoded.encoding_problems().for_each(|problem| problems.report(problem));
     let mut scenarios = Vec::new();
     // After a syntax error the tree is a guess, and so would be its other mistakes.
     if problems.count() == 0 {
-        let source: Arc<str> = text.as_str().into();
+        let source: Arc<str> = text.into();
         for (cell_index, cell) in matrix::cells(&document, &problems).into_iter().enumerate() {
             let tree = matrix::substitute(&document, &cell, &problems);
             let names = Names::declared(&tree, &problems);
-            let context =
-                Context { text: &text, vocabulary, problems: &problems, names, needs: RefCell::default() };
+            let context = Context { text, vocabulary, problems: &problems, names, needs: RefCell::default() };
             let f = Fields::new(&context, &tree, 0..0, "a scenario file");
             let source = Source { file: file.to_owned(), text: source.clone(), cell, cell_index };
             scenarios.push(file::scenario(&f, source));
@@ -99,7 +88,7 @@ fn read(
     if problems.count() == 0 {
         Ok(scenarios)
     } else {
-        Err(problems.into_diagnostics(&name_text(file), &text).into())
+        Err(problems.into_diagnostics(&name_text(file), text).into())
     }
 }
 

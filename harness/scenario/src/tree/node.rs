@@ -110,14 +110,6 @@ impl Node {
         if let Value::Table(table) = &mut self.value { Some(table) } else { None }
     }
 
-    fn each_place(&self, visit: &mut impl FnMut(&Span)) {
-        match &self.value {
-            Value::Array(elements) => elements.iter().for_each(|element| element.each_place(visit)),
-            Value::Table(table) => table.each_place(visit),
-            _ => visit(&self.span),
-        }
-    }
-
     /// Calls `change` for this value, or for each plain value in it.
     pub(crate) fn each_plain(&mut self, change: &mut impl FnMut(&mut Self)) {
         match &mut self.value {
@@ -173,14 +165,6 @@ impl FromIterator<Self> for Node {
 }
 
 impl Table {
-    /// Calls `visit` with the place of each key and each plain value.
-    pub(crate) fn each_place(&self, visit: &mut impl FnMut(&Span)) {
-        for Entry { key_span, node, .. } in &self.entries {
-            visit(key_span);
-            node.each_place(visit);
-        }
-    }
-
     pub(crate) fn get(&self, key: &str) -> Option<&Entry> {
         self.entries.iter().find(|entry| entry.key == key)
     }

@@ -6,7 +6,6 @@ use maud::{Markup, html};
 use regatta_perf::bench::Benchmark;
 use regatta_perf::gate::GateResult;
 use regatta_perf::results::{MANIFEST, read};
-use regatta_scenario::name_text;
 
 use super::layout::{Selection, card};
 use crate::catalog;
@@ -50,5 +49,5 @@ fn column(side: &str, folder: &Path, all: &[PathBuf]) -> Markup {
 }
 
 fn name(folder: &Path) -> String {
-    name_text(folder.file_name().unwrap_or_default())
+    catalog::form_value(folder.file_name().unwrap_or_default())
 }

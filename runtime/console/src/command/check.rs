@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta::attach::{GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder, Status};
+use regatta_text::plural;
 
 use super::nodes::{change, loss_percent};
 use super::processes::callee;
 use super::{deadlocks, diff};
 use crate::inquiry::{ByNode, Inquiry};
-use crate::response::{FAILURE_LINES_MAX, Response, counted, some_of};
+use crate::response::{FAILURE_LINES_MAX, Response, some_of};
 use crate::table::Value::{Bytes, Nanos, Percent};
 use crate::table::{Table, row};
 
@@ -156,18 +157,18 @@ impl Check<'_> {
     fn processes(&mut self, busy: &[(Process, u64)], suspended: &Processes) {
         let window = Nanos(self.window_ns);
         for (process, messages) in busy {
-            let evidence = format!("ran for {window}, for {}", counted(*messages, "message"));
+            let evidence = format!("ran for {window}, for {}", plural(*messages, "message"));
             self.add(process, "busy", &evidence, if *messages == 0 { "info" } else { "trace" });
         }
         // A child of a remote spawn is held for a moment.
         let window_ns = self.window_ns;
         for process in suspended.values().filter(|process| process.age_ns >= window_ns) {
-            self.add(process, "suspended", &format!("has {}", counted(process.mailbox, "message")), "info");
+            self.add(process, "suspended", &format!("has {}", plural(process.mailbox, "message")), "info");
         }
         for (pid, process) in std::mem::take(&mut self.now.backlogs) {
             let Some(before) = self.before.backlogs.get(&pid) else { continue };
             let (messages, backlog) =
-                (counted(process.mailbox, "message"), before.mailbox.min(process.mailbox));
+                (plural(process.mailbox, "message"), before.mailbox.min(process.mailbox));
             if backlog > 0 && before.messages == process.messages && process.call.is_none() {
                 self.add(&process, "stuck", &format!("has {messages}, took none in {window}"), "mailbox");
             } else if backlog >= MAILBOX_LONG {
@@ -266,8 +267,8 @@ impl Check<'_> {
             self.now.statuses.values().fold(0, |sum, status| status.processes.saturating_add(sum));
         let healthy = format!(
             "no findings on {} with {}",
-            counted(self.now.statuses.len() as u64, "node"),
-            counted(processes, "process")
+            plural(self.now.statuses.len(), "node"),
+            plural(processes, "process")
         );
         let shown =
             Table { keys: table.keys, rows: table.rows.iter().take(FINDINGS_SHOWN).cloned().collect() };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use regatta::attach::{Action, Operate, Operated};
-use regatta_scenario::duration;
+use regatta_text::units::duration_at_most;
 
 use crate::inquiry::{Inquiry, Result, word};
 use crate::payload;
@@ -51,7 +51,7 @@ pub enum Operation {
         #[arg(value_parser = payload::checked)]
         values: Vec<String>,
         /// How long to wait for the reply, at most 4s.
-        #[arg(long, value_name = "TIME", default_value = "4s", value_parser = |text: &str| at_most(text, "4s"))]
+        #[arg(long, value_name = "TIME", default_value = "4s", value_parser = |text: &str| duration_at_most(text, Duration::from_secs(4)))]
         timeout: Duration,
     },
     /// Send an exit signal, which the process can trap.
@@ -83,7 +83,7 @@ pub enum Operation {
     Drain {
         node: String,
         /// When it leaves at the latest, at most 1h.
-        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = |text: &str| at_most(text, "3600s"))]
+        #[arg(long, value_name = "TIME", default_value = "30s", value_parser = |text: &str| duration_at_most(text, Duration::from_secs(3_600)))]
         within: Duration,
         /// Check the right, but change nothing.
         #[arg(long)]
@@ -175,10 +175,6 @@ impl Operation {
             ..Response::default()
         })
     }
-}
-
-fn at_most(text: &str, max: &str) -> std::result::Result<Duration, String> {
-    if duration(text)? <= duration(max)? { duration(text) } else { Err(format!("the most is {max}")) }
 }
 
 fn intent(request: &Operate, subject: &str) -> String {

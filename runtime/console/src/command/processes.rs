@@ -7,11 +7,12 @@ use regatta::Pid;
 use regatta::attach::{
     Inspect, Inspection, ListProcesses, ListTree, PendingCall, ProcessId, ProcessOrder, TreeRow,
 };
-use regatta_scenario::duration;
+use regatta_text::plural;
+use regatta_text::units::duration;
 
 use crate::inquiry::{Inquiry, Result, name_of, word};
 use crate::payload;
-use crate::response::{Response, counted};
+use crate::response::Response;
 use crate::table::Value::{self, Bytes, Nanos};
 use crate::table::{Table, row};
 
@@ -166,7 +167,7 @@ pub(crate) async fn mailbox(inquiry: &Inquiry, process: &str, mailbox_max: u32, 
     };
     let mut response = Response::of(table, if_empty);
     if process.mailbox > mailbox.len() as u64 {
-        response.lines.push(format!("{} of {} shown", mailbox.len(), counted(process.mailbox, "message")));
+        response.lines.push(format!("{} of {} shown", mailbox.len(), plural(process.mailbox, "message")));
     }
     response.summary.insert("mailbox", process.mailbox.into());
     Ok(response)

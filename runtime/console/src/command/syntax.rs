@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{FromArgMatches, Subcommand};
-use regatta_scenario::duration;
+use regatta_text::units::duration;
 
 use super::entries::Selection;
 use super::operate::Operation;
@@ -92,6 +92,12 @@ impl Command {
     /// # Errors
     /// The text to show instead: a mistake, which starts with `error:`, or the help that was asked for.
     pub fn parse(line: &str) -> Result<Self, String> {
+        // These are left of a script in Windows-1252 or UTF-16, whose names would be misread.
+        if line.contains([char::REPLACEMENT_CHARACTER, '\0']) {
+            return Err(
+                "error: the line is not UTF-8, and was not run; save the script in UTF-8\n".to_owned()
+            );
+        }
         Self::from_words(&shlex::split(line).ok_or("error: a quote is not closed\n")?)
     }
 

@@ -1,121 +1,117 @@
-//! Reads the file of a node, and starts the node.
+//! Reads and checks the file of a node.
 
-use std::error::Error;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use regatta::attach::{Listing, LocalNode};
-use regatta::cluster::AuditLog;
-use regatta::server::ServerOptions;
-use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use regatta::{ClusterNode, Identity, Name, NodeName, Runtime};
-use regatta_scenario::name_text;
+use regatta::NodeName;
+use regatta::cluster::Acl;
+use regatta_text::diagnostic::{Diagnostic, Diagnostics, Lines, Problem};
+use regatta_text::paths::expand_home;
+use regatta_text::{Source, TomlFormat, name_text};
 use serde::Deserialize;
+use toml::Spanned;
+use toml::de::{DeTable, Deserializer};
 
-use super::built_in::{Behaviour, BuiltIn, ProcessSpec};
+use super::built_in::ProcessSpec;
 use super::seeds::Seeds;
 use crate::inquiry::word;
-
-/// More restarts per second than a person causes.
-const RESTARTS_MAX: u32 = 100;
 
 /// `docs/ATTACH.md` describes the keys.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeFile {
-    name: NodeName,
-    address: Option<SocketAddr>,
-    advertise: Option<SocketAddr>,
-    seeds: Option<Seeds>,
-    identity: Option<PathBuf>,
-    acl: Option<PathBuf>,
-    audit: Option<PathBuf>,
+    pub(super) name: NodeName,
+    pub(super) address: Option<SocketAddr>,
+    pub(super) advertise: Option<SocketAddr>,
+    pub(super) seeds: Option<Seeds>,
+    pub(super) identity: Option<PathBuf>,
+    pub(super) acl: Option<PathBuf>,
+    pub(super) audit: Option<PathBuf>,
     #[serde(default)]
-    process: Vec<ProcessSpec>,
+    pub(super) process: Vec<ProcessSpec>,
 }
 
 impl NodeFile {
-    /// Comments may have any encoding. Paths are relative to the file.
-    pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let bytes =
-            std::fs::read(path).map_err(|error| format!("cannot read `{}`: {error}", name_text(path)))?;
-        let mut file: Self = toml::from_str(&String::from_utf8_lossy(&bytes))
-            .map_err(|error| format!("{}: {error}", name_text(path)))?;
-        if let Some(process) =
-            file.process.iter().find(|process| process.behaviour.needs_target() && process.to.is_none())
+    /// Reads the file, and checks the ACL that it names. Paths are relative to the file.
+    pub(crate) fn read(path: &Path) -> Result<Self, Diagnostics> {
+        let file = load(path, |source| Self::parse(source, path.parent().unwrap_or(path)))?;
+        file.acl.as_deref().map(load_acl).transpose()?;
+        Ok(file)
+    }
+
+    fn parse(source: &Source, folder: &Path) -> Result<Self, Problem> {
+        let table = FORMAT.parse(source)?;
+        let mut file = Self::deserialize(Deserializer::from(table.clone()))
+            .map_err(|error| Problem::new(error.span().unwrap_or_default(), error.message()))?;
+        let places = Places(table.get_ref());
+
+        file.check_processes(places, &Lines::new(source.text()))?;
+
+        for (key, path) in
+            [("identity", &mut file.identity), ("acl", &mut file.acl), ("audit", &mut file.audit)]
         {
-            return Err(format!(
-                "{}: a {} needs `to`, a global name",
-                name_text(path),
-                word(process.behaviour)
-            ));
-        }
-        for relative in [&mut file.identity, &mut file.acl, &mut file.audit].into_iter().flatten() {
-            *relative = path.parent().unwrap_or(path).join(&relative);
+            if let Some(path) = path {
+                *path = folder.join(expand_home(&path).map_err(|why| Problem::new(places.of(key), why))?);
+            }
         }
         Ok(file)
     }
 
-    pub(crate) async fn start(self) -> Result<(ClusterNode, Option<Listing>), Box<dyn Error>> {
-        let identity = self.identity.as_ref().map_or_else(Identity::development, Identity::watch)?;
-        let runtime = Runtime::builder().on_abnormal_exit(|exit| {
-            tracing::warn!("process #{} has ended: {}", exit.pid.serial(), exit.reason);
-        });
-        let mut builder = ClusterNode::builder(self.name.as_str(), runtime.build(), &identity);
-        if let Some(addr) = self.advertise {
-            builder = builder.advertise(addr);
+    fn check_processes(&self, places: Places<'_>, lines: &Lines<'_>) -> Result<(), Problem> {
+        let mut globals = BTreeMap::new();
+        for (index, process) in self.process.iter().enumerate() {
+            if process.behaviour.needs_target() && process.to.is_none() {
+                let message = format!("a {} needs `to`, a global name", word(process.behaviour));
+                return Err(Problem::new(places.of_process(index, "behaviour"), message));
+            }
+
+            let Some(name) = &process.global else { continue };
+            if let Some(first) = globals.insert(name.as_str(), index) {
+                let line = lines.line(places.of_process(first, "global").start);
+                let message = format!("two processes have the global name `{name}`");
+                return Err(Problem::new(places.of_process(index, "global"), message)
+                    .label(format!("already in line {line}"))
+                    .help("a global name cannot be taken twice; processes can share a `group`"));
+            }
         }
-        if let Some(seeds) = self.seeds {
-            builder = builder.discovery(seeds);
-        }
-        if let Some(path) = self.acl {
-            builder = builder.acl_file(path);
-        }
-        if let Some(path) = self.audit {
-            builder = builder.audit(AuditLog::open(path)?);
-        }
-        let node = builder.bind(self.address.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
-        register_factories(&node);
-        supervise(&node, self.process).await?;
-        let listed = LocalNode { name: self.name, addr: node.local_addr()?, identity: self.identity }.list();
-        Ok((
-            node,
-            listed
-                .inspect_err(|error| tracing::warn!(%error, "`regatta attach` will need this node's address"))
-                .ok(),
-        ))
+        Ok(())
     }
 }
 
-fn register_factories(node: &ClusterNode) {
-    for behaviour in Behaviour::ALL {
-        let handle = node.clone();
-        node.register_spawnable(word(behaviour), move |runtime, to| {
-            let spec = ProcessSpec {
-                behaviour,
-                global: None,
-                group: None,
-                to: Name::new(String::from_utf8_lossy(&to)).ok(),
-            };
-            runtime.spawn_server::<BuiltIn>(labelled(word(behaviour)), (handle.clone(), spec)).pid()
-        });
+/// Reads the file of an ACL, as [`regatta::cluster::read_acl`] does, and points at a mistake.
+///
+/// # Errors
+/// The first mistake, or why the file cannot be read.
+pub fn load_acl(path: &Path) -> Result<Acl, Diagnostics> {
+    load(path, |source| {
+        if source.text().trim().is_empty() {
+            return Err(Problem::new(0..0, "the ACL is empty").help("to deny everything, write `grant = []`"));
+        }
+        Acl::from_source(source)
+    })
+}
+
+fn load<T>(path: &Path, parse: impl FnOnce(&Source) -> Result<T, Problem>) -> Result<T, Diagnostics> {
+    let source = Source::read(path, Source::BYTES_MAX)
+        .map_err(|error| vec![Diagnostic::whole_file(name_text(path), format!("cannot be read: {error}"))])?;
+    parse(&source).map_err(|problem| vec![source.diagnostic(path, problem)].into())
+}
+
+/// Where the values of a file stand.
+#[derive(Clone, Copy)]
+struct Places<'a>(&'a DeTable<'a>);
+
+impl Places<'_> {
+    fn of(self, key: &str) -> Range<usize> {
+        self.0.get(key).map(Spanned::span).unwrap_or_default()
+    }
+
+    fn of_process(self, index: usize, key: &str) -> Range<usize> {
+        let value = || self.0.get("process")?.get_ref().get(index)?.get_ref().get(key);
+        value().map(Spanned::span).unwrap_or_default()
     }
 }
 
-async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<(), Box<dyn Error>> {
-    let mut supervisor =
-        SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, Duration::from_secs(1));
-    for (number, spec) in (1..).zip(processes) {
-        let (label, node) = (word(spec.behaviour), node.clone());
-        let id = spec.global.as_ref().map_or_else(|| format!("{label}-{number}"), Name::to_string);
-        supervisor = supervisor
-            .child(ChildSpec::server::<BuiltIn>(id, labelled(label), move || (node.clone(), spec.clone())));
-    }
-    node.runtime().start_with::<Supervisor>(labelled("supervisor".to_owned()), supervisor).await?;
-    Ok(())
-}
-
-fn labelled(label: String) -> ServerOptions {
-    ServerOptions { label: Some(label), ..ServerOptions::default() }
-}
+const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

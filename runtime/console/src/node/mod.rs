@@ -2,12 +2,15 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `file` | reads the file, and starts the node that it describes |
+//! | `file` | reads and checks the file |
+//! | `start` | starts the node that it describes |
 //! | `seeds` | finds other nodes by address or by name |
 //! | `built_in` | the behaviours of its processes |
 
 mod built_in;
 mod file;
 mod seeds;
+mod start;
 
 pub(crate) use file::NodeFile;
+pub use file::load_acl;

@@ -149,7 +149,7 @@ fn between(earlier_us: u64, later_us: u64) -> Value {
 }
 
 fn text(class: &str, x: usize, y: usize, text: &str) -> String {
-    let text = one_line(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let text = regatta_text::xml::escaped(&one_line(text));
     format!(r#"<text class="{class}" x="{x}" y="{y}">{text}</text>"#)
 }
 

@@ -10,13 +10,15 @@ use regatta::attach::{
     Action, Inspect, Operate, Process, ReadTrace, StartTrace, TRACE_MESSAGES_MAX, TraceEvent, TracePage,
     TraceStage, TraceState,
 };
-use regatta_scenario::{duration, files, name_text};
+use regatta_text::units::duration;
+use regatta_text::{files, name_text, plural};
 
 use super::diagram::Diagram;
 use super::sequence;
+use crate::arguments::path;
 use crate::inquiry::{Inquiry, Result};
 use crate::payload;
-use crate::response::{Response, counted};
+use crate::response::Response;
 
 const READ_EVERY: Duration = Duration::from_millis(50);
 /// Pages that are read from a node at a time: more than it keeps.
@@ -47,7 +49,7 @@ pub struct Trace {
     #[arg(long)]
     payloads: bool,
     /// Also write the diagram as SVG.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = path())]
     svg: Option<PathBuf>,
 }
 
@@ -93,7 +95,7 @@ impl Trace {
         messages.truncate(self.count as usize);
         let diagram = Diagram::new(inquiry, &process, &messages).await;
         let (mut lines, svg) = (diagram.lines(), diagram.svg());
-        lines.push(format!("{}; stopped by: {stopped}", counted(messages.len() as u64, "message")));
+        lines.push(format!("{}; stopped by: {stopped}", plural(messages.len(), "message")));
         if recording.lost > 0 {
             inquiry.fail(
                 format!("{} events were lost, because they came faster than they were read", recording.lost)

@@ -4,14 +4,14 @@ use std::io::{self, Write};
 
 use clap::Args;
 use regatta::attach::LocalNode;
-use regatta_scenario::{exit, printable};
+use regatta_text::{exit, plural, printable};
 use tokio::runtime::Runtime;
 
 use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
 use crate::command::{Command, Console};
 use crate::connect::{Destination, NO_NODES};
 use crate::line_reader::LineReader;
-use crate::response::{Response, counted};
+use crate::response::Response;
 use crate::table::{Table, row};
 
 /// Inspect, trace and operate a running cluster.
@@ -65,7 +65,7 @@ impl AttachArgs {
         let (mut reader, mut code) = (LineReader::new(&["quit"]), exit::PASS);
         reader.echoes = !self.json;
         if reader.is_by_hand() {
-            let nodes = counted(console.attach.nodes().len() as u64, "node");
+            let nodes = plural(console.attach.nodes().len(), "node");
             write(&format!("Attached to {nodes}. Try `check` or `help`; `quit` or Ctrl-D ends.\n"));
         }
         loop {

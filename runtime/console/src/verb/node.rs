@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::PathBuf;
 
 use clap::Args;
-use regatta_scenario::exit;
+use regatta_text::exit;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -12,7 +12,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{fmt, reload};
 
-use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
+use super::support::{UNAVAILABLE, bad_file, fail, with_tokio, without_suite_options};
 use crate::node::NodeFile;
 
 /// Start a node from a file, without any code.
@@ -42,7 +42,7 @@ impl NodeArgs {
             Ok(file) => with_tokio(|tokio| {
                 tokio.block_on(serve(file)).map_or_else(|error| fail(UNAVAILABLE, error), |()| exit::PASS)
             }),
-            Err(error) => fail(exit::BAD_FILE, error),
+            Err(mistakes) => bad_file(&mistakes),
         }
     }
 }

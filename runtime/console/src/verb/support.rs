@@ -1,10 +1,11 @@
 //! What the verbs share.
 
 use std::fmt::Display;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 
 use clap::Arg;
-use regatta_scenario::{exit, printable};
+use regatta_text::diagnostic::Diagnostics;
+use regatta_text::{exit, printable};
 use tokio::runtime::{Builder, Runtime};
 
 /// The exit code if no node can be reached, or the node cannot start.
@@ -21,6 +22,15 @@ pub(super) fn fail(code: u8, error: impl Display) -> u8 {
     // There is no other place to report that this fails.
     let _ = writeln!(io::stderr(), "error: {}", printable(error.to_string().trim_end()));
     code
+}
+
+/// Shows the mistakes of a file, and returns the exit code.
+pub(super) fn bad_file(mistakes: &Diagnostics) -> u8 {
+    let colour =
+        io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    // There is no other place to report that this fails.
+    let _ = writeln!(io::stderr(), "{}", mistakes.render(colour));
+    exit::BAD_FILE
 }
 
 /// Calls `run` with a tokio runtime whose workers go on while this thread waits for input.

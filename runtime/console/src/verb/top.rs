@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use regatta_scenario::{duration, exit};
+use regatta_text::exit;
+use regatta_text::units::duration;
 
 use super::support::{fail, without_suite_options};
 use crate::connect::Destination;

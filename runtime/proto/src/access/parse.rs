@@ -2,9 +2,11 @@
 
 use std::str::FromStr;
 
+use regatta_text::diagnostic::{Lines, Problem};
+use regatta_text::{Source, TomlFormat};
 use thiserror::Error;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
 use super::acl::{Acl, Grant, Limit};
 use super::pattern::Pattern;
@@ -23,24 +25,44 @@ pub struct ParseAclError {
     pub message: String,
 }
 
-type Parsed<T> = Result<T, ParseAclError>;
+type Parsed<T> = Result<T, Problem>;
 
-impl FromStr for Acl {
-    type Err = ParseAclError;
+const FORMAT: TomlFormat = TomlFormat::new("ACL", 1);
 
-    fn from_str(text: &str) -> Parsed<Self> {
-        let newlines: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
-        let table = DeTable::parse(text).map_err(|error| ParseAclError {
-            line: line_at(&newlines, error.span().map_or(0, |span| span.start)),
-            message: error.message().to_owned(),
-        })?;
+impl Acl {
+    /// Reads the text of a file. Unlike [`str::parse`], it tells where in its line a mistake is.
+    ///
+    /// # Errors
+    /// The first mistake.
+    pub fn from_source(source: &Source) -> Result<Self, Problem> {
+        let table = FORMAT.parse(source)?;
         let root = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
-        let root = Item { value: &root, newlines: &newlines };
+        let root = Item { value: &root, lines: &Lines::new(source.text()) };
         root.check_keys(&["grant", "limit"])?;
+
         let tables = |key| root.get(key).into_iter().flat_map(Item::elements);
         Ok(Self {
             grants: tables("grant").map(grant).collect::<Parsed<_>>()?,
             limits: tables("limit").map(limit).collect::<Parsed<_>>()?,
+        })
+    }
+}
+
+impl FromStr for Acl {
+    type Err = ParseAclError;
+
+    fn from_str(text: &str) -> Result<Self, ParseAclError> {
+        Self::try_from(&Source::decode(text.as_bytes()))
+    }
+}
+
+impl TryFrom<&Source> for Acl {
+    type Error = ParseAclError;
+
+    fn try_from(source: &Source) -> Result<Self, ParseAclError> {
+        Self::from_source(source).map_err(|Problem { span, message, help, .. }| ParseAclError {
+            line: Lines::new(source.text()).line(span.start),
+            message: help.map_or_else(|| message.clone(), |help| format!("{message}; {help}")),
         })
     }
 }
@@ -104,20 +126,19 @@ fn verbs(text: &str, peers: &[Principal]) -> Result<Vec<Verb>, String> {
 #[derive(Clone, Copy)]
 struct Item<'a> {
     value: &'a Spanned<DeValue<'a>>,
-    /// The offsets of the text's line ends.
-    newlines: &'a [usize],
+    lines: &'a Lines<'a>,
 }
 
 impl Item<'_> {
     fn line(self) -> usize {
-        line_at(self.newlines, self.value.span().start)
+        self.lines.line(self.value.span().start)
     }
 
-    fn error(self, message: String) -> ParseAclError {
-        ParseAclError { line: self.line(), message }
+    fn error(self, message: String) -> Problem {
+        Problem::new(self.value.span(), message)
     }
 
-    fn expected(self, what: &str) -> ParseAclError {
+    fn expected(self, what: &str) -> Problem {
         self.error(format!("expected {what}, found {}", self.value.get_ref().type_str()))
     }
 
@@ -133,14 +154,12 @@ impl Item<'_> {
 
     fn check_keys(self, known: &[&str]) -> Parsed<()> {
         let table = self.value.get_ref().as_table().ok_or_else(|| self.expected("a table"))?;
-        let Some((key, value)) = table.iter().find(|(key, _)| !known.contains(&&**key.get_ref())) else {
+        let Some(key) = table.keys().find(|key| !known.contains(&&**key.get_ref())) else {
             return Ok(());
         };
-        Err(Self { value, ..self }.error(format!(
-            "unknown key {:?}; the keys are {}",
-            key.get_ref(),
-            known.join(", ")
-        )))
+
+        let problem = Problem::new(key.span(), format!("unknown key {:?}", key.get_ref()));
+        Err(problem.help(format!("the keys are {}", known.join(", "))))
     }
 
     /// Reads a required key with one text or several.
@@ -159,8 +178,4 @@ impl Item<'_> {
         let parsed = u32::from_str_radix(number.as_str(), number.radix());
         parsed.map_err(|_| self.error(format!("expected 0 to {}, found {number}", u32::MAX)))
     }
-}
-
-fn line_at(newlines: &[usize], offset: usize) -> usize {
-    1 + newlines.partition_point(|at| *at < offset)
 }

@@ -67,7 +67,7 @@ fn a_mistake_is_reported_with_its_line() {
         ("monitor", "attach:trace", r#"line 4: this kind of peer cannot have "attach:trace", only send, "#),
         (r#""cart/*""#, "[]", "line 2: `target` is missing or empty"),
         (r#""cart/*""#, "7", "line 5: expected a string, found integer"),
-        (r#""cart/*""#, r#""cart"#, "line 5: invalid basic string"),
+        (r#""cart/*""#, r#""cart"#, "line 5: not valid TOML: invalid basic string"),
         ("calls_per_second", "calls", r#"line 14: unknown key "calls""#),
         ("1_000", "-1", "line 14: expected 0 to 4294967295, found -1"),
     ] {

@@ -1,9 +1,10 @@
 //! Reads an ACL from a file.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use regatta_proto::access::{Acl, ParseAclError};
+use regatta_text::Source;
 use thiserror::Error;
 
 /// Why a file cannot be used as an ACL.
@@ -31,17 +32,15 @@ pub enum AclFileError {
     },
 }
 
-/// Reads an [`Acl`] from a TOML file. Comments may have any encoding.
+/// Reads an [`Acl`] from a TOML file of at most 16 MiB, in UTF-8 or UTF-16. Comments may have any encoding.
 ///
 /// # Errors
 /// [`AclFileError`].
 pub fn read_acl(path: impl AsRef<Path>) -> Result<Acl, AclFileError> {
     let path = path.as_ref().to_owned();
-    match fs::read(&path) {
-        Ok(bytes) if bytes.trim_ascii().is_empty() => Err(AclFileError::Empty(path)),
-        Ok(bytes) => {
-            String::from_utf8_lossy(&bytes).parse().map_err(|source| AclFileError::Invalid { path, source })
-        }
+    match Source::read(&path, Source::BYTES_MAX) {
+        Ok(text) if text.text().trim().is_empty() => Err(AclFileError::Empty(path)),
+        Ok(text) => Acl::try_from(&text).map_err(|source| AclFileError::Invalid { path, source }),
         Err(source) => Err(AclFileError::Io { path, source }),
     }
 }

@@ -3,6 +3,14 @@
 /// Makes a line of each row, with columns as wide as their widest cell. The first `text_columns` are aligned to the left,
 /// the others, which are numbers, to the right.
 pub fn align<'a>(rows: impl IntoIterator<Item = &'a [String]>, text_columns: usize) -> Vec<String> {
+    align_by(rows, |column| column >= text_columns)
+}
+
+/// Like [`align`], with the columns for which `is_right` holds aligned to the right.
+pub fn align_by<'a>(
+    rows: impl IntoIterator<Item = &'a [String]>,
+    is_right: impl Fn(usize) -> bool,
+) -> Vec<String> {
     let rows: Vec<&[String]> = rows.into_iter().collect();
     let mut widths: Vec<usize> = Vec::new();
     for row in &rows {
@@ -11,9 +19,13 @@ pub fn align<'a>(rows: impl IntoIterator<Item = &'a [String]>, text_columns: usi
             *width = cell.chars().count().max(*width);
         }
     }
+
+    let is_right: Vec<bool> = (0..widths.len()).map(is_right).collect();
     let line = |row: &[String]| {
-        let cells = row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| {
-            if column < text_columns { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+        let cells = row.iter().enumerate().map(|(column, cell)| {
+            // `format!` panics at a width above 65,535.
+            let padding = " ".repeat(widths[column] - cell.chars().count());
+            if is_right[column] { padding + cell } else { cell.clone() + &padding }
         });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
@@ -30,5 +42,12 @@ mod tests {
             .map(|row| row.map(str::to_owned));
         let lines = align(rows.iter().map(|row| &row[..]), 1);
         assert_eq!(lines, ["           p50     p99", "latency  273.7  7229.4", "µs         1.0"]);
+    }
+
+    #[test]
+    fn a_cell_can_have_any_length() {
+        let rows = [["x".repeat(70_000), "1".to_owned()], ["y".to_owned(), "2".to_owned()]];
+        let lines = align(rows.iter().map(|row| &row[..]), 1);
+        assert_eq!([lines[0].len(), lines[1].len()], [70_003, 70_003]);
     }
 }

@@ -1,0 +1,50 @@
+//! Text that users of Regatta write and read.
+//!
+//! Scenario, node, ACL and seed files and the command line all use this crate, so they accept the same encodings and
+//! quantities, and point at a mistake in the same way.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use regatta_text::diagnostic::Problem;
+//! use regatta_text::{Source, units};
+//!
+//! assert_eq!(units::duration("1h30m"), Ok(Duration::from_secs(5_400)));
+//! assert_eq!(units::size("64KB"), Ok(64_000));
+//! assert_eq!(units::share("5%"), Ok(0.05));
+//!
+//! // A file as Notepad saves it: with a byte order mark and `\r\n`.
+//! let source = Source::decode(b"\xef\xbb\xbfname = 'a'\r\nport = -1\r\n");
+//! let mistake = source.diagnostic("a.toml", Problem::new(18..20, "a port is not negative"));
+//! assert_eq!(mistake.to_string(), "a.toml:2:8: a port is not negative");
+//! ```
+//!
+//! | Module | Its one job |
+//! |---|---|
+//! | [`Source`], [`TomlFormat`] | the text of a file, however it was saved; its TOML and the version of its format |
+//! | [`units`], [`seeds`], [`paths`] | durations, sizes, bit rates and shares; ranges of seeds; `~` |
+//! | [`diagnostic`] | a mistake and its place |
+//! | [`printable()`], [`xml`], [`shell`] | users' text in a terminal, a document and a command |
+//! | [`columns`], [`plural()`] | tables and counts |
+//! | [`exit`] | exit codes |
+//! | `files` | writes a file as a whole (feature `command`) |
+
+pub mod columns;
+pub mod diagnostic;
+pub mod exit;
+#[cfg(feature = "command")]
+pub mod files;
+mod format;
+pub mod paths;
+mod plural;
+mod printable;
+pub mod seeds;
+pub mod shell;
+mod source;
+pub mod units;
+pub mod xml;
+
+pub use format::TomlFormat;
+pub use plural::plural;
+pub use printable::{name_text, printable};
+pub use source::Source;

@@ -1,6 +1,33 @@
 //! Scenario files as data: what a cluster consists of, what happens to it, and what must hold.
 //!
 //! Nothing here runs anything. `docs/SCENARIOS.md` is the reference of the format.
+//!
+//! ```
+//! use regatta_scenario::{Vocabulary, load_str};
+//!
+//! let text = r#"
+//! about  = "Nodes find each other."
+//! matrix = { nodes = [2, 3] }
+//! node   = [{ name = "n", count = "${nodes}" }]
+//! step   = [{ await = "nodes.all(n, n.members.size() == ${nodes})" }]
+//! "#;
+//!
+//! // One scenario for each cell of the matrix.
+//! let scenarios = load_str("mesh.toml", text, &Vocabulary::default())?;
+//! assert_eq!(scenarios[1].title(), "mesh[nodes=3]");
+//!
+//! // Every mistake has its place, and a hint.
+//! let mistakes = load_str("mesh.toml", &text.replace("members", "membres"), &Vocabulary::default());
+//! assert!(mistakes.unwrap_err().to_string().contains("did you mean `members`?"));
+//! # Ok::<(), regatta_scenario::diagnostic::Diagnostics>(())
+//! ```
+//!
+//! | Module | What it has |
+//! |---|---|
+//! | [`model`] | the checked [`Scenario`], which [`load`] returns |
+//! | [`condition`], [`judge`] | conditions over an observed cluster, and their verdicts |
+//! | [`document`] | the result of a run as JSON |
+//! | [`draft`] | a scenario that is being reduced |
 
 pub mod condition;
 pub mod document;

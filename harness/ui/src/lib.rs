@@ -3,6 +3,28 @@
 //! Every page is a function from the server's state and the query of its address to HTML. A browser that asks the same
 //! address for an event stream gets that HTML again whenever it changes.
 //!
+//! The page starts runs by starting its own program again, so that program must also have the verbs of a suite, as the
+//! command `regatta` does. [`UiArgs`] is the verb:
+//!
+//! ```no_run
+//! use clap::Parser;
+//! use regatta_perf::suite::Choice;
+//! use regatta_ui::UiArgs;
+//!
+//! #[derive(Parser)]
+//! struct Cli {
+//!     #[command(flatten)]
+//!     choice: Choice,
+//!     #[command(flatten)]
+//!     ui: UiArgs,
+//! }
+//!
+//! let cli = Cli::parse_from(["ui", "scenarios", "--listen", "127.0.0.1:7342"]);
+//! // Serves until Ctrl-C.
+//! cli.ui.run(&cli.choice)?;
+//! # Ok::<(), String>(())
+//! ```
+//!
 //! | File or folder | Its one job |
 //! |---|---|
 //! | `verb` | the command line |

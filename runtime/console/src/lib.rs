@@ -2,6 +2,22 @@
 //!
 //! A [`Console`] carries out a [`Command`] with the requests of [`regatta::attach`], and returns a [`Response`].
 //!
+//! ```
+//! use regatta::{ClusterNode, Identity, Runtime};
+//! use regatta_console::{Command, Console};
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let identity = Identity::generate()?;
+//! let node = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//!
+//! let mut console = Console::new(node.attach(), "london");
+//! let response = console.run(&Command::parse("nodes")?).await;
+//! assert!(response.to_string().contains("london"));
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! | File or folder | Its one job |
 //! |---|---|
 //! | `verb` | the command lines of the three verbs |

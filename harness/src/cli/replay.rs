@@ -8,7 +8,8 @@ use regatta_scenario::World;
 use regatta_scenario::document::revision;
 
 use super::terminal::{Failure, Terminal};
-use crate::report::folder::{self, Kept};
+use crate::report::folder;
+use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
 use crate::run::{Job, RunOptions};
 
@@ -19,7 +20,7 @@ Scenario, cell, world and seed come from the folder of the run, even if the scen
 equal digests prove that every datagram was the same. The exit code is that of the run.")]
 pub struct Replay {
     /// The folder of the run, its name in results/runs or target/regatta, or `last`.
-    #[arg(value_name = "RUN", default_value = folder::LAST)]
+    #[arg(value_name = "RUN", default_value = kept::LAST)]
     run: PathBuf,
     /// Write a folder that explains the run into FOLDER, even if it passes.
     #[arg(long, value_name = "FOLDER")]
@@ -31,7 +32,7 @@ impl Replay {
         if let Some(root) = &self.report {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;
         }
-        let kept = folder::read(&self.run, &terminal.behaviours.vocabulary())?;
+        let kept = kept::read(&self.run, &terminal.behaviours.vocabulary())?;
         let Kept { folder, manifest, scenario, changed } = kept;
         let then = &manifest.run;
         let Ok(world) = then.world.parse::<World>() else {

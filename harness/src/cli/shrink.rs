@@ -8,7 +8,8 @@ use regatta_scenario::shell::quoted;
 use regatta_scenario::{Scenario, Vocabulary, exit, files, name_text};
 
 use super::terminal::{Failure, Terminal, plural};
-use crate::report::folder;
+use crate::report::kept;
+use crate::report::manifest::MANIFEST;
 use crate::report::output::Output;
 use crate::run::RunOptions;
 use crate::shrink::{self, Ended, Progress, RUNS_DEFAULT, ShrinkError, Shrunk, Size};
@@ -24,7 +25,7 @@ values simplified, as long as the run fails with the same finding and no other. 
 far.")]
 pub struct Shrink {
     /// A scenario file, the folder or name of a run, or `last`.
-    #[arg(value_name = "FILE|RUN", default_value = folder::LAST)]
+    #[arg(value_name = "FILE|RUN", default_value = kept::LAST)]
     what: PathBuf,
     /// The seed that fails [default: that of the run or file, or 1].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=i64::MAX as u64))]
@@ -87,8 +88,8 @@ impl Shrink {
         let planted = self.plant.clone();
         #[cfg(not(feature = "planted"))]
         let planted = None;
-        if !self.what.is_file() || self.what.ends_with(folder::MANIFEST) {
-            let kept = folder::read(&self.what, vocabulary)?;
+        if !self.what.is_file() || self.what.ends_with(MANIFEST) {
+            let kept = kept::read(&self.what, vocabulary)?;
             let seed = self.seed.unwrap_or(kept.manifest.run.seed);
             return Ok((kept.scenario, seed, planted.or(kept.manifest.planted)));
         }

@@ -10,7 +10,7 @@ use regatta_scenario::{exit, files, name_text};
 
 use super::interruption::interruption;
 use crate::behaviour::Behaviours;
-use crate::report::folder::KeptError;
+use crate::report::kept::KeptError;
 use crate::report::output::Output;
 use crate::run::RunOptions;
 

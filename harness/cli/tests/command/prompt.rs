@@ -178,10 +178,14 @@ fn a_run_is_played_again_from_its_folder_to_the_same_digest() {
     holds(&regatta(path, &["replay"], ""), 1, &["note: it ran at revision x"]);
     fs::write(&manifest, kept.replace("\"sim\"", "\"moon\"")).expect("written");
     holds(&regatta(path, &["replay"], ""), 64, &["a world `moon`, which there is not"]);
-    fs::write(&manifest, kept.replace("regatta.failure/1", "regatta.failure/9")).expect("written");
+    fs::write(&manifest, kept.replace("regatta.failure/2", "regatta.failure/9")).expect("written");
     holds(&regatta(path, &["replay"], ""), 64, &["is a `regatta.failure/9`"]);
     fs::write(&manifest, "{}").expect("written");
-    holds(&regatta(path, &["replay"], ""), 64, &["is not the folder of a run", "run.json"]);
+    holds(
+        &regatta(path, &["replay"], ""),
+        64,
+        &["run.json: it is not a valid `regatta.failure/2`", "missing field"],
+    );
 }
 
 /// What the README shows.

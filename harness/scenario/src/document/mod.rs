@@ -2,6 +2,7 @@
 
 mod detection;
 mod figures;
+pub mod format;
 pub mod live;
 mod machine;
 mod outcome;
@@ -22,9 +23,22 @@ pub use response_times::{Interval, Percentiles, merge, read_log, write_log};
 pub use timeline::{Stretch, Timeline};
 
 use crate::vocabulary::Vocabulary;
+use format::{Earlier, Format};
 
-/// The format and its version, which changes when readers must change.
-pub const SCHEMA: &str = "regatta.run/1";
+/// The format and its version, which changes with the shape of the document.
+pub const SCHEMA: &str = "regatta.run/2";
+
+/// Reads a [`RunDocument`] of this version or an earlier one.
+pub const FORMAT: Format =
+    Format::new(SCHEMA, |document| document.each("/scenarios", |run| run.each("/figures", upgrade_figures)));
+
+/// Version 1 has two shapes. The second is that of version 2; the first has other names for three figures.
+fn upgrade_figures(figures: &mut Earlier<'_>) {
+    figures.rename("/ladder", "/steps");
+    figures.rename("/times_sealed_udp", "/normalized_rate");
+    figures.rename("/times_sealed_udp_margin", "/normalized_rate_margin");
+    figures.each("/steps", upgrade_figures);
+}
 
 /// The whole document.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -1,0 +1,144 @@
+//! The manifest in the folder of a run: its result, and what is needed to run it again.
+//!
+//! The manifest also makes a folder ours: one without a manifest that this program reads is never removed.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io;
+use std::num::NonZeroU32;
+use std::path::{Path, PathBuf};
+
+use regatta_scenario::document::format::{Earlier, Format};
+use regatta_scenario::document::{ScenarioResult, revision};
+use regatta_scenario::{files, name_text};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::json;
+use crate::run::RunReport;
+
+/// The file with the [`Manifest`].
+pub(crate) const MANIFEST: &str = "run.json";
+
+const SCHEMA: &str = "regatta.failure/2";
+const FORMAT: Format = Format::new(SCHEMA, upgrade);
+
+/// A run's result, and what else is needed to run it again.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    /// [`SCHEMA`].
+    schema: String,
+    /// The revision of the working tree.
+    pub(crate) revision: String,
+    /// The index of the cell in the scenario's file.
+    pub(super) cell_index: usize,
+    /// The bug that was planted in the runtime.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) planted: Option<String>,
+    /// How many times longer the time limits were, if not once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) time_factor: Option<NonZeroU32>,
+    /// The path of the scenario's file, if the text in the result is not that path: it has a control character, or is not
+    /// UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    path: Option<OsString>,
+    /// The folder of the scenario's file, relative to that of the run, so that both can move with their project.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    scenario_folder: Option<String>,
+    /// The result.
+    pub(crate) run: ScenarioResult,
+}
+
+impl Manifest {
+    /// The manifest of a run that will be in `folder`. The parent of that exists.
+    pub(super) fn new(report: &RunReport, folder: &Path) -> Self {
+        let file = &report.scenario.file;
+        let run = json::result(report);
+        Self {
+            schema: SCHEMA.to_owned(),
+            revision: revision(),
+            cell_index: report.scenario.cell_index,
+            planted: report.planted.map(str::to_owned),
+            time_factor: report.time_factor,
+            path: (*file.as_os_str() != *run.file).then(|| file.clone().into()),
+            scenario_folder: scenario_folder(folder, file),
+            run,
+        }
+    }
+
+    /// Reads the manifest in a folder, of this version or an earlier one.
+    ///
+    /// # Errors
+    /// There is none, it is damaged, or a later release wrote it. The message names the file.
+    pub(crate) fn read(folder: &Path) -> io::Result<Self> {
+        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("it has no {MANIFEST}"));
+        FORMAT.read(&folder.join(MANIFEST))?.ok_or_else(missing)
+    }
+
+    /// The scenario's file, as the command line named it.
+    pub(super) fn file(&self) -> &Path {
+        Path::new(self.path.as_deref().unwrap_or(OsStr::new(&self.run.file)))
+    }
+
+    /// A path from the current folder to the scenario's file, if that exists. `folder` is that of this manifest.
+    pub(super) fn find_file(&self, folder: &Path) -> Option<PathBuf> {
+        let named = self.file();
+        let name = named.file_name()?;
+        let recorded = self.scenario_folder.as_ref().and_then(|to| fs::canonicalize(folder.join(to)).ok());
+        let recorded = recorded.map(|folder| folder.join(name));
+
+        // The folder of a run can be copied by itself, as from a build server.
+        let mut places = recorded.into_iter().chain([named.to_owned(), files::project().join(named)]);
+        let found = places.find(|place| place.exists())?;
+        Some(if is_same(&found, named) { named.to_owned() } else { found })
+    }
+}
+
+/// Whether a run of the scenario `file` may take the place of `folder`: there is none, or that of another run of the file.
+pub(super) fn is_free_for(folder: &Path, file: &Path) -> bool {
+    let is_of_file = |manifest: Manifest| {
+        let found = manifest.find_file(folder);
+        is_same(found.as_deref().unwrap_or(manifest.file()), file)
+    };
+    !folder.exists() || Manifest::read(folder).is_ok_and(is_of_file)
+}
+
+/// Checks that `folder` is that of a run, of this release or an earlier one. Nothing else may be removed.
+///
+/// # Errors
+/// It is not. The message names the folder.
+pub(crate) fn check_removable(folder: &Path) -> io::Result<()> {
+    let refused = |error| io::Error::other(format!("`{}` is left as it is: {error}", name_text(folder)));
+    Manifest::read(folder).map(drop).map_err(refused)
+}
+
+/// Version 1 has two shapes. The second lacks only optional fields; the first has a part of the result at its top.
+fn upgrade(manifest: &mut Earlier<'_>) {
+    let outcome = manifest.get("/outcome").clone();
+    if let Some(what) = manifest.take("/finding").filter(|what| !what.is_null()) {
+        manifest.set("/run/findings", json!([{ "outcome": outcome, "what": what, "message": "" }]));
+    }
+    for field in ["file", "cell", "world", "seed", "outcome", "digest"] {
+        manifest.rename(&format!("/{field}"), &format!("/run/{field}"));
+    }
+}
+
+/// The relative path from the folder of a run, which need not exist yet, to the folder of a file.
+fn scenario_folder(run: &Path, file: &Path) -> Option<String> {
+    let parent = |path: &Path| fs::canonicalize(std::path::absolute(path).ok()?.parent()?).ok();
+    let from = parent(run)?.join(run.file_name()?);
+    let to = parent(file)?;
+
+    let (steps_up, rest) = from
+        .ancestors()
+        .enumerate()
+        .find_map(|(steps, above)| Some((steps, to.strip_prefix(above).ok()?)))?;
+    Some("../".repeat(steps_up) + rest.to_str()?)
+}
+
+fn is_same(a: &Path, b: &Path) -> bool {
+    match (fs::canonicalize(a), fs::canonicalize(b)) {
+        (Ok(a), Ok(b)) => a == b,
+        _ => a == b,
+    }
+}

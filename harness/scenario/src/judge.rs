@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::condition::{Condition, Observation};
+use crate::condition::{Condition, ConditionError, Coverage, Observation};
 use crate::document::live::Stage;
 use crate::model::{Expectation, Rule};
 
@@ -18,6 +18,8 @@ pub struct Verdict {
     judged: bool,
     /// Whether its condition had a value in one of them.
     had_value: bool,
+    /// Which parts of its condition had one.
+    coverage: Coverage,
     /// Since when its condition has held without a break, for `eventually`.
     holds_since: Option<Duration>,
     /// Whether no further observation counts.
@@ -25,7 +27,7 @@ pub struct Verdict {
     /// The observation that explains a failure.
     broken_by: Option<Arc<Observation>>,
     /// The last observation, and the value of the condition in it. Most observations change nothing.
-    last: Option<(Arc<Observation>, Option<bool>)>,
+    last: Option<(Arc<Observation>, Result<bool, ConditionError>)>,
 }
 
 /// The time in which an expectation counts.
@@ -81,18 +83,26 @@ impl Verdict {
             return false;
         }
         let unchanged = self.last.take().filter(|(last, _)| last.agrees_on(observation, condition.source()));
-        let value = unchanged.map_or_else(|| condition.evaluate(observation).ok(), |(_, value)| value);
-        self.last = Some((observation.clone(), value));
-        self.had_value |= value.is_some();
-        let holds = value.unwrap_or(false);
-        if !holds || matches!(expectation.rule, Rule::Never(_)) {
+        let value =
+            unchanged.map_or_else(|| self.coverage.evaluate(condition, observation), |(_, value)| value);
+        self.last = Some((observation.clone(), value.clone()));
+        self.had_value |= value.is_ok();
+        let holds = value == Ok(true);
+        let is_telling = if matches!(expectation.rule, Rule::Never(_)) { value != Ok(false) } else { !holds };
+        if is_telling {
             self.broken_by = Some(observation.clone());
         }
+
         match &expectation.rule {
             Rule::Always(_) if !holds => {
                 self.failed = Some(format!("did not hold {} s into the run", seconds(now)));
             }
             Rule::Never(_) if holds => self.failed = Some(format!("held {} s into the run", seconds(now))),
+            Rule::Never(_) => {
+                let mistake = value.as_ref().err().and_then(ConditionError::mistake);
+                self.failed =
+                    mistake.map(|why| format!("cannot be evaluated {} s into the run ({why})", seconds(now)));
+            }
             Rule::Sometimes(_) if holds => return !std::mem::replace(&mut self.met, true),
             Rule::Eventually { within, .. } => {
                 let in_time = |at: Duration| within.is_none_or(|within| at <= since + within);
@@ -128,6 +138,10 @@ impl Verdict {
             Rule::Never(_) if !self.had_value => {
                 "was never judged: the condition had a value in no observation"
             }
+            Rule::Never(condition) => {
+                let Some(part) = self.coverage.never_had_value(condition) else { return };
+                &format!("was not fully judged: `{part}` had a value in no observation")
+            }
             _ => return,
         };
         self.failed = Some(why.to_owned());
@@ -155,14 +169,15 @@ fn seconds(duration: Duration) -> String {
 mod tests {
     use super::*;
     use crate::condition::Ids;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     fn expectation(rule: Rule) -> Expectation {
         Expectation { id: "e".to_owned(), line: 1, kind: "rule", rule, since: None, until: None }
     }
 
     fn condition(source: &str) -> Condition {
-        Condition::compile(source, &Ids::default()).expect("compiles")
+        Condition::compile(source, &Ids { steps: ["ask".to_owned()].into(), ..Ids::default() })
+            .expect("compiles")
     }
 
     fn nodes(count: usize) -> Arc<Observation> {
@@ -235,6 +250,55 @@ mod tests {
         verdict.look(&expectation, Window { since: None, closed: false }, Duration::ZERO, &nodes(2));
         verdict.end(&expectation, None, &nodes(2));
         assert!(verdict.failed.is_some());
+    }
+
+    /// Why `never` fails while the step `ask` is pending and then has these replies.
+    fn never_fails(source: &str, replies: &[Value]) -> Option<String> {
+        let expectation = expectation(Rule::Never(condition(source)));
+        let step = |outcome: &str, reply: &Value| {
+            Arc::new(Observation::of_json(
+                &json!({ "steps": { "ask": { "outcome": outcome, "reply": reply } } }),
+            ))
+        };
+        let mut verdict = Verdict::default();
+        verdict.look(&expectation, OPEN, Duration::ZERO, &step("pending", &Value::Null));
+        for reply in replies {
+            verdict.look(&expectation, OPEN, Duration::from_secs(1), &step("ok", reply));
+        }
+        verdict.end(&expectation, Some(Duration::ZERO), &step("ok", &Value::Null));
+        verdict.failed
+    }
+
+    #[test]
+    fn never_fails_at_a_mistake_that_only_the_run_shows() {
+        let failed = never_fails("steps.ask.reply > 3", &[json!(1), json!("one"), json!(1)]);
+        let why = r#"cannot be evaluated 1.00 s into the run (a text is needed, but the value is 3)"#;
+        assert_eq!(failed.as_deref(), Some(why));
+        let behind_an_absence = "steps.ask.reply[1] > 3 || steps.ask.reply[0] % 2 == 1";
+        assert!(never_fails(behind_an_absence, &[json!([0, 0]), json!([0.5])]).is_some());
+    }
+
+    #[test]
+    fn never_fails_if_a_part_that_decides_has_never_had_a_value() {
+        let misspelt = "steps.ask.outcome == 'ok' && steps.ask.reply.cuont > 3";
+        let why = "was not fully judged: `steps.ask.reply.cuont` had a value in no observation";
+        assert_eq!(never_fails(misspelt, &[json!({ "count": 9 })]).as_deref(), Some(why));
+    }
+
+    #[test]
+    fn never_waits_for_what_is_not_there_yet_or_any_more() {
+        assert_eq!(never_fails("steps.ask.reply > 3", &[json!(1)]), None);
+        assert_eq!(never_fails("10 / steps.ask.reply > 3", &[json!(0), json!(5)]), None);
+        assert_eq!(never_fails("steps.ask.reply.count > 3", &[json!({ "count": 1 }), json!({})]), None);
+        assert_eq!(
+            never_fails("has(steps.ask.reply.count) && steps.ask.reply.count > 3", &[json!({})]),
+            None
+        );
+        assert_eq!(
+            never_fails("steps.ask.reply.count > 3 && false", &[json!({})]),
+            None,
+            "it did not decide"
+        );
     }
 
     #[test]

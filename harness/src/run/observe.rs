@@ -178,6 +178,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_node_has_the_fields_that_conditions_are_checked_against() {
+        let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
+        let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
+        let Value::Map(made) = node(&scenario.nodes[0], None, |_| String::new()) else { panic!("a record") };
+        let checked = BTreeSet::from_iter(regatta_scenario::condition::fields("nodes"));
+        assert_eq!(made.iter().map(|(name, _)| &**name).collect::<BTreeSet<_>>(), checked);
+    }
+
+    #[test]
     fn a_label_that_arrives_after_the_view_is_shown() {
         let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
         let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);

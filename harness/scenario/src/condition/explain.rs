@@ -4,15 +4,18 @@
 
 use std::fmt;
 
-use super::evaluate::{NoValue, Scope, elements};
+use super::datum::Datum;
+use super::evaluate::Scope;
 use super::expression::{Expression, Kind, Loop, Macro};
-use super::value::{Value, show};
 
 /// The most lines of an explanation; the rest is counted.
 pub const LINES_MAX: usize = 40;
 
 /// The most elements of a list that are shown.
 const ELEMENTS_MAX: usize = 5;
+
+/// The most records of a list whose names are shown.
+const NAMES_MAX: usize = 50;
 
 /// The value of each part of a condition. Prints as lines, without a line end after the last.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,9 +48,9 @@ struct Explainer<'a> {
 }
 
 impl<'a> Explainer<'a> {
-    fn line(&mut self, depth: usize, text: &str) {
+    fn line(&mut self, depth: usize, text: impl FnOnce(&str) -> String) {
         if self.explanation.parts.len() < LINES_MAX {
-            self.explanation.parts.push(format!("{}{text}", "  ".repeat(depth)));
+            self.explanation.parts.push(format!("{}{}", "  ".repeat(depth), text(self.source)));
         } else {
             self.explanation.left_out += 1;
         }
@@ -55,15 +58,22 @@ impl<'a> Explainer<'a> {
 
     fn part(&mut self, expression: &'a Expression, depth: usize) {
         let value = self.scope.evaluate(expression);
-        let shown = value.as_ref().map_or_else(|error| format!("unknown: {error}"), show);
-        self.line(depth, &format!("{} is {shown}", expression.text(self.source)));
+        self.line(depth, |source| match &value {
+            Ok(value) => format!("{} is {}", expression.text(source), value.show()),
+            Err(failure) => format!("{} is unknown: {}", expression.text(source), failure.why),
+        });
+        if self.scope.budget.left() == 0 {
+            return;
+        }
+
+        let truth = if let Ok(Datum::Bool(truth)) = value { Some(truth) } else { None };
         let depth = depth + 1;
         match &expression.kind {
             // A false part decides an `&&`, a true one an `||`. Without one, all parts matter.
-            Kind::All(parts) => self.logical(parts, false, &value, depth),
-            Kind::Any(parts) => self.logical(parts, true, &value, depth),
+            Kind::All(parts) => self.logical(parts, false, truth, depth),
+            Kind::Any(parts) => self.logical(parts, true, truth, depth),
             Kind::Not(operand) => self.part(operand, depth),
-            Kind::Macro(found) => self.elements(found, &value, depth),
+            Kind::Macro(found) => self.elements(found, truth, depth),
             Kind::Field(operand, ..) if value.is_err() => self.operand(operand, depth),
             Kind::Index(operand, index) | Kind::Binary(_, operand, index) => {
                 self.operand(operand, depth);
@@ -78,16 +88,10 @@ impl<'a> Explainer<'a> {
         }
     }
 
-    fn logical(
-        &mut self,
-        parts: &'a [Expression],
-        decisive: bool,
-        value: &Result<Value, NoValue>,
-        depth: usize,
-    ) {
-        let decided = *value == Ok(Value::Bool(decisive));
+    fn logical(&mut self, parts: &'a [Expression], decisive: bool, truth: Option<bool>, depth: usize) {
+        let decided = truth == Some(decisive);
         for part in parts {
-            if !(decided && self.scope.evaluate(part) == Ok(Value::Bool(!decisive))) {
+            if !(decided && self.scope.boolean(part).is_ok_and(|holds| holds != decisive)) {
                 self.part(part, depth);
             }
         }
@@ -96,31 +100,31 @@ impl<'a> Explainer<'a> {
     /// An operand. Left out if its value is plain from the source.
     fn operand(&mut self, expression: &'a Expression, depth: usize) {
         match (&expression.kind, self.scope.evaluate(expression)) {
-            (Kind::Literal(_), _) | (Kind::Variable(_), Ok(Value::List(_) | Value::Map(_))) => {}
-            (Kind::Macro(_), Ok(value @ (Value::List(_) | Value::Map(_)))) => {
-                self.line(depth, &format!("{} is {}", expression.text(self.source), brief(&value)));
+            (Kind::Literal(_), _)
+            | (Kind::Variable(_), Ok(Datum::List(_) | Datum::Map(_) | Datum::Type(_))) => {}
+            (Kind::Macro(_), Ok(value @ (Datum::List(_) | Datum::Map(_)))) => {
+                self.line(depth, |source| format!("{} is {}", expression.text(source), brief(&value)));
             }
             _ => self.part(expression, depth),
         }
     }
 
     /// The elements that decide the result of a macro.
-    fn elements(&mut self, found: &'a Loop, value: &Result<Value, NoValue>, depth: usize) {
+    fn elements(&mut self, found: &'a Loop, truth: Option<bool>, depth: usize) {
         let wanted = match found.kind {
             Macro::All => Some(false),
-            Macro::Exists | Macro::ExistsOne => (*value == Ok(Value::Bool(true))).then_some(true),
+            Macro::Exists | Macro::ExistsOne => truth.filter(|holds| *holds),
             Macro::Filter | Macro::Map => return,
         };
-        let Ok(range) = self.scope.evaluate(&found.range) else { return self.operand(&found.range, depth) };
-        let Ok(elements) = elements(&range) else { return };
-        if elements.is_empty() {
-            return self.line(depth, &format!("{} is empty", found.range.text(self.source)));
+        let Ok(elements) = self.scope.range(&found.range) else { return self.operand(&found.range, depth) };
+        if elements.len() == 0 {
+            return self.line(depth, |source| format!("{} is empty", found.range.text(source)));
         }
         let (mut shown, mut left_out) = (0, 0);
         for element in elements.iter() {
             let body = self.scope.with(&found.variable, element.clone(), |scope| scope.evaluate(&found.body));
             // An element without a value is always shown.
-            if let (Some(wanted), Ok(Value::Bool(holds))) = (wanted, body)
+            if let (Some(wanted), Ok(Datum::Bool(holds))) = (wanted, body)
                 && holds != wanted
             {
                 continue;
@@ -130,30 +134,34 @@ impl<'a> Explainer<'a> {
                 continue;
             }
             shown += 1;
-            self.line(depth, &format!("{} = {}", found.variable, brief(element)));
-            self.scope.locals.push((&found.variable, element.clone()));
+            self.line(depth, |_| format!("{} = {}", found.variable, brief(&element)));
+            self.scope.locals.push((&found.variable, element));
             self.part(&found.body, depth + 1);
             self.scope.locals.pop();
         }
         if left_out > 0 {
-            self.line(depth, &format!("… and {left_out} more elements"));
+            self.line(depth, |_| format!("… and {left_out} more elements"));
         }
     }
 }
 
 /// A short form of a value: records are shown by their names.
-fn brief(value: &Value) -> String {
+fn brief(value: &Datum) -> String {
     match value {
-        Value::Map(_) => ["name", "label", "watcher"]
+        Datum::Map(map) => ["name", "label", "watcher"]
             .into_iter()
-            .find_map(|key| match value.get(key) {
-                Some(Value::Text(name)) => Some(name.to_string()),
+            .find_map(|key| match map.get(&Datum::Text(key.into())) {
+                Some(Datum::Text(name)) => Some(name.to_string()),
                 _ => None,
             })
-            .unwrap_or_else(|| show(value)),
-        Value::List(values) if matches!(values.first(), Some(Value::Map(_))) => {
-            format!("[{}]", values.iter().map(brief).collect::<Vec<_>>().join(", "))
+            .unwrap_or_else(|| value.show()),
+        Datum::List(list) if list.iter().take(NAMES_MAX).all(|element| matches!(element, Datum::Map(_))) => {
+            let names: Vec<_> = list.iter().take(NAMES_MAX).map(|element| brief(&element)).collect();
+            match list.len() - names.len() {
+                0 => format!("[{}]", names.join(", ")),
+                more => format!("[{}, … and {more} more]", names.join(", ")),
+            }
         }
-        other => show(other),
+        other => other.show(),
     }
 }

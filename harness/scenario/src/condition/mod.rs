@@ -1,43 +1,64 @@
 //! Conditions of scenario files: CEL expressions over the cluster as observed.
 //!
-//! A condition is compiled once and checked against the shape of an observation, so that a misspelt variable or field
-//! is found before anything runs. It is then evaluated for each observation, and a failing one is explained part by
-//! part. The result depends on the observation alone.
+//! A condition is compiled once and checked against the shape of an observation, so that a misspelt field, or a
+//! comparison whose result is fixed, is found before anything runs. It is then evaluated for each observation, and a
+//! failing one is explained part by part. The result depends on the observation alone. `docs/CONDITIONS.md` states the
+//! language.
 //!
-//! | File | Job |
+//! | Files | Job |
 //! |---|---|
-//! | `parse` | turns text into an `expression` |
-//! | `shape` | the fields of an observation, and the check of an expression against them |
-//! | `evaluate` | computes the `value` of an expression |
+//! | `lex`, `parse` | turn text into an `expression` |
+//! | `value`, `observation` | the cluster as observed |
+//! | `shape`, `variables` | what is known about a value before a run; the fields of an observation |
+//! | `check` | finds the flaws of an expression |
+//! | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
+//! | `coverage` | which parts have had a value in a run |
 //! | `explain` | shows the value of each part |
 
+mod budget;
+mod check;
+mod coverage;
+mod datum;
 mod evaluate;
 mod explain;
 mod expression;
+mod functions;
+mod lex;
+mod no_value;
 mod observation;
+mod operators;
 mod parse;
+mod pattern;
 mod shape;
 pub mod value;
+mod variables;
 
 use std::fmt;
 use std::sync::Arc;
 
 use thiserror::Error;
 
+use budget::STEPS_MAX;
+use check::Wanted;
 use evaluate::Scope;
 use expression::Expression;
 
 use crate::diagnostic::Problem;
 
-pub use evaluate::NoValue;
+pub use check::Ids;
 pub use explain::{Explanation, LINES_MAX};
+pub use no_value::NoValue;
 pub use observation::Observation;
-pub use shape::{Ids, fields};
 pub use value::Value;
+pub use variables::fields;
+
+pub(crate) use check::Declared;
+pub(crate) use coverage::Coverage;
+pub(crate) use lex::quoted;
 
 /// The variables of conditions.
 pub fn variables() -> impl Iterator<Item = &'static str> {
-    shape::variables().map(|(name, _)| name)
+    variables::all().map(|(name, _)| name)
 }
 
 /// A compiled condition. Cheap to clone. Conditions with the same source are equal.
@@ -52,13 +73,34 @@ pub struct Condition {
 #[error("the condition cannot be evaluated: {0}")]
 pub struct ConditionError(NoValue);
 
+impl ConditionError {
+    /// The mistake in the condition; `None` if it only reads something that is not there yet.
+    pub(crate) fn mistake(&self) -> Option<&NoValue> {
+        Some(&self.0).filter(|why| !why.is_absence())
+    }
+}
+
+/// A condition that can be evaluated, and what is wrong with it.
+pub(crate) struct Compiled {
+    pub(crate) condition: Condition,
+    /// Mistakes in a file; warnings for a run that is repeated as it was.
+    pub(crate) flaws: Vec<Problem>,
+}
+
+impl Compiled {
+    fn flawless(self) -> Result<Condition, Vec<Problem>> {
+        if self.flaws.is_empty() { Ok(self.condition) } else { Err(self.flaws) }
+    }
+}
+
 impl Condition {
     /// Compiles `source`. `steps.<id>`, `faults.<id>` and `loads.<id>` must be among `ids`, which the scenario declares.
     ///
     /// # Errors
-    /// All mistakes: syntax errors, unknown variables, fields and ids, and a value that is neither true nor false.
+    /// The first syntax error; or up to ten other mistakes: unknown variables, fields and ids, operands of the wrong
+    /// type, comparisons whose result is fixed, and a value that is neither true nor false.
     pub fn compile(source: &str, ids: &Ids) -> Result<Self, Vec<Problem>> {
-        Self::compiled(source, ids, true)
+        Self::compile_in(source, Declared { ids, nodes: None, trusts: None })?.flawless()
     }
 
     /// Compiles an expression that may have any value, to be [explained](Self::explain).
@@ -66,17 +108,21 @@ impl Condition {
     /// # Errors
     /// As for [`compile`](Self::compile), but for the value.
     pub fn compile_value(source: &str, ids: &Ids) -> Result<Self, Vec<Problem>> {
-        Self::compiled(source, ids, false)
+        Self::compiled(source, Declared { ids, nodes: None, trusts: None }, Wanted::Value)?.flawless()
     }
 
-    fn compiled(source: &str, ids: &Ids, boolean: bool) -> Result<Self, Vec<Problem>> {
-        let expression = parse::parse(source).map_err(|error| vec![error])?;
-        let errors = shape::check(&expression, ids, boolean);
-        if errors.is_empty() {
-            Ok(Self { source: source.into(), expression: Arc::new(expression) })
-        } else {
-            Err(errors)
-        }
+    /// Compiles a condition of a file that declares these names.
+    ///
+    /// # Errors
+    /// It is not an expression.
+    pub(crate) fn compile_in(source: &str, declared: Declared<'_>) -> Result<Compiled, Vec<Problem>> {
+        Self::compiled(source, declared, Wanted::Condition)
+    }
+
+    fn compiled(source: &str, declared: Declared<'_>, wanted: Wanted) -> Result<Compiled, Vec<Problem>> {
+        let mut expression = parse::parse(source).map_err(|error| vec![error])?;
+        let flaws = check::check(source, &mut expression, declared, wanted);
+        Ok(Compiled { condition: Self { source: source.into(), expression: Arc::new(expression) }, flaws })
     }
 
     /// The text of the condition.
@@ -96,13 +142,15 @@ impl Condition {
     /// [`ConditionError`] when the condition has no value. Callers count it as not met: a step, load or
     /// process that it refers to may not exist yet.
     pub fn evaluate(&self, observation: &Observation) -> Result<bool, ConditionError> {
-        Scope::new(observation).boolean(&self.expression).map_err(ConditionError)
+        Scope::new(observation, STEPS_MAX)
+            .boolean(&self.expression)
+            .map_err(|failure| ConditionError(failure.why))
     }
 
     /// The value of each part of the condition for `observation`. Reports print it below a condition that does not hold.
     #[must_use]
     pub fn explain(&self, observation: &Observation) -> Explanation {
-        explain::explain(&self.source, &self.expression, Scope::new(observation))
+        explain::explain(&self.source, &self.expression, Scope::new(observation, STEPS_MAX))
     }
 }
 

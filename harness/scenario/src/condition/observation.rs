@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::shape;
 use super::value::{Value, list, map};
+use super::variables;
 
-/// One observation of the cluster: a value for each variable of conditions, which `docs/SCENARIOS.md` describes.
+/// One observation of the cluster: a value for each variable of conditions, which `docs/CONDITIONS.md` describes.
 #[derive(Debug, Clone)]
 pub struct Observation {
     variables: BTreeMap<&'static str, Value>,
@@ -17,7 +17,7 @@ impl Observation {
     pub fn of(variables: impl IntoIterator<Item = (&'static str, Value)>) -> Self {
         let empty = |is_list| if is_list { list([]) } else { map(std::iter::empty()) };
         let mut all: BTreeMap<_, _> =
-            shape::variables().map(|(name, is_list)| (name, empty(is_list))).collect();
+            variables::all().map(|(name, is_list)| (name, empty(is_list))).collect();
         all.extend(variables);
         Self { variables: all }
     }
@@ -25,7 +25,7 @@ impl Observation {
     /// An observation of the variables that a JSON object has.
     #[cfg(test)]
     pub(crate) fn of_json(json: &serde_json::Value) -> Self {
-        Self::of(shape::variables().filter_map(|(name, _)| Some((name, json.get(name)?.into()))))
+        Self::of(variables::all().filter_map(|(name, _)| Some((name, json.get(name)?.into()))))
     }
 
     /// A variable as JSON; null if conditions have no such variable.

@@ -2,13 +2,17 @@
 
 use std::ops::Range;
 
-use super::expression::{Expression, Function, Kind, Loop, Macro, Operator};
-use super::value::{self, Value};
+use super::datum::Datum;
+use super::expression::{Expression, Field, Function, Kind, Loop, Macro, Operator};
+use super::lex::{self, Token, syntax_error};
 use crate::diagnostic::{Problem, suggestion};
 use crate::words::Words;
 
-/// How deep expressions may be nested: evaluating one takes a stack frame for each level.
-const DEPTH_MAX: usize = 40;
+/// How deep brackets, calls and conditionals may be nested: parsing takes a dozen stack frames for each level.
+pub(super) const NESTED_MAX: usize = 40;
+
+/// How many operations may each be an operand of the next, as in `a + b + c`: evaluating takes stack frames for each.
+pub(super) const DEPTH_MAX: usize = 100;
 
 type Parsed<T = Expression> = Result<T, Problem>;
 
@@ -17,26 +21,11 @@ type Parsed<T = Expression> = Result<T, Problem>;
 /// # Errors
 /// The first place that is not valid.
 pub(super) fn parse(source: &str) -> Parsed {
-    let mut parser = Parser { source, token: Token::End, span: 0..0, end: 0, nested: 0 };
+    let mut parser = Parser { source, token: Token::End, span: 0..0, end: 0, nested: 0, parts: 0 };
     parser.advance()?;
     let expression = parser.expression()?;
-    if parser.token == Token::End { Ok(expression) } else { Err(parser.unexpected()) }
+    if matches!(parser.token, Token::End) { Ok(expression) } else { Err(parser.unexpected()) }
 }
-
-#[derive(Debug, Clone, PartialEq)]
-enum Token<'a> {
-    /// An identifier or a keyword.
-    Word(&'a str),
-    Literal(Value),
-    Symbol(&'a str),
-    End,
-}
-
-/// Longer symbols come before those that they begin with.
-const SYMBOLS: [&str; 24] = [
-    "&&", "||", "==", "!=", "<=", ">=", "<", ">", "!", "+", "-", "*", "/", "%", "?", ":", ".", ",", "(", ")",
-    "[", "]", "{", "}",
-];
 
 /// Binary operators. Those of a row bind equally, and tighter than those of the rows before.
 const BINARY: [&[&str]; 3] = [&["==", "!=", "<", "<=", ">", ">=", "in"], &["+", "-"], &["*", "/", "%"]];
@@ -50,6 +39,8 @@ struct Parser<'a> {
     end: usize,
     /// How many expressions are being parsed, each a part of the one before.
     nested: usize,
+    /// How many expressions have been made.
+    parts: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -77,8 +68,9 @@ impl<'a> Parser<'a> {
     /// Parses a part of the expression that is being parsed.
     fn deeper(&mut self, part: fn(&mut Self) -> Parsed) -> Parsed {
         self.nested += 1;
-        if self.nested > DEPTH_MAX {
-            return Err(too_deep(self.span.clone()));
+        if self.nested > NESTED_MAX {
+            let message = format!("more than {NESTED_MAX} expressions are nested");
+            return Err(syntax_error(self.span.clone(), &message));
         }
         let part = part(self)?;
         self.nested -= 1;
@@ -94,7 +86,7 @@ impl<'a> Parser<'a> {
     ) -> Parsed {
         let start = self.span.start;
         let first = operand(self)?;
-        if self.token != Token::Symbol(operator) {
+        if !self.is_at(operator) {
             return Ok(first);
         }
         let mut operands = vec![first];
@@ -128,7 +120,14 @@ impl<'a> Parser<'a> {
             Token::Symbol("-") => Kind::Negate,
             _ => return self.postfix(),
         };
+        let is_minus = self.is_at("-");
         self.advance()?;
+        // The smallest `int` is too large without its sign.
+        if is_minus && matches!(self.token, Token::Whole(whole) if whole == i64::MIN.unsigned_abs()) {
+            self.advance()?;
+            return self.node(start, 0, Kind::Literal(Datum::Int(i64::MIN)));
+        }
+
         let operand = self.deeper(Self::unary)?;
         self.node(start, operand.depth, kind(Box::new(operand)))
     }
@@ -145,11 +144,12 @@ impl<'a> Parser<'a> {
                 expression = self.node(start, depth, Kind::Index(Box::new(expression), Box::new(index)))?;
             } else if self.takes(".")? {
                 let (name, span) = self.word()?;
-                expression = if self.token == Token::Symbol("(") {
+                expression = if self.is_at("(") {
                     self.call(start, name, span, Some(expression))?
                 } else {
                     let depth = expression.depth;
-                    self.node(start, depth, Kind::Field(Box::new(expression), name.to_owned(), span))?
+                    let field = Field { name: name.into(), span };
+                    self.node(start, depth, Kind::Field(Box::new(expression), field))?
                 };
             } else {
                 return Ok(expression);
@@ -164,13 +164,18 @@ impl<'a> Parser<'a> {
                 self.advance()?;
                 self.node(start, 0, Kind::Literal(value))
             }
+            Token::Whole(whole) => {
+                let int = i64::try_from(whole).map_err(|_| lex::too_large(self.span.clone()))?;
+                self.advance()?;
+                self.node(start, 0, Kind::Literal(Datum::Int(int)))
+            }
             Token::Word("in") => Err(self.unexpected()),
             Token::Word(_) => {
                 let (name, span) = self.word()?;
                 let kind = match name {
-                    _ if self.token == Token::Symbol("(") => return self.call(start, name, span, None),
-                    "true" | "false" => Kind::Literal(Value::Bool(name == "true")),
-                    "null" => Kind::Literal(Value::Null),
+                    _ if self.is_at("(") => return self.call(start, name, span, None),
+                    "true" | "false" => Kind::Literal(Datum::Bool(name == "true")),
+                    "null" => Kind::Literal(Datum::Null),
                     _ => Kind::Variable(name.to_owned()),
                 };
                 self.node(start, 0, kind)
@@ -196,7 +201,7 @@ impl<'a> Parser<'a> {
                 let depth = entries.iter().map(|(key, value)| key.depth.max(value.depth)).max();
                 self.node(start, depth.unwrap_or(0), Kind::Map(entries))
             }
-            Token::Symbol(_) | Token::End => Err(self.unexpected()),
+            Token::Quoted(_) | Token::Symbol(_) | Token::End => Err(self.unexpected()),
         }
     }
 
@@ -210,12 +215,12 @@ impl<'a> Parser<'a> {
         if name == "has" {
             let field =
                 arguments.pop().filter(|_| target.is_none() && arguments.is_empty()).map(|field| field.kind);
-            let Some(Kind::Field(operand, field, span)) = field else {
-                return Err(misused("for example `has(steps.ask.reply)`".to_owned()));
+            let Some(Kind::Field(operand, field)) = field else {
+                return Err(misused("for example `has(received.sink)`".to_owned()));
             };
-            return self.node(start, depth, Kind::Has(operand, field, span));
+            return self.node(start, depth, Kind::Has(operand, field));
         }
-        if let Some(kind) = Macro::from_name(name) {
+        if let Some(kind) = Macro::from_name(name).or((name == "existsOne").then_some(Macro::ExistsOne)) {
             let mut parts = arguments.into_iter();
             let variable = match parts.next().map(|variable| variable.kind) {
                 Some(Kind::Variable(variable)) => Some(variable),
@@ -240,19 +245,21 @@ impl<'a> Parser<'a> {
             return Err(Problem::new(span, format!("unknown function `{name}`")).help(help));
         };
         let all: Vec<Expression> = target.into_iter().chain(arguments).collect();
-        if all.len() != function.arguments() {
-            let example = if function.arguments() == 1 { "(value)" } else { "(text, part)" };
-            return Err(misused(format!("for example `{name}{example}`")));
+        if !function.arguments().contains(&all.len()) {
+            return Err(misused(format!("for example `{}`", function.example())));
         }
         self.node(start, depth, Kind::Call(function, all))
     }
 
-    /// Elements between commas, up to and with `close`.
+    /// Elements between commas, up to and with `close`. A list or a map may end with a comma.
     fn list<T>(&mut self, close: &'static str, element: fn(&mut Self) -> Parsed<T>) -> Parsed<Vec<T>> {
         let mut all = Vec::new();
         while !self.takes(close)? {
             if !all.is_empty() {
                 self.expect(",")?;
+                if close != ")" && self.takes(close)? {
+                    break;
+                }
             }
             all.push(element(self)?);
         }
@@ -260,20 +267,28 @@ impl<'a> Parser<'a> {
     }
 
     /// An expression from `start` to the last token that was taken, over parts that are `depth` deep.
-    fn node(&self, start: usize, depth: usize, kind: Kind) -> Parsed {
-        let (span, depth) = (start..self.end, depth + 1);
-        if depth > DEPTH_MAX { Err(too_deep(span)) } else { Ok(Expression { kind, span, depth }) }
+    fn node(&mut self, start: usize, depth: usize, kind: Kind) -> Parsed {
+        let span = start..self.end;
+        if depth >= DEPTH_MAX {
+            return Err(syntax_error(span, &format!("more than {DEPTH_MAX} operations are nested")));
+        }
+        self.parts += 1;
+        Ok(Expression { kind, span, depth: depth + 1, id: self.parts })
     }
 
     fn word(&mut self) -> Parsed<(&'a str, Range<usize>)> {
-        let Token::Word(word) = self.token else { return Err(self.unexpected()) };
+        let (Token::Word(word) | Token::Quoted(word)) = self.token else { return Err(self.unexpected()) };
         let span = self.span.clone();
         self.advance()?;
         Ok((word, span))
     }
 
+    fn is_at(&self, symbol: &str) -> bool {
+        matches!(self.token, Token::Symbol(next) if next == symbol)
+    }
+
     fn takes(&mut self, symbol: &'static str) -> Parsed<bool> {
-        let found = self.token == Token::Symbol(symbol);
+        let found = self.is_at(symbol);
         if found {
             self.advance()?;
         }
@@ -295,86 +310,13 @@ impl<'a> Parser<'a> {
     /// Reads the next token.
     fn advance(&mut self) -> Parsed<()> {
         self.end = self.span.end;
-        let rest = self.source[self.end..].trim_start();
-        let start = self.source.len() - rest.len();
-        let (token, length) = match rest.chars().next() {
-            None => (Token::End, 0),
-            Some(first) if first.is_ascii_digit() => number(rest, start)?,
-            Some(first) if first.is_alphabetic() || first == '_' => {
-                let length = rest.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(rest.len());
-                (Token::Word(&rest[..length]), length)
-            }
-            Some(quote @ ('\'' | '"')) => text(rest, quote, start)?,
-            Some(other) => match SYMBOLS.into_iter().find(|symbol| rest.starts_with(symbol)) {
-                Some(symbol) => (Token::Symbol(symbol), symbol.len()),
-                None => {
-                    let span = start..start + other.len_utf8();
-                    return Err(syntax_error(span, &format!("`{other}` has no meaning here")));
-                }
-            },
-        };
-        (self.token, self.span) = (token, start..start + length);
+        (self.token, self.span) = lex::token(self.source, self.end)?;
         Ok(())
     }
 }
 
-/// A number at the beginning of `rest`, with its length.
-fn number(rest: &str, start: usize) -> Parsed<(Token<'_>, usize)> {
-    // Where the digits from `from` on end, if there are any.
-    let digits = |from: usize| {
-        let end = rest[from..].find(|c: char| !c.is_ascii_digit()).map_or(rest.len(), |length| from + length);
-        (end > from).then_some(end)
-    };
-    let whole = digits(0).unwrap_or(0);
-    let mut end = whole;
-    if rest[end..].starts_with('.') {
-        end = digits(end + 1).unwrap_or(end);
-    }
-    if rest[end..].starts_with(['e', 'E']) {
-        let sign = usize::from(rest[end + 1..].starts_with(['+', '-']));
-        end = digits(end + 1 + sign).unwrap_or(end);
-    }
-    let text = &rest[..end];
-    let value =
-        if end == whole { text.parse().map(Value::Int).ok() } else { text.parse().map(Value::Float).ok() };
-    let value = value.ok_or_else(|| syntax_error(start..start + end, "the number is too large"))?;
-    Ok((Token::Literal(value), end))
-}
-
-/// A quoted text at the beginning of `rest`, with its length.
-fn text(rest: &str, quote: char, start: usize) -> Parsed<(Token<'_>, usize)> {
-    let mut found = String::new();
-    let mut characters = rest.char_indices().skip(1);
-    while let Some((at, character)) = characters.next() {
-        match character {
-            '\\' => match characters.next() {
-                Some((_, 'n')) => found.push('\n'),
-                Some((_, 't')) => found.push('\t'),
-                Some((_, same @ ('\\' | '\'' | '"'))) => found.push(same),
-                other => {
-                    let end = other.map_or(rest.len(), |(at, character)| at + character.len_utf8());
-                    let message = r#"an escape is one of \\ \' \" \n \t"#;
-                    return Err(syntax_error(start + at..start + end, message));
-                }
-            },
-            _ if character == quote => return Ok((Token::Literal(value::text(&found)), at + 1)),
-            _ => found.push(character),
-        }
-    }
-    Err(syntax_error(start..start + 1, "the text does not end"))
-}
-
 fn deepest(expressions: &[Expression]) -> usize {
     expressions.iter().map(|expression| expression.depth).max().unwrap_or(0)
-}
-
-fn too_deep(span: Range<usize>) -> Problem {
-    syntax_error(span, &format!("more than {DEPTH_MAX} expressions are nested"))
-}
-
-fn syntax_error(span: Range<usize>, message: &str) -> Problem {
-    Problem::new(span, format!("not a valid condition: {message}"))
-        .help("conditions are CEL, for example `nodes.all(n, n.members.size() == 3)`")
 }
 
 #[cfg(test)]
@@ -433,7 +375,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_the_parser_panic(source in r#"([a-z0-9 .,'"()\[\]!&|<>=+*/?:é\\-]|all\(|in ){0,40}"#) {
+        fn no_text_makes_the_parser_panic(source in r#"([a-z0-9 .,'"()\[\]!&|<>=+*/?:é`%{}\\-]|all\(|in |//|\n|0x|'''|b'|\\u|\\x){0,40}"#) {
             if let Err(error) = parse(&source) {
                 prop_assert!(source.get(error.span).is_some());
             }

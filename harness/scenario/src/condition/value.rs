@@ -1,9 +1,11 @@
-//! The values of conditions: those of CEL that occur in observations.
+//! The values of observations.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
+
+use super::datum::Datum;
 
 /// A value. Cheap to clone.
 #[derive(Clone)]
@@ -40,7 +42,7 @@ impl PartialEq for Value {
 
 impl Value {
     /// The order of two numbers or two texts.
-    pub(super) fn compare(&self, other: &Self) -> Option<Ordering> {
+    fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Int(one), Self::Int(other)) => Some(one.cmp(other)),
             (Self::Text(one), Self::Text(other)) => Some(one.cmp(other)),
@@ -48,19 +50,12 @@ impl Value {
         }
     }
 
-    pub(super) const fn as_f64(&self) -> Option<f64> {
+    const fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Int(int) => Some(*int as f64),
             Self::Float(float) => Some(*float),
             _ => None,
         }
-    }
-
-    /// The entry of a map with this name.
-    pub(super) fn get(&self, name: &str) -> Option<&Self> {
-        let Self::Map(entries) = self else { return None };
-        let at = entries.binary_search_by(|(key, _)| key.as_ref().cmp(name)).ok()?;
-        Some(&entries[at].1)
     }
 }
 
@@ -133,35 +128,9 @@ impl From<&Value> for serde_json::Value {
     }
 }
 
-/// The longest value that an explanation shows in full, in characters.
-const SHOWN_CHARS_MAX: usize = 160;
-
-/// A value as text, cut after [`SHOWN_CHARS_MAX`].
-pub(super) fn show(value: &Value) -> String {
-    let text = format!("{value:?}");
-    match text.char_indices().nth(SHOWN_CHARS_MAX) {
-        Some((end, _)) => format!("{}… ({} more)", &text[..end], text[end..].chars().count()),
-        None => text,
-    }
-}
-
 /// JSON-like: names have no quotes.
 impl fmt::Debug for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(boolean) => write!(f, "{boolean}"),
-            Self::Int(int) => write!(f, "{int}"),
-            Self::Float(float) => write!(f, "{float:?}"),
-            Self::Text(text) => write!(f, "{text:?}"),
-            Self::List(values) => f.debug_list().entries(&**values).finish(),
-            Self::Map(entries) => {
-                let mut map = f.debug_map();
-                for (name, value) in &**entries {
-                    map.entry(&format_args!("{name}"), value);
-                }
-                map.finish()
-            }
-        }
+        Datum::from(self).fmt(f)
     }
 }

@@ -4,6 +4,11 @@ use serde_json::json;
 
 use super::*;
 
+mod flaws;
+mod language;
+mod limits;
+mod reference;
+
 fn ids() -> Ids {
     let set = |ids: &[&str]| ids.iter().map(|&id| id.to_owned()).collect::<BTreeSet<_>>();
     Ids {

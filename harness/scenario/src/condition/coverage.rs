@@ -1,0 +1,45 @@
+//! Which parts of a condition have had a value, over the observations of a run.
+//!
+//! A condition without a value does not hold, and that is what `never` asks for. So `never` could pass without having
+//! looked: `steps.ask.outcome == 'ok' && steps.ask.reply.cuont > 3` is false before the step, and has no value after it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use super::budget::STEPS_MAX;
+use super::evaluate::{Failure, Scope};
+use super::expression::text_of;
+use super::{Condition, ConditionError, Observation};
+
+/// What the evaluations of one condition have shown.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Coverage {
+    /// By the id of a part.
+    had_value: Vec<bool>,
+    /// The parts that have left the condition without a value, by their ids, with their places in the source.
+    lacking: BTreeMap<usize, Range<usize>>,
+}
+
+impl Coverage {
+    /// As [`Condition::evaluate`].
+    pub(crate) fn evaluate(
+        &mut self,
+        condition: &Condition,
+        observation: &Observation,
+    ) -> Result<bool, ConditionError> {
+        self.had_value.resize(condition.expression.id + 1, false);
+        let mut scope = Scope::new(observation, STEPS_MAX);
+        scope.had_value = &mut self.had_value;
+
+        scope.boolean(&condition.expression).map_err(|Failure { why, part }| {
+            self.lacking.extend(part);
+            ConditionError(why)
+        })
+    }
+
+    /// The text of a part that has left the condition without a value, and has had none in any evaluation.
+    pub(crate) fn never_had_value(&self, condition: &Condition) -> Option<String> {
+        let (_, span) = self.lacking.iter().find(|(id, _)| !self.had_value[**id])?;
+        Some(text_of(&condition.source[span.clone()]))
+    }
+}

@@ -43,10 +43,11 @@ mod words;
 
 pub use model::{Capability, Cell, Scenario, World};
 pub use read::{
-    CELLS_MAX, DiscoverError, FILE_BYTES_MAX, behaviours, discover, load, load_fault, load_str, read_text,
-    schema,
+    CELLS_MAX, DiscoverError, FILE_BYTES_MAX, Loaded, behaviours, check, discover, load, load_fault,
+    load_stored, load_str, read_text, schema,
 };
 pub use regatta_text::units::duration;
 pub use regatta_text::{columns, diagnostic, exit, files, name_text, printable, shell};
+pub use tree::MISTAKES_MAX;
 pub use vocabulary::Vocabulary;
 pub use words::Words;

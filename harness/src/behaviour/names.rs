@@ -50,7 +50,7 @@ pub(super) async fn holder(mut inbox: Inbox, setup: Setup) {
 pub(super) async fn churn(mut inbox: Inbox, setup: Setup) {
     let Some(node) = setup.cluster_node() else { return };
     let (runtime, per_second) = (node.runtime().clone(), setup.number("per_second", 100));
-    let total = per_second * setup.number("seconds", 10);
+    let total = per_second.saturating_mul(setup.number("seconds", 10));
     let lives = Duration::from_millis(setup.number("lives_ms", 50));
     let begun = Instant::now();
     let mut alive: VecDeque<(Instant, Pid)> = VecDeque::new();
@@ -65,7 +65,8 @@ pub(super) async fn churn(mut inbox: Inbox, setup: Setup) {
         while let Some((_, pid)) = alive.pop_front_if(|(until, _)| *until <= now) {
             runtime.kill(pid);
         }
-        let due = u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX) * per_second / 1_000;
+        let due =
+            u64::try_from((now - begun).as_millis()).unwrap_or(u64::MAX).saturating_mul(per_second) / 1_000;
         while started < due.min(total) {
             let process = runtime.spawn(|mut context| async move {
                 context.set_label(format!("{HARNESS_LABEL}churned"));

@@ -48,9 +48,10 @@ pub(super) async fn asker(mut inbox: Inbox, setup: Setup) {
             return;
         }
         next += every;
-        let server = match (to.rsplit_once('@'), setup.shared.registry.pid(to)) {
-            (Some((name, node)), _) => ServerRef::on(node, name),
-            (None, Some(pid)) => Ok(ServerRef::from_pid(pid)),
+        let registry = &setup.shared.registry;
+        let server = match (to.rsplit_once('@'), registry.pid(to).filter(|_| registry.named(to).is_none())) {
+            (_, Some(pid)) => Ok(ServerRef::from_pid(pid)),
+            (Some((name, node)), None) => ServerRef::on(node, name),
             (None, None) => ServerRef::global(to),
         };
         let Ok(server) = server else { continue };

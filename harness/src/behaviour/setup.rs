@@ -92,10 +92,12 @@ impl Setup {
     #[must_use]
     pub fn resolve(&self, target: &str) -> Option<Pid> {
         let registry = &self.shared.registry;
-        match target.rsplit_once('@') {
+        let local = match target.rsplit_once('@') {
             Some((name, node)) if node == self.node => self.cluster_node()?.runtime().whereis(name),
             Some(_) => registry.named(target),
-            None => registry.pid(target).or_else(|| self.cluster_node()?.whereis_global_pid(target)),
-        }
+            None => None,
+        };
+        // The label of a process on a group of nodes has an `@` too.
+        local.or_else(|| registry.pid(target)).or_else(|| self.cluster_node()?.whereis_global_pid(target))
     }
 }

@@ -1,9 +1,9 @@
-//! `regatta check`: reads scenario files and reports every mistake in them, without running them.
+//! `regatta check`: reads scenario files and reports the mistakes in them, without running them.
 
 use std::path::PathBuf;
 
 use clap::Args;
-use regatta_scenario::{exit, name_text};
+use regatta_scenario::{MISTAKES_MAX, exit, name_text};
 
 use super::terminal::{Failure, Terminal, plural};
 
@@ -27,27 +27,37 @@ impl Check {
         let files = regatta_scenario::discover(&self.paths).map_err(Failure::usage)?;
         let vocabulary = terminal.behaviours.vocabulary();
         let (mut cells, mut mistakes, mut bad) = (0, 0, 0);
+        let mut warnings = 0;
+        let mut has_more = false;
         for file in &files {
-            match regatta_scenario::load(file, &vocabulary) {
-                Ok(scenarios) => {
-                    cells += scenarios.len();
-                    let count = plural(scenarios.len(), "cell");
+            match regatta_scenario::check(file, &vocabulary) {
+                Ok(loaded) => {
+                    cells += loaded.cells.len();
+                    warnings += loaded.warnings.len();
+                    let count = plural(loaded.cells.len(), "cell");
                     writeln!(terminal.out, "ok   {}  ({count})", name_text(file));
+                    for warning in &loaded.warnings {
+                        let text = warning.render_warning(terminal.err.colour);
+                        terminal.err.write_raw(&format!("{text}\n\n"));
+                    }
                 }
                 Err(diagnostics) => {
                     bad += 1;
-                    mistakes += diagnostics.len();
+                    mistakes += diagnostics.len().min(MISTAKES_MAX);
+                    has_more |= diagnostics.len() > MISTAKES_MAX;
                     writeln!(terminal.out, "bad  {}", name_text(file));
                     terminal.mistakes(&diagnostics);
                 }
             }
         }
         let all = plural(files.len(), "file");
+        let warned = if warnings == 0 { String::new() } else { format!(", {}", plural(warnings, "warning")) };
         if bad == 0 {
-            writeln!(terminal.out, "{all} with {}: no mistake", plural(cells, "cell"));
+            writeln!(terminal.out, "{all} with {}: no mistake{warned}", plural(cells, "cell"));
             return Ok(exit::PASS);
         }
-        writeln!(terminal.out, "{} in {bad} of {all}", plural(mistakes, "mistake"));
+        let more = if has_more { "more than " } else { "" };
+        writeln!(terminal.out, "{more}{} in {bad} of {all}{warned}", plural(mistakes, "mistake"));
         Ok(exit::BAD_FILE)
     }
 }

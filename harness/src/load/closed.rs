@@ -8,14 +8,11 @@ use tokio::time::Instant;
 
 use super::cost::Reading;
 use super::error::LoadError;
-use super::payload::Sizes;
+use super::payload::{SIZES_SEED, Sizes};
 use super::source::{REPLY_WITHIN, Source, reply};
 use super::trial::{Measurement, Trial};
 use crate::behaviour::message::{self, Kind};
 use crate::behaviour::work;
-
-/// The seed of mixed payload sizes.
-const SIZES_SEED: u64 = 1;
 
 pub(super) async fn run(
     load: &Load,

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
 
@@ -18,6 +19,12 @@ pub(crate) enum LoadError {
     /// No message came back, or none arrived.
     #[error("nothing was measured: no message came back, or none arrived")]
     Nothing,
+    /// At this rate, the load would schedule too many requests.
+    #[error(
+        "at {0:.0} requests a second, the load is above the limit of {SCHEDULED_REQUESTS_MAX} scheduled requests; use a \
+         shorter `duration` or `warmup`"
+    )]
+    TooMany(f64),
     /// The load generator was late, so the figures would show its own stall.
     #[error(
         "the load generator was late: {:.1} % of the requests left more than 1 ms after they were due, the worst \

@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep};
 
 use super::cost::Reading;
 use super::error::LoadError;
-use super::payload::size;
+use super::payload::{SIZES_SEED, Sizes};
 use super::source::{REPLY_WITHIN, Source};
-use crate::behaviour::Tally;
 use crate::behaviour::message::{self, Kind};
+use crate::behaviour::{Tally, work};
 
 /// How often the receiver's count is read once all has been sent.
 const POLL: Duration = Duration::from_millis(5);
@@ -25,13 +25,19 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid, tally: &Tally) -> R
         Amount::Messages(messages) => messages,
         Amount::Duration(_) => u64::MAX,
     };
+    let sizes = Arc::new(Sizes::of(load, SIZES_SEED));
+    let work = load.work;
     let (before, reading, begun) = (tally.messages(), Reading::now(from), Instant::now());
     let mut senders = Vec::new();
     for _ in 0..load.senders.max(1) {
-        let (stop, mut buffer) = (stop.clone(), vec![0; size(load.payload)]);
+        let stop = stop.clone();
+        let sizes = sizes.clone();
+        let mut buffer = vec![0; sizes.of_number(0)];
         let (_, sender) = from.spawn(move |context| async move {
             let mut sent = 0;
             while sent < each && !stop.load(Relaxed) {
+                work::spin(work);
+                buffer.resize(sizes.of_number(sent), 0);
                 message::seal(&mut buffer, Kind::Data, context.pid(), sent);
                 if context.send(to, buffer.clone()).await.is_err() {
                     return (sent, 1);

@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use regatta_scenario::document::write_log;
+use regatta_scenario::model::{INTERVAL_MIN, INTERVALS_MAX};
 
 /// The longest time that is recorded; longer ones count as this.
 const LONGEST_NS: u64 = 60_000_000_000;
-/// The most intervals; later times count in the last.
-const INTERVALS_MAX: u32 = 600;
-/// The shortest interval.
-const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// A histogram of nanoseconds up to a minute, with three significant digits.
 pub(super) fn histogram() -> Histogram<u64> {

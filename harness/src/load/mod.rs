@@ -2,7 +2,8 @@
 //!
 //! `run` runs one load on the node that sends. Its model decides how requests leave:
 //! - `closed` sends the next request when a reply arrives, with a fixed number in flight;
-//! - `open` sends at given times, without waiting for replies. `search` and `curve` are series of open trials;
+//! - `open` sends at given times, without waiting for replies; so does a `ramp`, at a changing rate.
+//!   `search` and `curve` are series of open trials;
 //! - `flood` sends one way, as fast as the connection takes it.
 
 pub mod allocation;

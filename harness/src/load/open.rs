@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use regatta::{Context, Pid, SendError};
 use regatta_scenario::document::Percentiles;
-use regatta_scenario::model::{Amount, Load};
+use regatta_scenario::model::Load;
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
 
@@ -21,7 +21,7 @@ use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
 use super::pacing::{Clock, SystemClock, pace, wake_early};
 use super::payload::Sizes;
-use super::schedule;
+use super::schedule::{self, Rates};
 use super::source::{REPLY_WITHIN, Source};
 use super::trial::Trial;
 use crate::behaviour::message::{self, Kind, Message};
@@ -39,8 +39,8 @@ const LEAD: Duration = Duration::from_millis(2);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Offer {
     /// Requests a second.
-    pub(super) rate: f64,
-    /// Time before the measurement, at the same rate.
+    pub(super) rates: Rates,
+    /// Time before the measurement, at the first rate.
     pub(super) warmup: Duration,
     /// The measured time.
     pub(super) length: Duration,
@@ -51,12 +51,13 @@ pub(super) struct Offer {
 impl Offer {
     /// The load at this rate, for as long as it asks. Its id is the seed: both builds of a gate get the same traffic.
     pub(super) fn new(load: &Load, rate: f64) -> Self {
-        let length = match load.amount {
-            Amount::Duration(length) => length,
-            Amount::Messages(messages) => Duration::from_secs_f64(messages as f64 / rate.max(0.5)),
-        };
+        Self::changing(load, Rates::steady(rate))
+    }
+
+    /// As [`new`](Self::new), at a rate that changes.
+    pub(super) fn changing(load: &Load, rates: Rates) -> Self {
         let seed = Random::apart(1, &load.id).next_u64();
-        Self { rate, warmup: load.warmup, length, seed }
+        Self { rates, warmup: load.warmup, length: load.length_at(rates.mean()), seed }
     }
 }
 
@@ -83,10 +84,14 @@ pub(super) async fn run(
 ) -> Result<Trial, LoadError> {
     let mut random = Random::apart(offer.seed, "arrivals");
     let warm = offer.warmup.as_nanos() as u64;
-    let mut times = |length| schedule::times(offer.rate, load.model.arrivals(), length, &mut random);
-    let (mut due, measured) = (times(offer.warmup), times(offer.length));
+    let mut times = |rates: Rates, length| {
+        schedule::times(rates, load.model.arrivals(), length, &mut random)
+            .ok_or(LoadError::TooMany(rates.mean()))
+    };
+    let mut due = times(Rates::steady(offer.rates.first), offer.warmup)?;
+    let measured = times(offer.rates, offer.length)?;
     let requests = measured.len() as u64;
-    due.extend(measured.into_iter().map(|time| time + warm));
+    due.extend(measured.into_iter().map(|time| time.saturating_add(warm)));
     let Some(last) = due.last().copied().filter(|_| requests > 0) else { return Err(LoadError::Nothing) };
     let senders = (load.senders.max(1) as usize).min(due.len());
     let sent_at = due.iter().map(|_| AtomicU64::new(0)).collect();
@@ -110,7 +115,7 @@ pub(super) async fn run(
     let generate = move || {
         wake_early();
         let (mut buffer, mut sent) = (Vec::new(), vec![0; senders]);
-        let give_up = last + SEND_WITHIN.as_nanos() as u64;
+        let give_up = last.saturating_add(SEND_WITHIN.as_nanos() as u64);
         let late = pace(&schedule.clock, &schedule.due, give_up, |index| {
             before_each(index);
             let sender = index % senders;

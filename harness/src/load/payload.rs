@@ -5,6 +5,8 @@ use regatta_scenario::random::Random;
 
 use crate::behaviour::message::HEADER_BYTES;
 
+/// The seed of a mix in loads that have no other random choice.
+pub(super) const SIZES_SEED: u64 = 1;
 /// The number of sizes that are drawn from a mix.
 const SIZES: usize = 4_096;
 
@@ -40,6 +42,6 @@ impl Sizes {
 }
 
 /// The size of a message for a payload of this size, which may be less than the header needs.
-pub(super) fn size(payload: u64) -> usize {
+fn size(payload: u64) -> usize {
     HEADER_BYTES.max(payload as usize)
 }

@@ -6,6 +6,7 @@ use regatta_scenario::model::{Load, LoadModel, Round};
 
 use super::error::LoadError;
 use super::open::{self, Offer};
+use super::schedule::Rates;
 use super::slices::Slices;
 use super::source::Source;
 use super::staircase::Enough;
@@ -52,11 +53,17 @@ pub(crate) async fn run(
             let uncounted = "the receiver counts nothing; use a process of the scenario";
             flood::run(load, from, receiver()?, tally.ok_or(LoadError::NoPeer(uncounted))?).await
         }
-        LoadModel::Open { rate, .. } => {
-            let trial = open::run(load, from, receiver()?, Offer::new(load, *rate), |_| {}).await?;
-            open::punctual(&trial)?;
-            trial.report(load, &[])
+        LoadModel::Open { rate, .. } => offered(load, from, receiver()?, Rates::steady(*rate)).await,
+        LoadModel::Ramp { rate, rate_end, .. } => {
+            offered(load, from, receiver()?, Rates { first: *rate, last: *rate_end }).await
         }
     };
     figures.map(Some)
+}
+
+/// One open trial at the rates that the file gives.
+async fn offered(load: &Load, from: &Source, to: Pid, rates: Rates) -> Result<Figures, LoadError> {
+    let trial = open::run(load, from, to, Offer::changing(load, rates), |_| {}).await?;
+    open::punctual(&trial)?;
+    trial.report(load, &[])
 }

@@ -7,6 +7,7 @@ use regatta_scenario::model::{Address, Amount, Arrivals, Load, LoadModel, Round}
 
 use super::error::LoadError;
 use super::open::{self, Offer};
+use super::schedule::Rates;
 use super::staircase::Enough;
 use super::{Slices, Source, closed, run, search};
 use crate::behaviour::message::{Kind, Message};
@@ -59,7 +60,7 @@ async fn pair(pauses: bool) -> (Source, ClusterNode, Pid) {
 }
 
 fn offer(rate: f64, length: Duration) -> Offer {
-    Offer { rate, warmup: Duration::ZERO, length, seed: 7 }
+    Offer { rates: Rates::steady(rate), warmup: Duration::ZERO, length, seed: 7 }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,4 +135,17 @@ async fn an_open_load_of_mixed_sizes_answers_what_it_offers() {
     // A thousand on average; four standard deviations of a Poisson process.
     assert!((875..1_125).contains(&figures.requests), "{}", figures.requests);
     assert!(figures.log.lines().count() >= 10, "an interval each 100 ms: {}", figures.log);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ramp_warms_up_at_its_first_rate_and_offers_the_mean_of_both() {
+    let (a, _b, echo) = pair(false).await;
+    let ramp = LoadModel::Ramp { rate: 200.0, rate_end: 1_800.0, arrivals: Arrivals::Constant };
+    let load = load(ramp, Duration::from_secs(1));
+    let offer = Offer::changing(&load, Rates { first: 200.0, last: 1_800.0 });
+
+    let trial = open::run(&load, &a, echo, offer, |_| {}).await.expect("it measures");
+    let figures = &trial.figures;
+    assert_eq!((&*figures.model, figures.requests, figures.replies), ("ramp", 1_000, 1_000));
+    assert_eq!(trial.handled, 1_020, "a tenth of a second at 200 comes before");
 }

@@ -213,7 +213,7 @@ impl Draft {
     }
 
     fn tables_mut(&mut self, key: &str) -> impl Iterator<Item = &mut Table> {
-        self.tree.list_mut(key).into_iter().flatten().filter_map(Node::as_table_mut)
+        self.tree.tables_mut(key)
     }
 
     /// Keeps the elements of a list with these indices. Removes the list if it is then empty.

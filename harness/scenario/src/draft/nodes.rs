@@ -2,10 +2,8 @@
 
 use super::tokens::tokens;
 use super::{Draft, Part, strikes_key};
+use crate::model::CONDITION_KEYS;
 use crate::tree::{Node, Table, Value};
-
-/// The keys whose values are conditions.
-const CONDITIONS: [&str; 6] = ["await", "always", "never", "eventually", "sometimes", "finally"];
 
 impl Draft {
     /// The number of nodes.
@@ -114,7 +112,7 @@ impl Draft {
                 |table: &Table| key == "expect" && as_written.is_some() && table.text("id") == as_written;
             let tables = draft.tables_mut(key).filter(|table| !stays(table));
             let entries = tables.flat_map(|table| &mut table.entries);
-            for entry in entries.filter(|entry| CONDITIONS.contains(&entry.key.as_str())) {
+            for entry in entries.filter(|entry| CONDITION_KEYS.contains(&entry.key.as_str())) {
                 each_text(&mut entry.node, &mut |condition| {
                     let counted = tokens(condition).map(|(token, quoted)| match smaller(token) {
                         Some(number) if !quoted => number.to_string(),

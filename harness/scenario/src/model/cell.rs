@@ -16,15 +16,6 @@ impl Cell {
     pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-
-    /// The cell with one more value.
-    pub(crate) fn with(&self, key: &str, value: &Value) -> Self {
-        Self(self.0.iter().cloned().chain([(key.to_owned(), value.clone())]).collect())
-    }
-
-    pub(crate) fn get(&self, name: &str) -> Option<&Value> {
-        self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value)
-    }
 }
 
 impl fmt::Display for Cell {

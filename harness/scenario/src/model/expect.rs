@@ -5,6 +5,10 @@ use std::time::Duration;
 use crate::condition::Condition;
 use crate::words::words;
 
+/// The keys whose values are conditions.
+pub(crate) const CONDITION_KEYS: [&str; 6] =
+    ["await", "always", "never", "eventually", "sometimes", "finally"];
+
 /// Something that must hold.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Expectation {

@@ -13,6 +13,14 @@ pub const AMOUNT_DEFAULT: Amount = Amount::Duration(Duration::from_secs(2));
 /// The size of a load's bodies when its file does not say, in bytes.
 pub const PAYLOAD_BYTES_DEFAULT: u64 = 64;
 
+/// The most requests of a load that sends at given times, warm-up included. Their times take 320 MB.
+pub const SCHEDULED_REQUESTS_MAX: u64 = 20_000_000;
+
+/// The shortest interval for which a load keeps a histogram of response times.
+pub const INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The most such intervals of one measurement.
+pub const INTERVALS_MAX: u32 = 600;
+
 /// Instructions of one message: a figure of gates, which valgrind counts.
 pub const INSTRUCTIONS: &str = "instructions_per_message";
 /// System calls of one message: a figure of gates, which strace counts.
@@ -47,6 +55,24 @@ pub struct Load {
     pub slices: u64,
     /// How long each sender burns the processor before each request, as a client that is not idle would.
     pub work: Duration,
+}
+
+impl Load {
+    /// The sizes that its bodies can have, in bytes.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = u64> {
+        self.mix.iter().map(|(bytes, _)| *bytes).chain(self.mix.is_empty().then_some(self.payload))
+    }
+
+    /// How long it measures when it sends at given times, at this mean rate.
+    #[must_use]
+    pub fn length_at(&self, rate: f64) -> Duration {
+        match self.amount {
+            Amount::Duration(length) => length,
+            Amount::Messages(messages) => {
+                Duration::try_from_secs_f64(messages as f64 / rate).unwrap_or(Duration::MAX)
+            }
+        }
+    }
 }
 
 /// One measured operation.
@@ -138,6 +164,15 @@ pub enum LoadModel {
         /// How the times are spread.
         arrivals: Arrivals,
     },
+    /// As [`Open`](Self::Open), at a rate that changes evenly during the measurement. The warm-up has the first rate.
+    Ramp {
+        /// Messages a second at the start, over all senders.
+        rate: f64,
+        /// Messages a second at the end.
+        rate_end: f64,
+        /// How the times are spread.
+        arrivals: Arrivals,
+    },
 }
 
 impl LoadModel {
@@ -147,7 +182,7 @@ impl LoadModel {
         match self {
             Self::Closed(_) | Self::Flood => false,
             Self::Search { in_flight, .. } => in_flight.is_empty(),
-            Self::Open { .. } | Self::Curve { .. } => true,
+            Self::Open { .. } | Self::Ramp { .. } | Self::Curve { .. } => true,
         }
     }
 
@@ -162,7 +197,7 @@ impl LoadModel {
     pub const fn goal(&self) -> Option<&Goal> {
         match self {
             Self::Search { goal, .. } | Self::Curve { goal, .. } => goal.as_ref(),
-            Self::Closed { .. } | Self::Flood | Self::Open { .. } => None,
+            Self::Closed { .. } | Self::Flood | Self::Open { .. } | Self::Ramp { .. } => None,
         }
     }
 
@@ -170,9 +205,10 @@ impl LoadModel {
     #[must_use]
     pub const fn arrivals(&self) -> Arrivals {
         match self {
-            Self::Search { arrivals, .. } | Self::Curve { arrivals, .. } | Self::Open { arrivals, .. } => {
-                *arrivals
-            }
+            Self::Search { arrivals, .. }
+            | Self::Curve { arrivals, .. }
+            | Self::Open { arrivals, .. }
+            | Self::Ramp { arrivals, .. } => *arrivals,
             Self::Closed { .. } | Self::Flood => Arrivals::Constant,
         }
     }
@@ -185,6 +221,7 @@ impl LoadModel {
             Self::Flood => "flood",
             Self::Search { .. } => "search",
             Self::Open { .. } => "open",
+            Self::Ramp { .. } => "ramp",
             Self::Curve { .. } => "curve",
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! A value of these types has passed every check: each reference names something that exists, each condition compiles,
 //! each quantity is in its base unit.
+//!
+//! The model follows the format, so a later release may add fields to its structs and variants to its enums. Get a
+//! scenario from [`load`](crate::load()), write `..` in patterns, and give a `match` an arm for the rest.
 
 mod cell;
 mod cluster;
@@ -15,13 +18,14 @@ mod step;
 
 pub use cell::Cell;
 pub use cluster::{Connect, Mailbox, Node, Overflow, Process, StartMode, Trust};
+pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{
     Effect, Fault, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides, Target,
 };
 pub use load::{
-    AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, Level, Load, LoadModel,
-    PAYLOAD_BYTES_DEFAULT, Round, SYSCALLS,
+    AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,
+    Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use scenario::{Capability, HEAVY_TAG, LONG_TAG, Point, Scenario, TIMEOUT_DEFAULT, World};

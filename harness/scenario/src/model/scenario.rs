@@ -176,6 +176,16 @@ impl Scenario {
         self.network.is_shaped() || !self.nemeses.is_empty() || self.steps.iter().any(by_step)
     }
 
+    /// The behaviour and the arguments of every process that starts with its node, or that a step spawns.
+    pub(crate) fn started(&self) -> impl Iterator<Item = (&str, Option<&serde_json::Value>)> {
+        let listed = self.processes.iter().map(|process| (process.behaviour.as_str(), process.args.as_ref()));
+        let spawned = self.steps.iter().filter_map(|step| match &step.action {
+            Action::Spawn(spawn) => Some((spawn.factory.as_str(), spawn.args.as_ref())),
+            _ => None,
+        });
+        listed.chain(spawned)
+    }
+
     /// The ids of all faults that steps and nemeses may begin, in order, each once.
     #[must_use]
     pub fn fault_ids(&self) -> Vec<&str> {
@@ -184,13 +194,9 @@ impl Scenario {
             _ => None,
         });
         let of_nemeses = self.nemeses.iter().flat_map(Nemesis::faults);
-        let mut ids = Vec::new();
-        for id in of_steps.chain(of_nemeses).filter_map(|fault| fault.id.as_deref()) {
-            if !ids.contains(&id) {
-                ids.push(id);
-            }
-        }
-        ids
+        let ids = of_steps.chain(of_nemeses).filter_map(|fault| fault.id.as_deref());
+        let mut seen = BTreeSet::new();
+        ids.filter(|id| seen.insert(*id)).collect()
     }
 }
 

@@ -3,46 +3,57 @@
 use serde_json::{Value as Json, json};
 
 use super::fields::{Fields, Found, describe};
+use super::limits::{
+    ARGUMENT_MAX, BURST_MAX, MESSAGES_MAX, PAYLOAD_BYTES_MAX, WORK_ALLOCATIONS_MAX, WORK_SECONDS_MAX,
+    WORK_TURNS_MAX,
+};
+use crate::diagnostic::suggestion;
 use crate::model::SendWay;
 
 /// Reads the arguments of a behaviour.
 type ReadArguments = fn(&Fields<'_>);
 
+/// An argument that is a number, with its limit.
+type Number = (&'static str, u64);
+
+const EVERY: Number = ("every_ms", ARGUMENT_MAX);
+const DEADLINE: Number = ("deadline_ms", ARGUMENT_MAX);
+const MESSAGES: Number = ("count", MESSAGES_MAX);
+const BODY: Number = ("body_bytes", PAYLOAD_BYTES_MAX);
+
 /// The behaviours that every node has, with the arguments that they take. A user's own are passed on unchecked.
 const BEHAVIOURS: &[(&str, ReadArguments)] = &[
-    ("echo", |f| numbers(f, &["work_ns", "work_turns", "work_allocations"])),
+    ("echo", |f| {
+        let time = ("work_ns", WORK_SECONDS_MAX * 1_000_000_000);
+        numbers(f, &[time, ("work_turns", WORK_TURNS_MAX), ("work_allocations", WORK_ALLOCATIONS_MAX)]);
+    }),
     ("counter", |_| {}),
     ("sink", |_| {}),
     ("relay", |f| to(f, &[])),
-    ("ticker", |f| to(f, &["every_ms", "count", "body_bytes"])),
-    ("linker", |f| to(f, &["every_ms"])),
-    ("watcher", |f| to(f, &["every_ms", "count"])),
+    ("ticker", |f| to(f, &[EVERY, MESSAGES, BODY])),
+    ("linker", |f| to(f, &[EVERY])),
+    ("watcher", |f| to(f, &[EVERY, ("count", ARGUMENT_MAX)])),
     ("mixer", |f| {
-        to(f, &["every_ms", "count", "datagrams", "deadline_ms"]);
+        to(f, &[EVERY, MESSAGES, ("datagrams", BURST_MAX), DEADLINE]);
         f.word::<SendWay>("way").optional();
     }),
     ("server", |_| {}),
-    ("asker", |f| to(f, &["every_ms", "deadline_ms", "body_bytes"])),
-    ("register", |f| {
-        f.text("name", "svc/register").optional();
-        f.text("group", "registers").optional();
-        numbers(f, &["replicas"]);
-    }),
+    ("asker", |f| to(f, &[EVERY, DEADLINE, BODY])),
+    ("register", register),
     ("replica", |_| {}),
-    ("client", |f| to(f, &["every_ms", "count"])),
-    ("caller", |f| to(f, &["every_ms", "deadline_ms"])),
+    ("client", |f| to(f, &[EVERY, ("count", ARGUMENT_MAX)])),
+    ("caller", |f| to(f, &[EVERY, DEADLINE])),
     ("holder", |f| {
-        numbers(f, &["count"]);
+        numbers(f, &[("count", BURST_MAX)]);
         f.text("prefix", "held").optional();
     }),
-    ("churn", |f| numbers(f, &["per_second", "seconds", "lives_ms"])),
+    ("churn", |f| {
+        numbers(f, &[("per_second", BURST_MAX), ("seconds", ARGUMENT_MAX), ("lives_ms", ARGUMENT_MAX)])
+    }),
     ("unique", |f| {
         f.text("name", "svc/leader").optional();
     }),
-    ("supervisor", |f| {
-        f.nodes("on").required();
-        f.text("factory", "sink").optional();
-    }),
+    ("supervisor", supervisor),
 ];
 
 /// The names of the built-in behaviours.
@@ -50,24 +61,69 @@ pub fn behaviours() -> impl Iterator<Item = &'static str> + Clone {
     BEHAVIOURS.iter().map(|(name, _)| *name)
 }
 
-fn to(f: &Fields<'_>, others: &[&'static str]) {
-    f.text("to", "svc/echo").required();
+fn to(f: &Fields<'_>, others: &[Number]) {
+    let to = f.text("to", "svc/echo").required();
     numbers(f, others);
+
+    // A user's own behaviour can take any name.
+    let context = f.context;
+    if context.vocabulary.behaviours.is_empty()
+        && !context.warnings.is_full()
+        && !context.names.may_receive(&to)
+    {
+        let help = suggestion(&to, context.names.receivers_around(&to), "processes and groups");
+        f.warn(
+            "to",
+            format!("no process or group of the file is called `{to}`, so nothing reaches it"),
+            &help,
+        );
+    }
 }
 
-fn numbers(f: &Fields<'_>, keys: &[&'static str]) {
-    for key in keys {
-        f.integer(key, 0..=1 << 53).optional();
+fn numbers(f: &Fields<'_>, numbers: &[Number]) {
+    for (key, most) in numbers {
+        if let Some(number) = f.integer(key, 0..=ARGUMENT_MAX).optional().filter(|number| number > most) {
+            f.flaw(key, format!("`{key}` must be at most {most}, not {number}"), "use a lower number");
+        }
+    }
+}
+
+fn register(f: &Fields<'_>) {
+    f.text("name", "svc/register").optional();
+    f.text("group", "registers").optional();
+    if f.integer("replicas", 0..=ARGUMENT_MAX).or(0) == 0 {
+        f.ignores("group", "the register has no `replicas`");
+    } else if !f.has("group") {
+        f.warn(
+            "replicas",
+            "without a `group` the register finds no replica, and never replies",
+            "name their group",
+        );
+    }
+}
+
+fn supervisor(f: &Fields<'_>) {
+    f.nodes("on").required();
+    // A scenario may want every node to refuse the child.
+    if let Some(factory) = f.text("factory", "sink").optional()
+        && !f.behaviours().any(|known| known == factory)
+    {
+        let help = suggestion(&factory, f.behaviours(), "behaviours");
+        f.warn("factory", format!("there is no behaviour `{factory}`, so the child never starts"), &help);
     }
 }
 
 impl Fields<'_> {
+    /// The behaviours that are built in or registered.
+    fn behaviours(&self) -> impl Iterator<Item = &str> + Clone {
+        let built_in = BEHAVIOURS.iter().map(|(name, _)| *name);
+        built_in.chain(self.context.vocabulary.behaviours.iter().map(String::as_str))
+    }
+
     /// A behaviour that is built in or registered.
     pub(super) fn behaviour(&self, key: &'static str) -> Found<'_, String> {
         let schema = json!({ "anyOf": [{ "enum": behaviours().collect::<Vec<_>>() }, { "type": "string" }] });
-        let built_in = BEHAVIOURS.iter().map(|(name, _)| *name);
-        let known = built_in.chain(self.context.vocabulary.behaviours.iter().map(String::as_str));
-        self.value(key, "echo", schema, |given| given.known("behaviour", known, None))
+        self.value(key, "echo", schema, |given| given.known("behaviour", self.behaviours()))
     }
 
     /// `args`: what a process with this behaviour is given.
@@ -79,7 +135,13 @@ impl Fields<'_> {
                 given.table_called(&format!("`args` of `{behaviour}`"), read)?;
             }
             let args = serde_json::to_value(given.node);
-            args.map_err(|error| given.report(error.to_string(), None)).ok()
+            let mut args = args.map_err(|error| given.report(error.to_string(), None)).ok()?;
+            if let (Some(("supervisor", _)), Some(table)) = (built_in, given.node.as_table()) {
+                // The process takes a list of nodes; the file can also give one node, or groups.
+                let groups = table.texts("on").filter_map(|name| self.context.names.nodes.get(name));
+                args["on"] = groups.flatten().cloned().collect();
+            }
+            Some(args)
         });
         if let Some((_, read)) = built_in.filter(|_| !self.has("args")) {
             let args = describe(read).1;

@@ -6,15 +6,16 @@ use regatta_proto::access::Acl;
 use regatta_proto::id::NodeName;
 
 use super::choice::Choice;
-use super::declared::{Instance, NODES_MAX, PROCESSES_MAX, numbered};
+use super::declared::{Instance, numbered};
 use super::fields::Fields;
+use super::limits::{GROUP_NODES_MAX, MAILBOX_MESSAGES_MAX, PROCESS_COUNT_MAX};
 use crate::model::{Connect, Mailbox, Node, Process, Target, Trust};
 
 const CREDENTIALS: &[Choice<Trust>] = &[
     Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
         Trust::Issued {
             ca: f.text(key, "main").required(),
-            role: f.text("role", "member").optional(),
+            role: role(f),
             valid_for: f.duration("valid_for").optional(),
             claims: f.text("claims", "n1").optional(),
         }
@@ -35,10 +36,29 @@ pub(super) fn trust(f: &Fields<'_>) -> BTreeMap<String, Trust> {
     all
 }
 
+/// The role in a certificate. Every node is a member, so the key is not documented and can only say that.
+fn role(f: &Fields<'_>) -> Option<String> {
+    let role = &f.hidden("role")?.text()?.text;
+    if role != "member" {
+        // Messages call the entry by its name in backquotes.
+        let name = f.what.get(1..f.what.len() - 1).unwrap_or_default();
+        if f.context.names.used_trusts.contains(name) {
+            let message =
+                format!("a node cannot have the role `{role}`: every node is a member of its cluster");
+            let help = "remove `role`; a node's `acl` limits what its peers may do, and an `attach` step with `run` \
+                        acts as an operator";
+            f.report("role", message, help);
+        } else {
+            f.ignores("role", "no node has this trust, and a node can only be a member");
+        }
+    }
+    Some(role.clone())
+}
+
 /// The nodes of a `[[node]]` table.
 pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
     let name = f.text("name", "n");
-    let count = f.integer("count", 1..=NODES_MAX).optional();
+    let count = f.integer("count", 1..=GROUP_NODES_MAX).optional();
     if let Some(name) = &name.value {
         check_name(f, name, count);
     }
@@ -84,7 +104,7 @@ fn check_name(f: &Fields<'_>, name: &str, count: Option<u64>) {
 }
 
 fn mailbox(f: &Fields<'_>) -> Mailbox {
-    let messages = f.integer("messages", 1..=1_000_000).required();
+    let messages = f.integer("messages", 1..=MAILBOX_MESSAGES_MAX).required();
     Mailbox { messages, overflow: f.word("overflow").or_default() }
 }
 
@@ -97,7 +117,7 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let global = f.name("global", "svc/echo").optional();
     let group = f.text("group", "workers").optional();
     let mailbox = f.table("mailbox", mailbox).optional();
-    let count = f.integer("count", 1..=PROCESSES_MAX).optional();
+    let count = f.integer("count", 1..=PROCESS_COUNT_MAX).optional();
     let args = f.args(&behaviour);
     let base = label.as_ref().or(global.as_ref()).or(name.as_ref()).unwrap_or(&behaviour);
     let nth = |name: &Option<String>, index| name.as_ref().map(|name| numbered(name, count, index));

@@ -1,15 +1,15 @@
 //! The names that a file declares.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 
+use super::limits::{GROUP_NODES_MAX, PROCESS_COUNT_MAX};
 use crate::condition::Ids;
 use crate::diagnostic::Problem;
-use crate::tree::{Node, Problems, Table, Value};
+use crate::tree::{Problems, Table};
 
-/// The most nodes of a scenario.
-pub(super) const NODES_MAX: u64 = 1000;
-/// The most processes that a `[[process]]` table starts on one node.
-pub(super) const PROCESSES_MAX: u64 = 100_000;
+/// The most names that a misspelt one is compared with.
+pub(super) const SUGGESTED_MAX: usize = 200;
 
 /// Every name that a file declares.
 #[derive(Debug, Default)]
@@ -20,10 +20,14 @@ pub(super) struct Names {
     pub(super) all_nodes: Vec<String>,
     /// Entries of `[trust]`.
     pub(super) trusts: BTreeSet<String>,
+    /// Those that a node uses.
+    pub(super) used_trusts: BTreeSet<String>,
     /// Labels of processes.
     pub(super) labels: BTreeSet<String>,
     /// Global names that a process of the file takes.
     pub(super) globals: BTreeSet<String>,
+    /// What else the `args.to` of a behaviour can name: groups, local names, and names that behaviours take.
+    others: BTreeSet<String>,
     /// Ids of steps, expectations and loads.
     pub(super) points: BTreeSet<String>,
     /// What conditions can refer to.
@@ -57,6 +61,7 @@ impl Names {
         document.tables("node").for_each(|table| names.nodes_of(table, problems));
         let mut locals = BTreeSet::new();
         document.tables("process").for_each(|table| names.processes_of(table, &mut locals, problems));
+        names.others.extend(locals.into_iter().map(|(_, name)| name));
         for table in ["step", "expect", "load"].into_iter().flat_map(|key| document.tables(key)) {
             once(&mut names.points, "id", table);
         }
@@ -72,6 +77,9 @@ impl Names {
             }
             let named = ["spawn", "register"].into_iter().filter_map(|verb| step.table(verb)?.text("global"));
             names.globals.extend(named.map(str::to_owned));
+            for verb in ["spawn", "register", "join"].into_iter().filter_map(|verb| step.table(verb)) {
+                names.others_of(verb);
+            }
             if let Some(fault) = step.table("fault") {
                 once(&mut faults, "fault id", fault);
             }
@@ -86,8 +94,9 @@ impl Names {
     }
 
     fn nodes_of(&mut self, table: &Table, problems: &Problems) {
+        self.used_trusts.insert(table.text("trust").unwrap_or("member").to_owned());
         let Some(group) = table.text("name") else { return };
-        let count = table.integer("count").map(|count| count.min(NODES_MAX));
+        let count = table.integer("count").map(|count| count.min(GROUP_NODES_MAX));
         for index in 0..count.unwrap_or(1) {
             let name = numbered(group, count, index);
             if self.nodes.contains_key(&name) {
@@ -103,11 +112,9 @@ impl Names {
 
     fn processes_of(&mut self, table: &Table, locals: &mut BTreeSet<(String, String)>, problems: &Problems) {
         let Some((key, label)) = label(table, "behaviour") else { return };
-        let count = table.integer("count").map(|count| count.min(PROCESSES_MAX));
-        let on: Vec<&str> = match table.get("on").map(|entry| &entry.node) {
-            Some(Node { value: Value::Array(nodes), .. }) => nodes.iter().filter_map(Node::as_text).collect(),
-            on => on.and_then(Node::as_text).into_iter().collect(),
-        };
+        let count = table.integer("count").map(|count| count.min(PROCESS_COUNT_MAX));
+        let on: Vec<&str> = table.texts("on").collect();
+        self.others_of(table);
         for Instance { label, node, index } in self.instances(&on, label, count) {
             if self.nodes.contains_key(&label) || !self.labels.insert(label.clone()) {
                 return problems.report(label_twice(&label, table, key));
@@ -122,10 +129,32 @@ impl Names {
         }
     }
 
+    fn others_of(&mut self, table: &Table) {
+        let of_args =
+            table.table("args").into_iter().flat_map(|args| [args.text("name"), args.text("prefix")]);
+        let names = [table.text("name"), table.text("group")].into_iter().chain(of_args);
+        self.others.extend(names.flatten().map(str::to_owned));
+    }
+
+    /// Whether a process or group of the file can be meant by the `args.to` of a behaviour.
+    pub(super) fn may_receive(&self, to: &str) -> bool {
+        let local = to.rsplit_once('@').filter(|(_, node)| self.nodes.contains_key(*node));
+        // A `holder`, `churn` or `supervisor` appends a slash and more to a name.
+        let names = [Some(to), local.map(|(name, _)| name), to.rsplit_once('/').map(|(prefix, _)| prefix)];
+        let sets = [&self.labels, &self.globals, &self.others];
+        names.into_iter().flatten().any(|name| sets.iter().any(|set| set.contains(name)))
+    }
+
+    /// The processes and groups that a misspelt `args.to` is compared with.
+    pub(super) fn receivers_around(&self, to: &str) -> BTreeSet<&str> {
+        [&self.labels, &self.globals, &self.others].into_iter().flat_map(|set| around(set, to)).collect()
+    }
+
     /// The processes of a `[[process]]` table: `count` of them on each of the nodes `on`. Their labels name the node,
     /// unless `on` is a single one.
     pub(super) fn instances(&self, on: &[impl AsRef<str>], label: &str, count: Option<u64>) -> Vec<Instance> {
-        let alone = matches!(on, [one] if self.all_nodes.iter().any(|node| node == one.as_ref()));
+        let alone =
+            matches!(on, [one] if self.nodes.get(one.as_ref()).is_some_and(|nodes| nodes == &[one.as_ref()]));
         let mut instances = Vec::new();
         for node in on.iter().filter_map(|name| self.nodes.get(name.as_ref())).flatten() {
             for index in 0..count.unwrap_or(1) {
@@ -136,6 +165,16 @@ impl Names {
         }
         instances
     }
+}
+
+/// The names that a misspelt one is compared with: its neighbours in the alphabet, in order.
+pub(super) fn around<'a>(known: &'a BTreeSet<String>, name: &str) -> Vec<&'a str> {
+    let before = known.range::<str, _>((Unbounded, Excluded(name))).rev().take(SUGGESTED_MAX / 2);
+    let after = known.range::<str, _>((Excluded(name), Unbounded)).take(SUGGESTED_MAX / 2);
+
+    let mut names: Vec<&str> = before.chain(after).map(String::as_str).collect();
+    names.sort_unstable();
+    names
 }
 
 /// The name of one of several: `n1` … `nN`, or `n` itself where they are not counted.

@@ -25,7 +25,7 @@ const RULES: &[Choice<Rule>] = &[
     }),
     Choice::keys("history", "A checker that accepts the recorded history.", |f, key| {
         let known = CHECKERS.into_iter().chain(f.context.vocabulary.checkers.iter().map(String::as_str));
-        let checker = f.value(key, "order", schema::text(), |given| given.known("checker", known, None));
+        let checker = f.value(key, "order", schema::text(), |given| given.known("checker", known));
         Rule::History(checker.required())
     }),
 ];
@@ -33,6 +33,19 @@ const RULES: &[Choice<Rule>] = &[
 /// Reads an `[[expect]]` table.
 pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
     let (kind, rule) = f.one_of("rule", RULES);
+    let moment = match rule {
+        Rule::Finally { after: None, .. } => {
+            Some("`finally` is judged at the end of the run, or `after` a point")
+        }
+        Rule::Finally { .. } => Some("`finally` is judged once, `after` its point"),
+        Rule::History(_) => Some("a checker reads the history of the whole run"),
+        _ => None,
+    };
+    if let Some(why) = moment {
+        f.ignores("since", why);
+        f.ignores("until", why);
+    }
+
     Expectation {
         id: f.text("id", "converges").required(),
         line: f.line(),

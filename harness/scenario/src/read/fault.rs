@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::choice::Choice;
 use super::fields::{Fields, Given, Placeholder};
+use super::limits::FAULT_NUMBER_MAX;
 use super::schema;
 use crate::model::{
     Effect, Fault, FaultKind, Nemesis, NetworkShape, NodeFault, PartitionShape, Path, Sides, Strikes, Target,
@@ -21,7 +22,8 @@ const FAULTS: &[Choice<FaultKind>] = &[
         packets(Effect::Loss(f.share(key).required()))
     }),
     Choice::keys("burst-loss", "Drops this share of packets, in bursts.", |f, key| {
-        let burst = f.integer("burst", 1..=NUMBER_MAX).about("The mean length of a burst, in packets.").or(8);
+        let burst =
+            f.integer("burst", 1..=FAULT_NUMBER_MAX).about("The mean length of a burst, in packets.").or(8);
         packets(Effect::Burst { share: f.share(key).required(), mean: burst as f64 })
     }),
     Choice::keys("latency", "Delays packets.", |f, key| packets(Effect::Latency(f.duration(key).required()))),
@@ -41,11 +43,11 @@ const FAULTS: &[Choice<FaultKind>] = &[
         packets(Effect::Bandwidth(f.bit_rate(key).required()))
     }),
     Choice::keys("mtu", "Drops packets with a larger body, in bytes.", |f, key| {
-        packets(Effect::Mtu(f.integer(key, 1..=NUMBER_MAX).required()))
+        packets(Effect::Mtu(f.integer(key, 1..=FAULT_NUMBER_MAX).required()))
     }),
     Choice::keys("drop-nth", "Drops the n-th datagram of a kind.", |f, key| {
         let kind = f.word("packet").or_default();
-        packets(Effect::Nth { nth: f.integer(key, 1..=NUMBER_MAX).required(), kind })
+        packets(Effect::Nth { nth: f.integer(key, 1..=FAULT_NUMBER_MAX).required(), kind })
     }),
     Choice::keys("rebind", "Gives nodes a new address, as a NAT does.", |f, key| {
         nodes(f, key, NodeFault::Rebind)
@@ -66,9 +68,6 @@ const FAULTS: &[Choice<FaultKind>] = &[
         nodes(f, key, NodeFault::Hostile)
     }),
 ];
-
-/// The largest whole number of a fault.
-const NUMBER_MAX: u64 = 1 << 30;
 
 /// The effects that `[network]` can have, in the order in which a packet meets them.
 const NETWORK_EFFECTS: [&str; 7] = ["mtu", "loss", "duplicate", "bandwidth", "latency", "jitter", "reorder"];
@@ -92,6 +91,9 @@ pub(super) fn fault(f: &Fields<'_>) -> Fault {
         *of = path;
     } else if path != Path::default() {
         f.report("", format!("`from` and `to` choose packets, and do not go with `{name}`"), None);
+    }
+    if matches!(kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
+        f.ignores("hold", "the nodes keep their new addresses");
     }
     Fault { id, name, kind, hold, table: f.table.clone() }
 }
@@ -184,7 +186,13 @@ pub(super) fn nemesis(f: &Fields<'_>) -> Nemesis {
 /// Reads `[network]`.
 pub(super) fn network(f: &Fields<'_>) -> NetworkShape {
     let default = f.table("default", effects).or_default();
-    let path = |f: &Fields<'_>| (f.node("from").required(), f.node("to").required(), effects(f));
+    let path = |f: &Fields<'_>| {
+        let path = (f.node("from").required(), f.node("to").required(), effects(f));
+        if f.is_right() && path.0 == path.1 {
+            f.warn("to", "this path has no effect: a node sends no packets to itself", "name another node");
+        }
+        path
+    };
     let paths = f.each("paths", "[{ from = \"n1\", to = \"n2\", latency = \"5ms\" }]", path).or_default();
     // What a path leaves out is as in the default.
     let over = |own: &[(&str, Effect)]| {

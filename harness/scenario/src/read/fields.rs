@@ -13,17 +13,33 @@ use serde_json::{Map, Value as Json, json};
 
 use super::declared::Names;
 use super::schema;
-use crate::diagnostic::{Problem, nearest, suggestion};
+use crate::diagnostic::{Lines, Problem, nearest, suggestion};
 use crate::model::Capability;
 use crate::tree::{Entry, Node, Problems, Span, Table, Text, Value};
 use crate::vocabulary::Vocabulary;
 
-/// What all readers of one file share.
+/// What the readers find in one file.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// With these, the file gives no scenario.
+    pub(super) mistakes: Problems,
+    /// With these it gives one that cannot fail, cannot pass, or is above a limit. They are mistakes too, unless the text
+    /// comes from a stored run.
+    pub(super) flaws: Problems,
+    /// Parts that have no effect, or hardly the intended one. They do not keep it from running.
+    pub(super) warnings: Problems,
+}
+
+/// What all readers of one cell share.
 pub(super) struct Context<'a> {
-    /// The text of the file.
-    pub(super) text: &'a str,
+    /// The lines of the file.
+    lines: &'a Lines<'a>,
     pub(super) vocabulary: &'a Vocabulary,
     pub(super) problems: &'a Problems,
+    pub(super) flaws: &'a Problems,
+    pub(super) warnings: &'a Problems,
+    /// Whether the file has other cells, which may declare other names.
+    pub(super) has_matrix: bool,
     /// What the file declares.
     pub(super) names: Names,
     /// What a world must be able to do, as far as the file has been read.
@@ -42,6 +58,8 @@ pub(super) struct Fields<'a> {
     /// Whether only the description is wanted: the table is empty then.
     describing: bool,
     pub(super) description: RefCell<Description>,
+    /// Keys that are taken, but not described.
+    hidden: RefCell<Vec<&'static str>>,
     /// Choices of which the table has none.
     pub(super) missing_choices: RefCell<Vec<Problem>>,
     /// For keys that belong to an alternative that was not chosen.
@@ -146,6 +164,15 @@ impl<'f, T> Found<'f, T> {
         self
     }
 
+    /// Warns of an empty list, with which the table does nothing.
+    pub(super) fn warn_if_empty(self) -> Self {
+        if self.fields.table.get(self.key).is_some_and(|entry| entry.node.value == Value::Array(Vec::new())) {
+            let message = format!("`{}` is an empty list, so this does nothing", self.key);
+            self.fields.warn(self.key, message, "list at least one, or remove the table");
+        }
+        self
+    }
+
     pub(super) fn map<U>(self, change: impl FnOnce(T) -> U) -> Found<'f, U> {
         Found { fields: self.fields, key: self.key, value: self.value.map(change) }
     }
@@ -161,6 +188,7 @@ impl<'a> Fields<'a> {
             mistakes_before: context.problems.count(),
             describing: false,
             description: RefCell::default(),
+            hidden: RefCell::default(),
             missing_choices: RefCell::default(),
             misplaced: RefCell::default(),
         }
@@ -168,7 +196,7 @@ impl<'a> Fields<'a> {
 
     /// The table's line in the file, from 1.
     pub(super) fn line(&self) -> usize {
-        self.context.text[..self.span.start].matches('\n').count() + 1
+        self.context.lines.line(self.span.start)
     }
 
     pub(super) fn has(&self, key: &str) -> bool {
@@ -180,6 +208,7 @@ impl<'a> Fields<'a> {
         self.missing().is_empty()
             && self.missing_choices.borrow().is_empty()
             && self.context.problems.count() == self.mistakes_before
+            && !self.context.problems.is_full()
     }
 
     /// The keys that the table must have and has not, each with an example of its value.
@@ -191,8 +220,41 @@ impl<'a> Fields<'a> {
 
     /// Reports a mistake in the value of `key`, or in the table if it has no such key.
     pub(super) fn report<'h>(&self, key: &str, message: impl Into<String>, help: impl Into<Option<&'h str>>) {
-        let span = self.table.get(key).map_or(&self.span, |entry| &entry.node.span);
-        self.context.report(span, message, help);
+        self.context.report(self.place(key), message, help);
+    }
+
+    /// Reports a [flaw](Findings::flaws), placed as by [`report`](Self::report).
+    pub(super) fn flaw(&self, key: &str, message: impl Into<String>, help: &str) {
+        self.context.flaws.report(Problem::new(self.place(key).clone(), message).help(help));
+    }
+
+    /// Reports a [warning](Findings::warnings), placed as by [`report`](Self::report).
+    pub(super) fn warn(&self, key: &str, message: impl Into<String>, help: &str) {
+        self.context.warnings.report(Problem::new(self.place(key).clone(), message).help(help));
+    }
+
+    /// Warns, if the table has this key, that it has no effect, and why.
+    pub(super) fn ignores(&self, key: &str, why: &str) {
+        if self.has(key) {
+            self.warn(key, format!("`{key}` has no effect: {why}"), "remove it");
+        }
+    }
+
+    fn place(&self, key: &str) -> &Span {
+        self.table.get(key).map_or(&self.span, |entry| &entry.node.span)
+    }
+
+    /// The table `[[key]]` with this index, to report what is found after it has been read.
+    pub(super) fn nth(&self, key: &str, index: usize) -> Self {
+        let node = self.table.list(key).get(index);
+        let table = node.and_then(Node::as_table).unwrap_or(self.table);
+        Self::new(self.context, table, node.map_or(0..0, |node| node.span.clone()), self.what)
+    }
+
+    /// Takes a key that neither suggestions nor the schema name. Returns its value.
+    pub(super) fn hidden(&self, key: &'static str) -> Option<Given<'a>> {
+        self.hidden.borrow_mut().push(key);
+        self.table.get(key).map(|entry| Given { context: self.context, key, example: "", node: &entry.node })
     }
 
     /// Notes what a world must be able to do.
@@ -253,9 +315,7 @@ impl<'a> Fields<'a> {
         read: impl Fn(Given<'a>) -> Option<T>,
     ) -> Found<'_, Vec<T>> {
         self.value(key, example, schema::one_or_many(schema), |given| match &given.node.value {
-            Value::Array(nodes) => {
-                Some(nodes.iter().filter_map(|node| read(Given { node, ..given })).collect())
-            }
+            Value::Array(_) => Some(given.elements("a list")?.filter_map(read).collect()),
             Value::Bad => None,
             _ => Some(read(given).into_iter().collect()),
         })
@@ -307,7 +367,7 @@ impl<'a> Fields<'a> {
             let entry = |Entry { key, node, .. }: &Entry| {
                 Some((key.clone(), Given { key, node, ..given }.table(&read)?))
             };
-            Some(table.entries.iter().filter_map(entry).collect())
+            Some(table.entries.iter().take_while(|_| self.context.goes_on()).filter_map(entry).collect())
         });
         entries.about(about).or_default()
     }
@@ -317,8 +377,8 @@ impl<'a> Fields<'a> {
         let (mut missing, mut missing_choices) = (self.missing(), self.missing_choices.take());
         let description = self.description.borrow();
         let known = || description.keys.iter().map(|key| key.name);
-        for Entry { key, key_span, .. } in &self.table.entries {
-            if known().any(|name| name == key) {
+        for Entry { key, key_span, .. } in self.table.entries.iter().take_while(|_| self.context.goes_on()) {
+            if known().any(|name| name == key) || self.hidden.borrow().contains(&key.as_str()) {
                 continue;
             }
             if let Some(message) = self.misplaced.borrow().iter().find_map(|message| message(key)) {
@@ -345,7 +405,36 @@ impl<'a> Fields<'a> {
     }
 }
 
-impl Context<'_> {
+impl<'a> Context<'a> {
+    pub(super) fn new(
+        lines: &'a Lines<'a>,
+        vocabulary: &'a Vocabulary,
+        findings: &'a Findings,
+        names: Names,
+    ) -> Self {
+        let Findings { mistakes: problems, flaws, warnings } = findings;
+        Self {
+            lines,
+            vocabulary,
+            problems,
+            flaws,
+            warnings,
+            has_matrix: false,
+            names,
+            needs: RefCell::default(),
+        }
+    }
+
+    /// The same for one of several cells.
+    pub(super) fn in_matrix(self, has_matrix: bool) -> Self {
+        Self { has_matrix, ..self }
+    }
+
+    /// Whether another mistake would still be shown.
+    const fn goes_on(&self) -> bool {
+        !self.problems.is_full()
+    }
+
     fn report<'h>(&self, span: &Span, message: impl Into<String>, help: impl Into<Option<&'h str>>) {
         let problem = Problem::new(span.clone(), message);
         self.problems.report(Problem { help: help.into().map(str::to_owned), ..problem });
@@ -375,7 +464,7 @@ impl<'a> Given<'a> {
     /// The elements of a list, which messages call `expected`.
     pub(super) fn elements(self, expected: &str) -> Option<impl Iterator<Item = Self>> {
         let Value::Array(nodes) = &self.node.value else { return self.wrong_type(expected) };
-        Some(nodes.iter().map(move |node| Self { node, ..self }))
+        Some(nodes.iter().take_while(move |_| self.context.goes_on()).map(move |node| Self { node, ..self }))
     }
 
     /// Reads the value as a table.
@@ -398,9 +487,12 @@ impl<'a> Given<'a> {
 
 /// What `read` asks an empty table for, and what it makes of it: a placeholder.
 pub(super) fn describe<T>(read: impl FnOnce(&Fields<'_>) -> T) -> (T, Description) {
-    let (table, problems, vocabulary) = (Table::default(), Problems::default(), Vocabulary::default());
-    let (names, needs) = (Names::default(), RefCell::default());
-    let context = Context { text: "", vocabulary: &vocabulary, problems: &problems, names, needs };
+    let table = Table::default();
+    let lines = Lines::new("");
+    let vocabulary = Vocabulary::default();
+    let findings = Findings::default();
+    let context = Context::new(&lines, &vocabulary, &findings, Names::default());
+
     let fields = Fields { describing: true, ..Fields::new(&context, &table, 0..0, "") };
     (read(&fields), fields.description.take())
 }

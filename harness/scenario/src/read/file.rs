@@ -12,9 +12,12 @@ use super::fault::{nemesis, network};
 use super::fields::Fields;
 use super::load::{gate, load};
 use super::step::step;
-use crate::diagnostic::Problem;
-use crate::model::{Action, Cell, Rule, Scenario, TIMEOUT_DEFAULT, Trust, World};
+use super::{points, totals, verdicts};
+use crate::model::{Cell, Scenario, TIMEOUT_DEFAULT, World};
 use crate::name_text;
+
+/// The latest version of the format. A file without `format` has version 1.
+pub(super) const FORMAT: u64 = 1;
 
 /// Where a cell comes from.
 #[derive(Default)]
@@ -29,7 +32,9 @@ pub(super) struct Source {
 
 /// Reads and checks one cell of a file.
 pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
-    // The matrix was read before, and its values put in.
+    // The version was checked before; the matrix was read, and its values put in.
+    f.ask("format", "1", json!({ "type": "integer", "minimum": 1, "maximum": FORMAT }));
+    f.describe_key("format", "The version of the format; 1 if absent.");
     let value = json!({ "type": ["integer", "number", "string", "boolean"] });
     let values = json!({ "type": "array", "minItems": 1, "items": value });
     f.ask("matrix", "", json!({ "type": "object", "additionalProperties": values }));
@@ -76,10 +81,6 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     if scenario.network.is_shaped() {
         f.needs("key", "network");
     }
-    let role = |trust: &Trust| matches!(trust, Trust::Issued { role: Some(role), .. } if role != "member");
-    if scenario.nodes.iter().any(|node| scenario.trust.get(&node.trust).is_some_and(role)) {
-        f.needs("key", "role");
-    }
     f.finish();
     if f.is_right() {
         check(f, &scenario);
@@ -89,12 +90,6 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
 
 /// Reports what is wrong between the tables of a file, each of which is right.
 fn check(f: &Fields<'_>, scenario: &Scenario) {
-    let report = |line: usize, message: String, help: &str| {
-        let text = f.context.text;
-        let start: usize = text.split_inclusive('\n').take(line - 1).map(str::len).sum();
-        let length = text[start..].lines().next().map_or(0, |line| line.trim_end().len());
-        f.context.problems.report(Problem::new(start..start + length, message).help(help));
-    };
     if scenario.about.trim().is_empty() {
         f.report("about", "`about` is empty", "say why the scenario exists");
     }
@@ -105,41 +100,8 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
         let help = "add a [[step]], for example `await = \"nodes.all(n, n.running)\"`";
         f.report("", "the scenario does nothing: it has no step, expectation or load", help);
     }
-    for load in &scenario.loads {
-        let started = |action: &Action| matches!(action, Action::Load(loads) if loads.contains(&load.id));
-        let steps = scenario.steps.iter().filter(|step| started(&step.action)).count();
-        match steps + usize::from(load.after.is_some()) {
-            0 => {
-                let help = format!("give it `after = …`, or add a step `load = \"{}\"`", load.id);
-                report(load.line, format!("nothing starts the load `{}`", load.id), &help);
-            }
-            1 => {}
-            _ => {
-                let help = "either `after` or one `load` step starts it; write a [[load]] for each time";
-                report(load.line, format!("the load `{}` is started more than once", load.id), help);
-            }
-        }
-    }
-    // An expectation that is judged at the end cannot be a point before it.
-    let late = |id: &str| {
-        let expectation = scenario.expectations.iter().find(|expectation| expectation.id == id)?;
-        match &expectation.rule {
-            Rule::Eventually { .. } | Rule::Sometimes(_) | Rule::Finally { after: Some(_), .. } => None,
-            _ => Some(expectation.kind),
-        }
-    };
-    let of_expectations = scenario.expectations.iter().flat_map(|expectation| {
-        let after = if let Rule::Finally { after, .. } = &expectation.rule { after } else { &None };
-        [&expectation.since, &expectation.until, after].map(|point| (expectation.line, point))
-    });
-    let of_loads = scenario.loads.iter().map(|load| (load.line, &load.after));
-    for (line, point) in of_loads.chain(of_expectations) {
-        if let Some(id) = point
-            && let Some(rule) = late(id)
-        {
-            let message =
-                format!("`{id}` is never reached as a point: `{rule}` is judged when the run has ended");
-            report(line, message, "use a step, a load, or an expectation with `eventually` or `sometimes`");
-        }
-    }
+
+    points::check(f, scenario);
+    totals::check(f, scenario);
+    verdicts::check(f, scenario);
 }

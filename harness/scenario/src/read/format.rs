@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
+use super::compat;
 use super::fields::describe;
 use super::file::{self, Source};
 use super::names;
@@ -26,14 +27,14 @@ pub fn schema() -> Json {
     schema["title"] = json!("A scenario of Regatta");
     schema["description"] = json!("docs/SCENARIOS.md is the reference.");
     schema["$defs"] = definitions.into();
+    compat::accept_in(&mut schema);
     schema
 }
 
 /// The kinds of values that many keys take.
 fn definitions() -> Map<String, Json> {
     let quantity = |quantity: &Quantity| {
-        let about = format!("A {}, for example {}.", quantity.name, quantity.example);
-        parsed(&quantity.pattern(), &about)
+        parsed(&quantity.pattern(), &format!("A {}, for example {}.", quantity.name, quantity.example))
     };
     let words: Vec<_> = Target::WORDS.iter().map(|(word, _)| *word).collect();
     let described = |mut schema: Json, about: &str| {
@@ -47,6 +48,7 @@ fn definitions() -> Map<String, Json> {
         ("size", quantity(&SIZE)),
         ("bit-rate", quantity(&BIT_RATE)),
         ("percentage", parsed("[0-9][0-9.]* *%", "A percentage, for example 8%.")),
+        ("signed-percentage", parsed("-?[0-9][0-9.]* *%", "A percentage that may be negative.")),
         ("point", described(text(), "The id of a step, an expectation or a load.")),
         ("condition", described(text(), "A CEL expression over the cluster as observed.")),
         ("nodes", described(one_or_many(text()), "A node, a group, or a list of them.")),

@@ -1,18 +1,16 @@
 //! `[[load]]` and `[[gate]]`.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::choice::Choice;
+use super::declared::around;
 use super::fields::Fields;
-use super::step::SENDERS_MAX;
+use super::limits::{IN_FLIGHT_MAX, SENDERS_MAX, SLICES_MAX, WEIGHT_MAX, WORK_SECONDS_MAX};
 use crate::model::{
-    AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round,
+    AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round,
 };
-
-/// The most messages that one sender keeps in flight.
-const IN_FLIGHT_MAX: u64 = 1 << 20;
-/// The most slices of a load.
-const SLICES_MAX: u64 = 1_000;
 
 /// What a load does once, and measures.
 const ROUNDS: &[Choice<Round>] = &[
@@ -52,6 +50,11 @@ const MODELS: &[Choice<LoadModel>] = &[
         rate: f.rate("rate").required(),
         arrivals: f.word("arrivals").or_default(),
     }),
+    Choice::keys("ramp", "as `open`, at a rate that changes evenly", |f, _| LoadModel::Ramp {
+        rate: f.rate("rate").required(),
+        rate_end: f.rate("rate_end").required(),
+        arrivals: f.word("arrivals").or_default(),
+    }),
     Choice::keys("curve", "response times at 10 to 100 % of the highest rate", |f, _| LoadModel::Curve {
         goal: f.table("goal", goal).optional(),
         arrivals: f.word("arrivals").or_default(),
@@ -83,7 +86,7 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
     if duration.is_some() && messages.is_some() {
         f.report("messages", "a load ends by `duration` or by `messages`, not by both", None);
     }
-    Load {
+    let load = Load {
         id: f.text("id", "latency").required(),
         line: f.line(),
         after: f.point("after").optional(),
@@ -97,25 +100,78 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
         amount: duration.map(Amount::Duration).or(messages.map(Amount::Messages)).unwrap_or(AMOUNT_DEFAULT),
         slices: slices.unwrap_or(1),
         work: f.duration("work").or_default(),
+    };
+    if load.work > Duration::from_secs(WORK_SECONDS_MAX) {
+        f.flaw("work", format!("`work` must be at most {WORK_SECONDS_MAX}s"), "use a shorter time");
+    }
+    warn_of_ignored(f, &load);
+    load
+}
+
+/// Warns of the keys that this kind of load has no use for.
+fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
+    if matches!(load.round, Round::Spawn { .. } | Round::Register(_)) {
+        let why = "a spawn or a registration has no body";
+        f.ignores("payload", why);
+        f.ignores("mix", why);
+    } else if !load.mix.is_empty() {
+        f.ignores("payload", "the sizes come from `mix`");
+    }
+
+    if load.model.is_open() {
+        f.ignores("work", "requests leave at given times");
+    } else {
+        f.ignores("arrivals", "with `in_flight`, a request leaves when a reply arrives");
+    }
+
+    match (&load.model, load.amount) {
+        (LoadModel::Flood, Amount::Messages(_)) => {
+            f.ignores("warmup", "a flood of `messages` counts them all")
+        }
+        (LoadModel::Search { .. }, Amount::Messages(_)) if load.model.is_open() => {
+            f.ignores("messages", "the trials of a search over rates end after a time");
+        }
+        _ => {}
     }
 }
 
 /// A size of a `mix`, with its weight.
 fn part(f: &Fields<'_>) -> (u64, u64) {
-    (f.payload().required(), f.integer("weight", 1..=1_000_000).or(1))
+    (f.payload().required(), f.integer("weight", 1..=WEIGHT_MAX).or(1))
 }
 
 /// What a gate asks of a figure.
 const RULES: &[Choice<GateRule>] = &[
-    Choice::table("paired", "Compares with another build in the same session.", |f| GateRule::Paired {
-        max_decrease: f.percentage("max_decrease").optional(),
-        max_increase: f.percentage("max_increase").optional(),
-    }),
+    Choice::table("paired", "Compares with another build in the same session.", paired),
     Choice::keys("exact", "Requires the accepted value, to the last digit.", |f, key| {
         f.only_true(key);
         GateRule::Exact
     }),
 ];
+
+fn paired(f: &Fields<'_>) -> GateRule {
+    let max_decrease = f.percentage("max_decrease").optional();
+    let max_increase = f.percentage("max_increase").optional();
+
+    // An unknown key is reported as such: it may be a misspelt bound.
+    if f.table.entries.is_empty() {
+        f.flaw(
+            "",
+            "this gate cannot fail: `paired` has no bound",
+            "give it `max_decrease` or `max_increase`",
+        );
+    } else if max_decrease.is_some() && max_increase.is_some() {
+        let message = "`max_increase` is never judged beside `max_decrease`";
+        f.flaw("max_increase", message, "keep the bound in the direction in which the figure gets worse");
+    } else if max_decrease.is_some_and(|share| share >= 1.0) {
+        f.flaw(
+            "max_decrease",
+            "this gate cannot fail: no figure falls by more than 100%",
+            "use a lower bound",
+        );
+    }
+    GateRule::Paired { max_decrease, max_increase }
+}
 
 /// Reads a `[[gate]]` table.
 pub(super) fn gate(f: &Fields<'_>) -> Gate {
@@ -123,10 +179,20 @@ pub(super) fn gate(f: &Fields<'_>) -> Gate {
     let metric = f.value("metric", "latency.p99_us", schema, |given| {
         let metric = &given.text()?.text;
         let (load, figure) = metric.split_once('.').unwrap_or((metric, ""));
-        let known = given.is_known("load", load, &given.context.names.ids.loads, None)
-            && given.is_known("figure", figure, Gate::figures(), None);
-        known.then(|| (load.to_owned(), figure.to_owned()))
+        let loads = &given.context.names.ids.loads;
+        if !loads.contains(load) {
+            return given.unknown("load", load, around(loads, load), None);
+        }
+        if !Gate::figures().contains(&figure) {
+            return given.unknown("figure", figure, Gate::figures(), None);
+        }
+        Some((load.to_owned(), figure.to_owned()))
     });
     let (load, figure) = metric.required();
-    Gate { load, figure, rule: f.one_of("rule", RULES).1, level: f.word("level").or_default() }
+    let gate = Gate { load, figure, rule: f.one_of("rule", RULES).1, level: f.word("level").or_default() };
+
+    if gate.rule == GateRule::Exact && gate.level == Level::Warn {
+        f.ignores("level", "every change of an exact value fails the gate until it is accepted");
+    }
+    gate
 }

@@ -4,48 +4,84 @@
 //! with its type; in a longer string, such as a condition, the value is inserted as text. Every inserted byte keeps the
 //! place of its `${`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::compat;
+use super::declared::SUGGESTED_MAX;
+use super::limits::{CELLS_MAX, WRITTEN_OUT_BYTES_MAX};
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::{Cell, Scenario};
-use crate::tree::{Node, Problems, Table, Text, Value, parse};
+use crate::tree::{Node, Problems, Span, Table, Text, Value, parse};
 
-/// The most cells of a file.
-pub const CELLS_MAX: usize = 256;
+/// The most bytes of matrix values that the cells hold, and that are inserted into one cell. An inserted byte takes
+/// about 16 with its place in the file.
+const VALUES_BYTES_MAX: usize = (WRITTEN_OUT_BYTES_MAX / 16) as usize;
+/// What a key and its value take in a cell beside their texts, in the same measure.
+const ENTRY_BYTES: usize = 8;
 
 /// Every cell of the matrix; the last key changes fastest. Without a matrix there is one empty cell.
 pub(super) fn cells(document: &Table, problems: &Problems) -> Vec<Cell> {
-    let mut cells = vec![Cell::default()];
-    let Some(matrix) = document.get("matrix") else { return cells };
+    let Some(matrix) = document.get("matrix") else { return vec![Cell::default()] };
     let Some(table) = matrix.node.as_table() else {
         if !matches!(matrix.node.value, Value::Bad) {
             let message = format!("`matrix` must be a table, not {}", matrix.node.value.kind());
             let problem = Problem::new(matrix.node.span.clone(), message);
             problems.report(problem.help("for example `[matrix]` with `nodes = [3, 5]`"));
         }
-        return cells;
+        return vec![Cell::default()];
     };
+
+    let mut axes = Vec::new();
+    let mut count = 1;
+    let mut cell_bytes = 0;
     for entry in &table.entries {
         let mut values = axis(&entry.key, &entry.node, problems);
+        cell_bytes +=
+            ENTRY_BYTES + entry.key.len() + values.iter().map(|it| it.plain().len()).max().unwrap_or(0);
+        if count * values.len() > CELLS_MAX {
+            let message = format!("the matrix has more than {CELLS_MAX} cells");
+            let problem = Problem::new(entry.key_span.clone(), message);
+            problems
+                .report(problem.help("each combination of values is a cell; list fewer, or split the file"));
+            values.truncate(1);
+        }
         if values.is_empty() {
             // The mistake was reported; the key stays known.
             values.push(Value::Bad);
         }
-        if cells.len() * values.len() > CELLS_MAX {
-            let message = format!("the matrix has more than {CELLS_MAX} cells");
-            problems.report(Problem::new(entry.key_span.clone(), message));
-            return cells;
-        }
-        let longer =
-            |cell: &Cell| values.iter().map(|value| cell.with(&entry.key, value)).collect::<Vec<_>>();
-        cells = cells.iter().flat_map(longer).collect();
+        count *= values.len();
+        axes.push((&entry.key, values));
     }
+    if count * cell_bytes > VALUES_BYTES_MAX {
+        problems.report(too_large(matrix.key_span.clone()));
+        count = 1;
+    }
+
+    let cell = |mut index: usize| {
+        let value = |(key, values): &(&String, Vec<Value>)| {
+            let value = values[index % values.len()].clone();
+            index /= values.len();
+            ((*key).clone(), value)
+        };
+        let mut values: Vec<_> = axes.iter().rev().map(value).collect();
+        values.reverse();
+        Cell(values)
+    };
+    let cells: Vec<Cell> = (0..count).map(cell).collect();
     let mut names = BTreeSet::new();
     if let Some(twice) = cells.iter().map(ToString::to_string).find(|name| !names.insert(name.clone())) {
         let problem = Problem::new(matrix.key_span.clone(), format!("two cells have the name `{twice}`"));
         problems.report(problem.help("use values that differ as text"));
     }
     cells
+}
+
+/// The mistake of a file that is above [`WRITTEN_OUT_BYTES_MAX`] from `span` on.
+pub(super) fn too_large(span: Span) -> Problem {
+    let megabytes = WRITTEN_OUT_BYTES_MAX / 1_000_000;
+    let message =
+        format!("written out, with all cells, nodes and processes, the file takes more than {megabytes} MB");
+    Problem::new(span, message).help("use fewer cells, lower counts or shorter values, or split the file")
 }
 
 /// The values of a key.
@@ -55,10 +91,11 @@ fn axis(key: &str, node: &Node, problems: &Problems) -> Vec<Value> {
             .report(Problem::new(node.span.clone(), message).help(format!("for example `{key} = [3, 5]`")));
     };
     let mut axis = Vec::new();
+    let mut seen = BTreeSet::new();
     match &node.value {
         Value::Array(nodes) if nodes.is_empty() => report(node, format!("`{key}` has no value")),
         Value::Array(nodes) => {
-            for node in nodes {
+            for node in nodes.iter().take_while(|_| !problems.is_full()) {
                 // Values are equal wherever they stand.
                 let value = node.as_text().map_or_else(|| node.value.clone(), |text| Node::text(text).value);
                 match value {
@@ -66,7 +103,7 @@ fn axis(key: &str, node: &Node, problems: &Problems) -> Vec<Value> {
                         report(node, format!("a matrix value cannot be {}", value.kind()));
                     }
                     Value::Bad => {}
-                    _ if axis.contains(&value) => {
+                    _ if !seen.insert((value.kind(), value.plain())) => {
                         report(node, "this matrix value is listed twice".to_owned());
                     }
                     _ => axis.push(value),
@@ -86,23 +123,33 @@ pub(crate) fn tree(scenario: &Scenario) -> Table {
     substitute(&parse(&scenario.source, &problems), &scenario.cell, &problems)
 }
 
-/// The document with the values of `cell` put in; the matrix itself is left out.
+/// The document with the values of `cell` put in; the matrix itself is left out, and old words are replaced.
 pub(super) fn substitute(document: &Table, cell: &Cell, problems: &Problems) -> Table {
-    let mut table = document.clone();
-    table.remove(&["matrix"]);
+    let entries = document.entries.iter().filter(|entry| entry.key != "matrix");
+    let mut table = Table { entries: entries.cloned().collect() };
+    let values = cell.0.iter().map(|(key, value)| (key.as_str(), value)).collect();
+    let mut inserted = 0;
+
     let mut put_in = |node: &mut Node| {
         if let Value::String(text) = &node.value
-            && let Some(value) = substitute_text(text, cell, problems)
+            && let Some(value) = substitute_text(text, &values, &mut inserted, problems)
         {
             node.value = value;
         }
     };
     table.entries.iter_mut().for_each(|entry| entry.node.each_plain(&mut put_in));
+    compat::upgrade(&mut table);
     table
 }
 
-/// The value of a text that has `${…}` in it; nothing for any other text.
-fn substitute_text(text: &Text, cell: &Cell, problems: &Problems) -> Option<Value> {
+/// The value of a text that has `${…}` in it; nothing for any other text. Adds the bytes of values to `inserted`.
+fn substitute_text(
+    text: &Text,
+    values: &BTreeMap<&str, &Value>,
+    inserted: &mut usize,
+    problems: &Problems,
+) -> Option<Value> {
+    text.text.find("${")?;
     let mut out = Text { text: String::new(), origin: Vec::new() };
     let (mut at, mut bad) = (0, false);
     while let Some(start) = text.text[at..].find("${").map(|offset| at + offset) {
@@ -111,10 +158,14 @@ fn substitute_text(text: &Text, cell: &Cell, problems: &Problems) -> Option<Valu
             problems.report(problem.help("write `${name}`, with a name of [matrix]"));
             return Some(Value::Bad);
         };
+        if problems.is_full() || *inserted > VALUES_BYTES_MAX {
+            return Some(Value::Bad);
+        }
+
         let name = &text.text[start + 2..end - 1];
-        match cell.get(name) {
+        match values.get(name).copied() {
             None => {
-                let known = cell.0.iter().map(|(key, _)| key.as_str());
+                let known = values.keys().copied().take(SUGGESTED_MAX);
                 let message = format!("unknown matrix value `{name}`");
                 let problem = Problem::new(text.place(start..end), message).label("not a key of [matrix]");
                 problems.report(problem.help(suggestion(name, known, "matrix keys")));
@@ -126,6 +177,11 @@ fn substitute_text(text: &Text, cell: &Cell, problems: &Problems) -> Option<Valu
             }
             Some(value) => {
                 let value = value.plain();
+                *inserted += value.len();
+                if *inserted > VALUES_BYTES_MAX {
+                    problems.report(too_large(text.place(start..end)));
+                    return Some(Value::Bad);
+                }
                 out.text.push_str(&text.text[at..start]);
                 out.origin.extend_from_slice(&text.origin[at..start]);
                 out.text.push_str(&value);
@@ -139,7 +195,7 @@ fn substitute_text(text: &Text, cell: &Cell, problems: &Problems) -> Option<Valu
     }
     out.text.push_str(&text.text[at..]);
     out.origin.extend_from_slice(&text.origin[at..]);
-    (at > 0).then_some(Value::String(out))
+    Some(Value::String(out))
 }
 
 #[cfg(test)]
@@ -152,7 +208,7 @@ mod tests {
         let table = parse(source, &problems);
         let cells = cells(&table, &problems);
         let table = substitute(&table, &cells[0], &problems);
-        (table, cells, problems.into_diagnostics("f", source).len())
+        (table, cells, problems.count())
     }
 
     #[test]

@@ -9,16 +9,19 @@
 //!
 //! | Files | Job |
 //! |---|---|
-//! | `schema`, `declared` | pieces of the JSON schema, the names that a file declares |
+//! | `limits`, `schema`, `compat` | the limits of a file, pieces of the JSON schema, words of earlier releases |
+//! | `declared`, `matrix`, `size` | the names that a file declares; its cells; how large they are, written out |
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names` | plain values, alternatives, references to declared names |
 //! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `step` | one kind of table each |
+//! | `points`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
 //! | `file` | the whole file |
 //! | `text`, `format` | from text to scenarios; the JSON schema |
 
 mod behaviour;
 mod choice;
 mod cluster;
+mod compat;
 mod declared;
 mod discover;
 mod expect;
@@ -26,20 +29,26 @@ mod fault;
 mod fields;
 mod file;
 mod format;
+mod limits;
 mod load;
 pub(crate) mod matrix;
 mod names;
+mod points;
 mod schema;
+mod size;
 mod step;
 mod text;
+mod totals;
 mod values;
+mod verdicts;
+
+pub(crate) use regatta_text::units;
 
 pub use behaviour::behaviours;
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
-pub use matrix::CELLS_MAX;
-pub(crate) use regatta_text::units;
-pub use text::{FILE_BYTES_MAX, load, load_fault, load_str, read_text};
+pub use limits::{CELLS_MAX, FILE_BYTES_MAX};
+pub use text::{Loaded, check, load, load_fault, load_stored, load_str, read_text};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,9 @@
 //! Keys that refer to names which the file declares.
 
+use std::collections::BTreeSet;
+
 use super::choice::Choice;
-use super::declared::Names;
+use super::declared::{Names, around};
 use super::fields::{Fields, Found, Given, Placeholder};
 use super::schema;
 use crate::diagnostic::{Problem, suggestion};
@@ -52,12 +54,12 @@ impl Fields<'_> {
 
     /// Nodes, by their names and those of groups.
     pub(super) fn nodes(&self, key: &'static str) -> Found<'_, Vec<String>> {
-        self.nodes_or(key, "nodes", &[], |nodes| nodes)
+        self.nodes_or(key, "nodes", &[], |nodes| nodes).warn_if_empty()
     }
 
     /// Nodes, or a word that chooses them.
     pub(super) fn target(&self, key: &'static str) -> Found<'_, Target> {
-        self.nodes_or(key, "target", &Target::WORDS, Target::Nodes)
+        self.nodes_or(key, "target", &Target::WORDS, Target::Nodes).warn_if_empty()
     }
 
     /// Nodes, or one of `words`.
@@ -87,7 +89,7 @@ impl Fields<'_> {
     /// A process of the file, by its label.
     pub(super) fn process(&self, key: &'static str) -> Found<'_, String> {
         self.value(key, "receiver", schema::text(), |given| {
-            given.known("process", &given.context.names.labels, Some("no process has this label"))
+            given.declared("process", &given.context.names.labels, Some("no process has this label"))
         })
     }
 
@@ -95,25 +97,32 @@ impl Fields<'_> {
     pub(super) fn point(&self, key: &'static str) -> Found<'_, String> {
         let label = Some("no step, expectation or load has this id");
         self.value(key, "heal", schema::reference("point"), |given| {
-            given.known("point", &given.context.names.points, label)
+            given.declared("point", &given.context.names.points, label)
         })
     }
 
-    /// Ids among `known`; `what` they are ids of.
-    pub(super) fn ids<S: AsRef<str>>(
+    /// Ids among `known`, or the word `all` if that is given; `what` they are ids of.
+    pub(super) fn ids(
         &self,
         key: &'static str,
         what: &str,
-        known: impl IntoIterator<Item = S> + Clone,
+        known: &BTreeSet<String>,
+        all: Option<&str>,
     ) -> Found<'_, Vec<String>> {
-        let schema = schema::one_or_many(schema::text());
-        self.list(key, "cut", schema, |given| given.known(what, known.clone(), None))
+        let id = |given: Given<'_>| {
+            let id = &given.text()?.text;
+            if known.contains(id) || all == Some(id) {
+                return Some(id.clone());
+            }
+            given.unknown(what, id, around(known, id).into_iter().chain(all), None)
+        };
+        self.list(key, "cut", schema::one_or_many(schema::text()), id).warn_if_empty()
     }
 
     /// An entry of `[trust]`.
     pub(super) fn trust(&self, key: &'static str) -> Found<'_, String> {
         self.value(key, "member", schema::text(), |given| {
-            given.known("trust", &given.context.names.trusts, Some("not in [trust]"))
+            given.declared("trust", &given.context.names.trusts, Some("not in [trust]"))
         })
     }
 
@@ -121,8 +130,19 @@ impl Fields<'_> {
     pub(super) fn actor(&self, key: &'static str) -> Found<'_, Actor> {
         self.value(key, "n1", schema::text(), |given| {
             let Names { nodes, labels, .. } = &given.context.names;
-            let name = given.known("node or process", nodes.keys().chain(labels), None)?;
-            if nodes.contains_key(&name) { given.node().map(Actor::Node) } else { Some(Actor::Process(name)) }
+            let name = &given.text()?.text;
+            if nodes.contains_key(name) {
+                return given.node().map(Actor::Node);
+            }
+            if labels.contains(name) {
+                return Some(Actor::Process(name.clone()));
+            }
+            given.unknown(
+                "node or process",
+                name,
+                nodes.keys().map(String::as_str).chain(around(labels, name)),
+                None,
+            )
         })
     }
 
@@ -153,8 +173,12 @@ impl<'a> Given<'a> {
     /// The nodes that the name stands for.
     pub(super) fn nodes(self) -> Option<&'a [String]> {
         let nodes = &self.context.names.nodes;
-        let name = self.known("node", nodes.keys(), Some("no [[node]] has this name"))?;
-        nodes.get(&name).map(Vec::as_slice)
+        let name = &self.text()?.text;
+        let known = nodes.keys().map(String::as_str);
+        nodes
+            .get(name)
+            .map(Vec::as_slice)
+            .or_else(|| self.unknown("node", name, known, Some("no [[node]] has this name")))
     }
 
     /// A text is a global name, a label, or `name@node`, in this order.
@@ -175,7 +199,11 @@ impl<'a> Given<'a> {
         {
             return Some(Address::Local { name: name.to_owned(), node: on.clone() });
         }
-        let known = suggestion(name, globals.iter().chain(labels).map(String::as_str), "names and labels");
+        let known = suggestion(
+            name,
+            around(globals, name).into_iter().chain(around(labels, name)),
+            "names and labels",
+        );
         let key = self.key;
         let help =
             format!("{known}\nto send to a name that no process takes: `{key} = {{ global = {name:?} }}`");
@@ -183,33 +211,38 @@ impl<'a> Given<'a> {
         None
     }
 
-    /// The name, which must be among `known`; `what` says of what. `label` stands under the caret if it is not.
-    pub(super) fn known<S: AsRef<str>>(
+    /// The name, which must be in the short list `known`; `what` says of what.
+    pub(super) fn known<'k>(
         self,
         what: &str,
-        known: impl IntoIterator<Item = S>,
-        label: Option<&str>,
+        known: impl Iterator<Item = &'k str> + Clone,
     ) -> Option<String> {
         let name = &self.text()?.text;
-        self.is_known(what, name, known, label).then(|| name.clone())
+        if known.clone().any(|known| known == name) {
+            Some(name.clone())
+        } else {
+            self.unknown(what, name, known, None)
+        }
     }
 
-    /// Whether `known` has this name; reports it if not.
-    pub(super) fn is_known<S: AsRef<str>>(
+    /// The name, which the file must have declared. `label` stands under the caret if it has not.
+    fn declared(self, what: &str, known: &BTreeSet<String>, label: Option<&str>) -> Option<String> {
+        let name = &self.text()?.text;
+        known.get(name).cloned().or_else(|| self.unknown(what, name, around(known, name), label))
+    }
+
+    /// Reports that there is no `what` with this name, and suggests one of `known`.
+    pub(super) fn unknown<'k, T>(
         self,
         what: &str,
         name: &str,
-        known: impl IntoIterator<Item = S>,
+        known: impl IntoIterator<Item = &'k str>,
         label: Option<&str>,
-    ) -> bool {
-        let known: Vec<S> = known.into_iter().collect();
-        if known.iter().any(|known| known.as_ref() == name) {
-            return true;
-        }
+    ) -> Option<T> {
         let plural = if what.ends_with('s') { "es" } else { "s" };
-        let help = suggestion(name, known.iter().map(AsRef::as_ref), &format!("{what}{plural}"));
+        let help = suggestion(name, known, &format!("{what}{plural}"));
         let problem = Problem::new(self.node.span.clone(), format!("unknown {what} `{name}`")).help(help);
         self.context.problems.report(Problem { label: label.map(str::to_owned), ..problem });
-        false
+        None
     }
 }

@@ -3,15 +3,11 @@
 use super::choice::Choice;
 use super::fault::fault;
 use super::fields::Fields;
+use super::limits::{MESSAGES_MAX, SENDERS_MAX};
 use crate::model::{
     Action, Actor, AttachList, AttachQuery, Dial, DialResult, Heal, PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT,
     ScopedName, Spawn, SpawnResult, Step,
 };
-
-/// The most messages that one sender of a `send` step sends.
-const MESSAGES_MAX: u64 = 1_000_000_000;
-/// The most processes that send in one step or load.
-pub(super) const SENDERS_MAX: u64 = 10_000;
 
 /// The verbs. To add one, add it here and to [`Action`]: the reader, its messages, the capabilities and the JSON schema
 /// follow.
@@ -87,8 +83,8 @@ pub(super) const VERBS: &[Choice<Action>] = &[
             f.report("from", format!("`{to}` cannot attach to itself"), help);
         }
         let (_, query) = f.one_of("query", QUERIES);
-        if from.is_some() && matches!(query, AttachQuery::Run(_)) {
-            f.report("from", "a command does not come from a node", "leave `from` out");
+        if matches!(query, AttachQuery::Run(_)) {
+            f.ignores("from", "a command does not come from a node");
         }
         Action::Attach { from, to, query, expect: f.texts("expect", "svc/counter").or_default() }
     }),
@@ -102,8 +98,7 @@ pub(super) const VERBS: &[Choice<Action>] = &[
     }),
     Choice::table("fault", "Begins a fault, which stays until it is healed.", |f| Action::Fault(fault(f))),
     Choice::keys("heal", "Ends faults: `all`, or those with these ids.", |f, key| {
-        let faults = f.context.names.ids.faults.iter().map(String::as_str);
-        let ids = f.ids(key, "fault", faults.chain(["all"])).required();
+        let ids = f.ids(key, "fault", &f.context.names.ids.faults, Some("all")).required();
         Action::Heal(if ids == ["all"] { Heal::All } else { Heal::Ids(ids) })
     }),
     Choice::keys("connect", "Dials nodes explicitly, all at the same moment.", |f, key| {
@@ -116,7 +111,7 @@ pub(super) const VERBS: &[Choice<Action>] = &[
         Action::Revoke(f.nodes("node").required())
     }),
     Choice::keys("load", "Runs loads, all at the same time, and waits for the last.", |f, key| {
-        Action::Load(f.ids(key, "load", &f.context.names.ids.loads).required())
+        Action::Load(f.ids(key, "load", &f.context.names.ids.loads, None).required())
     }),
     Choice::keys("snapshot", "Compares a view of the cluster with its accepted text.", |f, key| {
         f.text("id", "registry-after-heal").required();
@@ -176,6 +171,11 @@ pub(super) fn step(f: &Fields<'_>) -> Step {
     let within =
         f.time("within").about("When the step is given up; the run fails then.").or(STEP_WITHIN_DEFAULT);
     let (verb, action) = f.one_of("verb", VERBS);
+    match action {
+        Action::Sleep(_) | Action::Snapshot(_) => f.ignores("within", "this step cannot be late"),
+        Action::Load(_) => f.ignores("within", "loads are bounded by the scenario's `timeout`"),
+        _ => {}
+    }
     Step { id, line: f.line(), within, verb, action }
 }
 

@@ -1,31 +1,46 @@
 //! The text of a file, and the passes that it goes through.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use regatta_text::Source as Decoded;
+use regatta_text::{Source as Decoded, TomlFormat};
 
 use super::declared::Names;
-use super::fields::{Context, Fields};
-use super::file::{self, Source};
-use super::{fault, matrix};
-use crate::diagnostic::{Diagnostic, Diagnostics, Problem};
+use super::fields::{Context, Fields, Findings};
+use super::file::{self, FORMAT, Source};
+use super::limits::FILE_BYTES_MAX;
+use super::{fault, matrix, size};
+use crate::diagnostic::{Diagnostic, Diagnostics, Lines, Problem};
 use crate::model::{Fault, Scenario};
 use crate::name_text;
 use crate::tree::{Problems, Table, parse};
 use crate::vocabulary::Vocabulary;
 
-/// The largest scenario file, in bytes.
-pub const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The scenarios of a file, and what is wrong with it although it can run.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Loaded {
+    /// One for each cell of its matrix, in order.
+    pub cells: Vec<Scenario>,
+    /// In the order of the file.
+    pub warnings: Vec<Diagnostic>,
+}
 
 /// Reads the scenario file at `path`: one [`Scenario`] for each cell of its matrix, in order.
 ///
 /// # Errors
-/// Every mistake in the file, in its order; or why it cannot be read.
+/// The mistakes in the file, in its order and up to [`MISTAKES_MAX`](crate::MISTAKES_MAX); or why it cannot be read.
 pub fn load(path: &Path, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagnostics> {
+    check(path, vocabulary).map(|loaded| loaded.cells)
+}
+
+/// As [`load`], with a warning for each part of the file that has no effect.
+///
+/// # Errors
+/// As for [`load`].
+pub fn check(path: &Path, vocabulary: &Vocabulary) -> Result<Loaded, Diagnostics> {
     let unreadable = |why: String| Diagnostics::from(vec![Diagnostic::whole_file(name_text(path), why)]);
     let found = std::fs::metadata(path).map_err(|error| unreadable(format!("cannot be read: {error}")))?;
     if !found.is_file() {
@@ -35,8 +50,10 @@ pub fn load(path: &Path, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagn
         let why = format!("has {} bytes; a scenario has at most {FILE_BYTES_MAX}", found.len());
         return Err(unreadable(why));
     }
-    let bytes = std::fs::read(path).map_err(|error| unreadable(format!("cannot be read: {error}")))?;
-    read(path, &Decoded::decode(&bytes), vocabulary)
+
+    let text = Decoded::read(path, FILE_BYTES_MAX)
+        .map_err(|error| unreadable(format!("cannot be read: {error}")))?;
+    read(path, &text, vocabulary, Origin::Written)
 }
 
 /// The text of a file, whatever editor has saved it: lines end with `\n`, and `U+FFFD` stands for what is not UTF-8.
@@ -50,46 +67,109 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 /// Reads the text of a scenario file. The stem of `file` names the scenario.
 ///
 /// # Errors
-/// Every mistake in the text, in its order. With a matrix, those of the first cell that has any.
+/// The mistakes in the text, as for [`load`]. With a matrix, those of the first cell that has any.
 pub fn load_str(
     file: impl AsRef<Path>,
     text: &str,
     vocabulary: &Vocabulary,
 ) -> Result<Vec<Scenario>, Diagnostics> {
-    read(file.as_ref(), &Decoded::decode(text.as_bytes()), vocabulary)
+    read(file.as_ref(), &Decoded::decode(text.as_bytes()), vocabulary, Origin::Written)
+        .map(|loaded| loaded.cells)
 }
 
-fn read(file: &Path, decoded: &Decoded, vocabulary: &Vocabulary) -> Result<Vec<Scenario>, Diagnostics> {
-    let text = decoded.text();
+/// Reads the text of a scenario that has been run before. What [`load_str`] refuses although it can run is a warning, and
+/// it can have ten times as many nodes and processes.
+///
+/// # Errors
+/// The mistakes with which it cannot run.
+pub fn load_stored(
+    file: impl AsRef<Path>,
+    text: &str,
+    vocabulary: &Vocabulary,
+) -> Result<Loaded, Diagnostics> {
+    read(file.as_ref(), &Decoded::decode(text.as_bytes()), vocabulary, Origin::Stored)
+}
+
+/// Where a text comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// A file that its author can correct.
+    Written,
+    /// The folder of a run, which may be older than a check or a limit.
+    Stored,
+}
+
+fn read(
+    file: &Path,
+    decoded: &Decoded,
+    vocabulary: &Vocabulary,
+    origin: Origin,
+) -> Result<Loaded, Diagnostics> {
+    let lines = Lines::new(decoded.text());
+    let placed = |problems: Problems| problems.into_diagnostics(&name_text(file), &lines);
+    let document = document(decoded).map_err(placed)?;
+
+    let findings = Findings::default();
+    let mistakes = &findings.mistakes;
+    let mut cells = matrix::cells(&document, mistakes);
+    if let Err(problem) = size::check(&document, &cells, if origin == Origin::Stored { 10 } else { 1 }) {
+        mistakes.report(problem);
+        cells.clear();
+    }
+
+    let text: Arc<str> = decoded.text().into();
+    let mut scenarios = Vec::new();
+    for (cell_index, cell) in cells.into_iter().enumerate() {
+        let tree = matrix::substitute(&document, &cell, mistakes);
+        let names = Names::declared(&tree, mistakes);
+        let context = Context::new(&lines, vocabulary, &findings, names).in_matrix(!cell.is_empty());
+        let f = Fields::new(&context, &tree, 0..0, "a scenario file");
+        scenarios
+            .push(file::scenario(&f, Source { file: file.to_owned(), text: text.clone(), cell, cell_index }));
+        if mistakes.count() > 0 || origin == Origin::Written && findings.flaws.count() > 0 {
+            break;
+        }
+    }
+    check_snapshots(&scenarios, &document, mistakes);
+
+    let Findings { mistakes, flaws, warnings } = findings;
+    let warnings = match origin {
+        Origin::Written => {
+            mistakes.append(flaws);
+            warnings
+        }
+        Origin::Stored => flaws,
+    };
+    if mistakes.count() > 0 {
+        drop((scenarios, document));
+        return Err(placed(mistakes).into());
+    }
+    Ok(Loaded { cells: scenarios, warnings: placed(warnings) })
+}
+
+/// The tree of a file. After a syntax error it would be a guess, and so would be its other mistakes.
+fn document(decoded: &Decoded) -> Result<Table, Problems> {
     let problems = Problems::default();
-    if text.trim().is_empty() {
+    if decoded.text().trim().is_empty() {
         let problem = Problem::new(0..0, "the scenario file is empty");
         problems.report(problem.help("a scenario has at least `about`, a [[node]] and a [[step]]"));
     }
-    let document = parse(text, &problems);
-    decoded.encoding_problems().for_each(|problem| problems.report(problem));
-    let mut scenarios = Vec::new();
-    // After a syntax error the tree is a guess, and so would be its other mistakes.
-    if problems.count() == 0 {
-        let source: Arc<str> = text.into();
-        for (cell_index, cell) in matrix::cells(&document, &problems).into_iter().enumerate() {
-            let tree = matrix::substitute(&document, &cell, &problems);
-            let names = Names::declared(&tree, &problems);
-            let context = Context { text, vocabulary, problems: &problems, names, needs: RefCell::default() };
-            let f = Fields::new(&context, &tree, 0..0, "a scenario file");
-            let source = Source { file: file.to_owned(), text: source.clone(), cell, cell_index };
-            scenarios.push(file::scenario(&f, source));
-            if problems.count() > 0 {
-                break;
-            }
-        }
-        check_snapshots(&scenarios, &document, &problems);
+    let document = parse(decoded.text(), &problems);
+    decoded
+        .encoding_problems()
+        .take_while(|_| !problems.is_full())
+        .for_each(|problem| problems.report(problem));
+
+    // Nothing else can be said about a file of a later version.
+    if document.get("format").is_some()
+        && let Err(problem) = TomlFormat::new("scenario file", FORMAT)
+            .check_version(document.integer("format"), document.place("format"))
+    {
+        let only = Problems::default();
+        only.report(problem);
+        return Err(only);
     }
-    if problems.count() == 0 {
-        Ok(scenarios)
-    } else {
-        Err(problems.into_diagnostics(&name_text(file), text).into())
-    }
+    if problems.count() == 0 { Ok(document) } else { Err(problems) }
 }
 
 /// Reports snapshots that would have the same file, also on a system that ignores the case of letters.
@@ -114,12 +194,16 @@ fn check_snapshots(scenarios: &[Scenario], document: &Table, problems: &Problems
 /// # Errors
 /// Every mistake in the text.
 pub fn load_fault(text: &str, scenario: &Scenario) -> Result<Fault, Diagnostics> {
-    let problems = Problems::default();
     let line = format!("fault = {text}");
-    let table = parse(&line, &problems);
+    let lines = Lines::new(&line);
+    let findings = Findings::default();
+    let table = parse(&line, &findings.mistakes);
+
     let names = Names::declared(&matrix::tree(scenario), &Problems::default());
-    let (vocabulary, needs) = (&Vocabulary::default(), RefCell::default());
-    let context = Context { text: &line, vocabulary, problems: &problems, names, needs };
+    let vocabulary = Vocabulary::default();
+    let context = Context::new(&lines, &vocabulary, &findings, names);
     let fault = Fields::new(&context, &table, 0..0, "the line").table("fault", fault::fault).optional();
-    fault.filter(|_| problems.count() == 0).ok_or_else(|| problems.into_diagnostics("prompt", &line).into())
+
+    let mistakes = findings.mistakes;
+    fault.filter(|_| mistakes.count() == 0).ok_or_else(|| mistakes.into_diagnostics("prompt", &lines).into())
 }

@@ -7,6 +7,7 @@ use regatta_proto::id::Name;
 use serde_json::{Value as Json, json};
 
 use super::fields::{Fields, Found, Given, Placeholder};
+use super::limits::PAYLOAD_BYTES_MAX;
 use super::schema;
 use super::units::{self, BIT_RATE, DURATION, SIZE};
 use crate::condition::{Condition, Ids};
@@ -14,9 +15,6 @@ use crate::diagnostic::{Problem, suggestion};
 use crate::model::PAYLOAD_BYTES_MIN;
 use crate::tree::{Text, Value};
 use crate::words::Words;
-
-/// The largest body of a message, in bytes.
-const PAYLOAD_BYTES_MAX: u64 = 1 << 30;
 
 impl Placeholder for Condition {
     fn placeholder() -> Self {
@@ -70,34 +68,32 @@ impl Fields<'_> {
         self.list(key, "10", schema::integer(&range), |given| given.integer(&range))
     }
 
-    /// A float or an integer.
-    fn number(&self, key: &'static str, schema: Json) -> Found<'_, f64> {
-        self.value(key, "0.02", schema::or_cell(schema), |given| match given.node.value {
-            Value::Float(float) => Some(float),
-            Value::Integer(integer) => Some(integer as f64),
-            _ => given.wrong_type("a number"),
-        })
-    }
-
     /// A share of a whole, from 0 to 1.
     pub(super) fn share(&self, key: &'static str) -> Found<'_, f64> {
         self.fraction(key, 0.0..=1.0)
     }
 
-    /// A number within `range`, where 1 is the whole.
+    /// A number within `range`, where 1 is the whole, or a percentage.
     pub(super) fn fraction(&self, key: &'static str, range: RangeInclusive<f64>) -> Found<'_, f64> {
         let (start, end) = (range.start(), range.end());
-        let mut found = self.number(key, json!({ "type": "number", "minimum": start, "maximum": end }));
-        if let Some(value) = found.value.take_if(|value| !range.contains(value)) {
-            let message = format!("`{key}` is a share from {start} to {end}, not {value}");
-            self.report(key, message, "2 percent is 0.02");
-        }
-        found
+        let percentage = schema::reference(if *start < 0.0 { "signed percentage" } else { "percentage" });
+        let schema = json!({ "anyOf": [{ "type": "number", "minimum": start, "maximum": end }, percentage] });
+
+        self.value(key, "0.02", schema, |given| {
+            let value = given.fraction()?;
+            if !range.contains(&value) {
+                let message = format!("`{key}` is a share from {start} to {end}, not {value}");
+                given.report(message, "2 percent is 0.02 or \"2%\"");
+                return None;
+            }
+            Some(value)
+        })
     }
 
     /// Messages a second.
     pub(super) fn rate(&self, key: &'static str) -> Found<'_, f64> {
-        self.above_zero(self.number(key, json!({ "type": "number", "exclusiveMinimum": 0 })))
+        let schema = schema::or_cell(json!({ "type": "number", "exclusiveMinimum": 0 }));
+        self.above_zero(self.value(key, "1000", schema, |given| given.number("a number")))
     }
 
     pub(super) fn duration(&self, key: &'static str) -> Found<'_, Duration> {
@@ -154,8 +150,8 @@ impl Fields<'_> {
         })
     }
 
-    fn above_zero<'f, T: Default + PartialEq>(&'f self, mut found: Found<'f, T>) -> Found<'f, T> {
-        if found.value.take_if(|value| *value == T::default()).is_some() {
+    fn above_zero<'f, T: Default + PartialOrd>(&'f self, mut found: Found<'f, T>) -> Found<'f, T> {
+        if found.value.take_if(|value| *value <= T::default()).is_some() {
             self.report(found.key, format!("`{}` must be above 0", found.key), None);
         }
         found
@@ -182,6 +178,26 @@ impl Fields<'_> {
 }
 
 impl Given<'_> {
+    /// A float or an integer.
+    fn number(self, expected: &str) -> Option<f64> {
+        match self.node.value {
+            Value::Float(float) => Some(float),
+            Value::Integer(integer) => Some(integer as f64),
+            _ => self.wrong_type(expected),
+        }
+    }
+
+    /// A number, or a percentage in quotes, as a share of one.
+    fn fraction(self) -> Option<f64> {
+        let Some(text) = self.node.as_text().filter(|text| text.contains('%')) else {
+            return self.number("a number, or a percentage in quotes");
+        };
+        let (sign, digits) = text.strip_prefix('-').map_or((1.0, text), |digits| (-1.0, digits));
+        let wrong =
+            |reason| self.report(format!("{text:?} is not a percentage: {reason}"), "for example \"2%\"");
+        units::percentage(digits).map(|share| sign * share).map_err(wrong).ok()
+    }
+
     fn integer(self, range: &RangeInclusive<u64>) -> Option<u64> {
         let Value::Integer(integer) = self.node.value else { return self.wrong_type("an integer") };
         let value = u64::try_from(integer).ok().filter(|value| range.contains(value));

@@ -6,6 +6,9 @@ mod print;
 mod problem;
 
 pub(crate) use node::{Entry, Node, Span, Table, Text, Value};
+#[cfg(test)]
+pub(crate) use parse::TABLES_MAX;
 pub(crate) use parse::parse;
 pub(crate) use print::text;
+pub use problem::MISTAKES_MAX;
 pub(crate) use problem::Problems;

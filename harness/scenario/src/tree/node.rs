@@ -177,6 +177,11 @@ impl Table {
         self.get(key)?.node.as_text()
     }
 
+    /// The texts under a key that has one text or a list.
+    pub(crate) fn texts(&self, key: &str) -> impl Iterator<Item = &str> {
+        self.text(key).into_iter().chain(self.list(key).iter().filter_map(Node::as_text))
+    }
+
     /// The text under a key, which may also be the only element of a list.
     pub(crate) fn only_text(&self, key: &str) -> Option<&str> {
         if let [only] = self.list(key) { only.as_text() } else { self.text(key) }
@@ -214,6 +219,10 @@ impl Table {
     /// The tables of a list.
     pub(crate) fn tables(&self, key: &str) -> impl Iterator<Item = &Self> {
         self.list(key).iter().filter_map(Node::as_table)
+    }
+
+    pub(crate) fn tables_mut(&mut self, key: &str) -> impl Iterator<Item = &mut Self> {
+        self.list_mut(key).into_iter().flatten().filter_map(Node::as_table_mut)
     }
 
     /// Sets the value of a key. A new key comes last.

@@ -2,18 +2,49 @@
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+use toml_parser::lexer::TokenKind;
 
 use super::{Entry, Node, Problems, Span, Table, Text, Value};
 use crate::diagnostic::Problem;
 
+/// The most tables and lists of a file. The parser takes about a kilobyte for a table, which can be two bytes of text.
+pub(crate) const TABLES_MAX: usize = 150_000;
+
 /// Parses `source`. Reports syntax errors, and returns what could be read in spite of them.
 pub(crate) fn parse(source: &str, problems: &Problems) -> Table {
+    if let Some(span) = table_above_limit(source) {
+        let problem = Problem::new(span, format!("the file has more than {TABLES_MAX} tables and lists"));
+        problems.report(problem.help("split it into several scenarios"));
+        return Table::default();
+    }
+
     let (document, errors) = DeTable::parse_recoverable(source);
-    for error in errors {
+    for error in errors.iter().take_while(|_| !problems.is_full()) {
         let span = error.span().unwrap_or(source.len()..source.len());
         problems.report(Problem::new(span, format!("not valid TOML: {}", error.message().trim())));
     }
     table(document.get_ref(), source, problems)
+}
+
+/// Where the first table or list above [`TABLES_MAX`] opens. A dot counts too, as it opens a table in a key.
+fn table_above_limit(source: &str) -> Option<Span> {
+    // Counting bytes is much faster than lexing, and nearly always enough.
+    source.bytes().filter(|byte| matches!(byte, b'[' | b'{' | b'.')).nth(TABLES_MAX)?;
+
+    let mut previous = TokenKind::Newline;
+    let mut opening = toml_parser::Source::new(source).lex().filter(|token| {
+        match (std::mem::replace(&mut previous, token.kind()), token.kind()) {
+            (TokenKind::LeftSquareBracket, TokenKind::LeftSquareBracket) => {
+                // `[[step]]` is one table.
+                previous = TokenKind::Atom;
+                false
+            }
+            (_, kind) => {
+                matches!(kind, TokenKind::LeftSquareBracket | TokenKind::LeftCurlyBracket | TokenKind::Dot)
+            }
+        }
+    });
+    opening.nth(TABLES_MAX).map(|token| token.span().start()..token.span().end())
 }
 
 fn table(table: &DeTable<'_>, source: &str, problems: &Problems) -> Table {
@@ -136,6 +167,6 @@ mod tests {
         let problems = Problems::default();
         let table = parse("a = 99999999999999999999\nb = inf\n", &problems);
         assert!(table.entries.iter().all(|entry| matches!(entry.node.value, Value::Bad)));
-        assert_eq!(problems.into_diagnostics("f", "").len(), 2);
+        assert_eq!(problems.count(), 2);
     }
 }

@@ -1,0 +1,118 @@
+//! The limits of a scenario file. A test compares them with the table in `docs/SCENARIOS.md`.
+
+/// The largest scenario file, in bytes.
+pub const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The most cells of a file.
+pub const CELLS_MAX: usize = 256;
+/// The most memory for all cells of a file, as [`size`](super::size) estimates it.
+pub(super) const WRITTEN_OUT_BYTES_MAX: u64 = 200_000_000;
+
+/// The most nodes of one `[[node]]` table.
+pub(super) const GROUP_NODES_MAX: u64 = 1_000;
+/// The most nodes of a scenario: as many members as a node accepts.
+pub(super) const NODES_MAX: u64 = 4_096;
+/// The most processes that one `[[process]]` table starts on one node.
+pub(super) const PROCESS_COUNT_MAX: u64 = 100_000;
+/// The most processes of all `[[process]]` tables of a scenario.
+pub(super) const PROCESSES_MAX: u64 = 250_000;
+/// The most messages that a mailbox can be set to hold.
+pub(super) const MAILBOX_MESSAGES_MAX: u64 = 1_000_000;
+
+/// The largest body of a message, in bytes.
+pub(super) const PAYLOAD_BYTES_MAX: u64 = 1 << 30;
+/// The most bytes of bodies that are held or in flight at once.
+pub(super) const BYTES_IN_FLIGHT_MAX: u64 = 4 << 30;
+/// The most messages of one sender in a `send` step, or in one turn of a behaviour.
+pub(super) const MESSAGES_MAX: u64 = 1_000_000_000;
+/// The most processes that send in one step or load.
+pub(super) const SENDERS_MAX: u64 = 10_000;
+
+/// The most requests that one sender keeps in flight.
+pub(super) const IN_FLIGHT_MAX: u64 = 1 << 20;
+/// The most requests in flight of loads that start together.
+pub(super) const IN_FLIGHT_TOTAL_MAX: u64 = 1 << 24;
+/// The most histograms of loads that start together. One reserves 220 kB, and uses the part in which it counts.
+pub(super) const HISTOGRAMS_MAX: u64 = 50_000;
+/// The most slices of a load.
+pub(super) const SLICES_MAX: u64 = 1_000;
+/// The largest weight in a `mix`.
+pub(super) const WEIGHT_MAX: u64 = 1_000_000;
+
+/// The longest that a process computes for one message, in seconds. A run cannot be given up meanwhile.
+pub(super) const WORK_SECONDS_MAX: u64 = 60;
+/// The most iterations for one message: about a minute.
+pub(super) const WORK_TURNS_MAX: u64 = 60_000_000_000;
+/// The most allocations for one message: about a minute.
+pub(super) const WORK_ALLOCATIONS_MAX: u64 = 1_000_000_000;
+/// The most names, processes or datagrams that a behaviour makes without a pause.
+pub(super) const BURST_MAX: u64 = 1_000_000;
+/// The most global names of all `holder`s and `churn`s, times the nodes, each of which has a copy.
+pub(super) const NAME_COPIES_MAX: u64 = 20_000_000;
+/// The largest number among the arguments of a behaviour: every JSON reader takes it exactly.
+pub(super) const ARGUMENT_MAX: u64 = 1 << 53;
+
+/// The most random strikes that nemeses are expected to make before the `timeout`. A run keeps a record of each.
+pub(super) const STRIKES_MAX: u64 = 1_000_000;
+/// The largest whole number of a fault.
+pub(super) const FAULT_NUMBER_MAX: u64 = 1 << 30;
+
+#[cfg(test)]
+mod tests {
+    use regatta_proto::limits::Limits;
+    use regatta_text::units;
+
+    use super::*;
+    use crate::model::SCHEDULED_REQUESTS_MAX;
+    use crate::tree::{MISTAKES_MAX, TABLES_MAX};
+
+    #[test]
+    fn the_reference_states_every_limit() {
+        let limits = [
+            ("bytes of the file", FILE_BYTES_MAX),
+            ("tables and lists", TABLES_MAX as u64),
+            ("cells", CELLS_MAX as u64),
+            ("the file written out", WRITTEN_OUT_BYTES_MAX),
+            ("mistakes", MISTAKES_MAX as u64),
+            ("`count` of a `[[node]]`", GROUP_NODES_MAX),
+            ("nodes", NODES_MAX),
+            ("`count` of a `[[process]]`", PROCESS_COUNT_MAX),
+            ("processes", PROCESSES_MAX),
+            ("`mailbox.messages`", MAILBOX_MESSAGES_MAX),
+            ("`payload`, `args.body_bytes`", PAYLOAD_BYTES_MAX),
+            ("a `payload` to another node", Limits::default().message_bytes_max as u64),
+            ("bytes in flight", BYTES_IN_FLIGHT_MAX),
+            ("`count` of a `send`", MESSAGES_MAX),
+            ("`senders`", SENDERS_MAX),
+            ("`in_flight`", IN_FLIGHT_MAX),
+            ("requests in flight", IN_FLIGHT_TOTAL_MAX),
+            ("scheduled requests", SCHEDULED_REQUESTS_MAX),
+            ("histograms", HISTOGRAMS_MAX),
+            ("`slices`", SLICES_MAX),
+            ("`weight`", WEIGHT_MAX),
+            ("seconds of `work`", WORK_SECONDS_MAX),
+            ("`args.work_turns`", WORK_TURNS_MAX),
+            ("`args.work_allocations`", WORK_ALLOCATIONS_MAX),
+            ("`args.count` of a `holder`", BURST_MAX),
+            ("copies of global names", NAME_COPIES_MAX),
+            ("any other number in `args`", ARGUMENT_MAX),
+            ("random strikes", STRIKES_MAX),
+            ("`burst`, `mtu`, `drop-nth`", FAULT_NUMBER_MAX),
+        ];
+        let page = include_str!("../../../../docs/SCENARIOS.md");
+        let (_, section) = page.split_once("\n## Limits\n").expect("the page has this section");
+        let rows: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("| ")).skip(1).collect();
+
+        assert_eq!(rows.len(), limits.len());
+        for (row, (what, most)) in rows.into_iter().zip(limits) {
+            let stated = row.split('|').nth(1).expect("a second column").trim().replace(',', "");
+            let stated = stated.parse().or_else(|_| units::size(&stated));
+            assert!(row.starts_with(what), "{row}");
+            assert_eq!(stated, Ok(most), "{row}");
+        }
+    }
+
+    #[test]
+    fn a_scenario_can_have_as_many_nodes_as_a_cluster() {
+        assert_eq!(NODES_MAX, Limits::default().members_max as u64);
+    }
+}

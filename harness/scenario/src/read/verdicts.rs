@@ -1,0 +1,50 @@
+//! Gates and checkers that have nothing to judge, and would pass whatever happens.
+
+use std::collections::BTreeMap;
+
+use super::fields::Fields;
+use crate::model::{GateRule, INSTRUCTIONS, Load, LoadModel, Rule, SYSCALLS, Scenario};
+
+/// Reports gates on figures that their load does not have, and a checker whose events no process records.
+pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
+    let loads: BTreeMap<&str, &Load> = scenario.loads.iter().map(|load| (load.id.as_str(), load)).collect();
+    for (index, gate) in scenario.gates.iter().enumerate() {
+        let figure = gate.figure.as_str();
+        if let Some(why) = loads.get(gate.load.as_str()).and_then(|load| lacks(&load.model, figure)) {
+            let message = format!("this gate is never judged: the load has no `{figure}`");
+            f.nth("gate", index).flaw("metric", message, why);
+        } else if gate.rule == GateRule::Exact && [INSTRUCTIONS, SYSCALLS].contains(&figure) {
+            let message = format!("this gate is never judged: a simulation does not count `{figure}`");
+            f.nth("gate", index).flaw("exact", message, "use `paired`");
+        }
+    }
+
+    let vocabulary = f.context.vocabulary;
+    let has_client = scenario.started().any(|(behaviour, _)| behaviour == "client");
+    if has_client || vocabulary.checkers.contains(LINEARIZABLE) {
+        return;
+    }
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        if matches!(&expectation.rule, Rule::History(checker) if checker == LINEARIZABLE) {
+            let message =
+                "this expectation cannot fail: `linearizable` judges what `client`s do, and there is none";
+            f.nth("expect", index).flaw("history", message, "add a process with `behaviour = \"client\"`");
+        }
+    }
+}
+
+/// Why a load of this model does not have a figure, if it does not.
+fn lacks(model: &LoadModel, figure: &str) -> Option<&'static str> {
+    let searches_rates = matches!(model, LoadModel::Search { .. }) && model.is_open();
+    match figure {
+        "mean_us" | "p50_us" | "p90_us" | "p99_us" | "p999_us" | "max_us" if *model == LoadModel::Flood => {
+            Some("a `flood` gets no replies; bound its `rate`, or use a `closed` load")
+        }
+        "rate_margin" | "normalized_rate" | "normalized_rate_margin" if !searches_rates => {
+            Some("only a `search` without `in_flight` has this figure")
+        }
+        _ => None,
+    }
+}
+
+const LINEARIZABLE: &str = "linearizable";

@@ -40,7 +40,7 @@ type Start = Arc<dyn Fn(&Runtime, Setup) -> Pid + Send + Sync>;
 /// ```
 #[derive(Clone)]
 pub struct Behaviours {
-    all: BTreeMap<String, Start>,
+    pub(crate) all: BTreeMap<String, Start>,
     checkers: BTreeMap<String, Checker>,
     /// The names of those that are not built in.
     added: Vocabulary,
@@ -151,12 +151,14 @@ impl Behaviours {
     }
 
     /// The checker with this name.
-    pub(crate) fn checker(&self, name: &str) -> Option<&Checker> {
+    #[doc(hidden)]
+    pub fn checker(&self, name: &str) -> Option<&Checker> {
         self.checkers.get(name)
     }
 
     /// Starts a process; `None` if there is no such behaviour.
-    pub(crate) fn start(&self, behaviour: &str, runtime: &Runtime, setup: Setup) -> Option<Pid> {
+    #[doc(hidden)]
+    pub fn start(&self, behaviour: &str, runtime: &Runtime, setup: Setup) -> Option<Pid> {
         Some(self.all.get(behaviour)?(runtime, setup))
     }
 

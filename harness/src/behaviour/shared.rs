@@ -78,7 +78,7 @@ impl SharedState {
     }
 
     /// Gives a process of this OS process its label, and returns the label's tally.
-    pub(super) fn enter(&self, label: &str, pid: Pid) -> Arc<Tally> {
+    pub(crate) fn enter(&self, label: &str, pid: Pid) -> Arc<Tally> {
         self.registry.set_label(label, pid, true);
         self.touch();
         self.tallies.of(label)

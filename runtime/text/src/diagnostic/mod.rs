@@ -158,16 +158,23 @@ impl Problem {
 pub fn nearest<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let lower = wrong.to_lowercase();
     let letters = lower.chars().count();
+    if letters > COMPARED_LETTERS_MAX {
+        return None;
+    }
+
+    // A third of the letters may differ, one always may: more than that is another word.
+    let distance_max = |length: usize| (length.max(letters) / 3).max(1);
     known
         .into_iter()
-        .map(|name| (strsim::damerau_levenshtein(&lower, &name.to_lowercase()), name.chars().count(), name))
-        // A third of the letters may differ, one always may: more than that is another word.
-        .filter(|(distance, length, _)| *distance <= ((*length).max(letters) / 3).max(1))
+        .map(|name| (name.chars().count(), name))
+        .filter(|(length, _)| length.abs_diff(letters) <= distance_max(*length))
+        .map(|(length, name)| (strsim::damerau_levenshtein(&lower, &name.to_lowercase()), length, name))
+        .filter(|(distance, length, _)| *distance <= distance_max(*length))
         .min_by_key(|(distance, length, name)| (*distance, length.abs_diff(letters), *name))
         .map(|(.., name)| name)
 }
 
-/// `did you mean …?` with the nearest known name, or the list of all known names if none is near.
+/// `did you mean …?` with the nearest known name, or a list of known names if none is near.
 #[must_use]
 pub fn suggestion<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>, what: &str) -> String {
     let known: Vec<&str> = known.into_iter().collect();
@@ -176,9 +183,17 @@ pub fn suggestion<'a>(wrong: &str, known: impl IntoIterator<Item = &'a str>, wha
     }
     match known.as_slice() {
         [] => format!("this file declares no {what}"),
-        known => format!("known {what}: {}", known.join(", ")),
+        known if known.len() <= LISTED_NAMES_MAX => format!("known {what}: {}", known.join(", ")),
+        known => {
+            let (listed, others) = known.split_at(LISTED_NAMES_MAX);
+            format!("known {what}: {}, and {} more", listed.join(", "), others.len())
+        }
     }
 }
+
+/// Comparing two names takes the product of their lengths.
+const COMPARED_LETTERS_MAX: usize = 64;
+const LISTED_NAMES_MAX: usize = 40;
 
 #[cfg(test)]
 mod tests {
@@ -196,6 +211,14 @@ mod tests {
         assert_eq!((place.line, place.column, place.length, place.source.as_str()), (2, 1, 1, ""));
         let beyond = Place::in_text("ab", 7..9);
         assert_eq!((beyond.line, beyond.column, beyond.length), (1, 3, 1));
+    }
+
+    #[test]
+    fn a_hint_is_cheap_and_short_however_long_or_many_the_names_are() {
+        let long = "x".repeat(500_000);
+        assert_eq!(nearest(&long, [&long[1..]]), None);
+        assert_eq!(nearest("xx", [long.as_str(), "xy"]), Some("xy"));
+        assert!(suggestion("zzz", ["n"; 1_000], "nodes").ends_with("n, n, and 960 more"));
     }
 
     #[test]

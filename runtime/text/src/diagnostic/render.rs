@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use annotate_snippets::{AnnotationKind, Level, Origin, Renderer, Snippet};
+use annotate_snippets::{Annotation, AnnotationKind, Level, Origin, Renderer, Snippet};
 
 use super::{Diagnostic, Place};
 
@@ -24,10 +24,12 @@ impl Diagnostic {
         let title = level.primary_title(&self.message);
         let mut report = match &self.place {
             None => title.element(Origin::path(&self.file)),
+            Some(place) if place.source.len() <= LINE_BYTES_MAX => {
+                title.element(self.snippet(place.clone()).path(&self.file))
+            }
             Some(place) => {
-                let caret = AnnotationKind::Primary.span(place.bytes()).label(self.label.as_deref());
-                let line = Snippet::source(&place.source).line_start(place.line);
-                title.element(line.path(&self.file).annotation(caret))
+                let origin = Origin::path(&self.file).line(place.line).char_column(place.column);
+                title.element(origin).element(self.snippet(place.excerpt()))
             }
         };
         if let Some(help) = &self.help {
@@ -35,6 +37,11 @@ impl Diagnostic {
         }
         let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
         renderer.render(&[report])
+    }
+
+    fn snippet(&self, place: Place) -> Snippet<'_, Annotation<'_>> {
+        let caret = AnnotationKind::Primary.span(place.bytes()).label(self.label.as_deref());
+        Snippet::source(place.source).line_start(place.line).annotation(caret)
     }
 }
 
@@ -78,6 +85,21 @@ impl fmt::Display for Diagnostics {
 impl std::error::Error for Diagnostics {}
 
 impl Place {
+    /// The same place in a part of its line.
+    fn excerpt(&self) -> Self {
+        let skipped = (self.column - 1).saturating_sub(EXCERPT_LETTERS / 3);
+        let mut letters = self.source.chars().skip(skipped);
+        let part: String = letters.by_ref().take(EXCERPT_LETTERS).collect();
+
+        let before = if skipped > 0 { "..." } else { "" };
+        let after = if letters.next().is_some() { "..." } else { "" };
+        Self {
+            column: self.column - skipped + before.len(),
+            source: format!("{before}{part}{after}"),
+            ..*self
+        }
+    }
+
     /// The place in bytes of `source`.
     fn bytes(&self) -> Range<usize> {
         let byte =
@@ -85,6 +107,10 @@ impl Place {
         byte(self.column - 1)..byte(self.column - 1 + self.length)
     }
 }
+
+/// The renderer takes as long as a line is, so it gets only a part of a longer one.
+const LINE_BYTES_MAX: usize = 1_000;
+const EXCERPT_LETTERS: usize = 90;
 
 #[cfg(test)]
 mod tests {
@@ -107,6 +133,15 @@ mod tests {
         2 |     y = "日本é" # z
           |                   ^
         "#);
+    }
+
+    #[test]
+    fn a_part_of_a_very_long_line_is_shown_with_its_true_column() {
+        let shown = caret(&format!("{}z{}", "é".repeat(100_000), "b".repeat(100_000)), "z");
+        let column_of =
+            |letter| shown.lines().find_map(|line| line.chars().position(|found| found == letter));
+        assert!(shown.contains("a.toml:1:100001") && shown.len() < 400, "{shown}");
+        assert_eq!(column_of('^'), column_of('z'), "{shown}");
     }
 
     #[test]

@@ -1,12 +1,117 @@
-//! Multi-node test harness of Regatta.
+//! Tests of whole clusters: a scenario file starts nodes, breaks them, and says what must hold.
 //!
-//! A [scenario] is data. A [run] starts its nodes in a [world], does its steps, observes the cluster, and
-//! judges [conditions](condition) by what it observed. Its processes have [behaviours](behaviour), a [load]
-//! measures traffic between them, and the [history] of the run is checked at the end. [`suite`] makes a test
-//! of each scenario file.
+//! The same file runs with all nodes in one process (`inproc`), with one OS process per node (`process`), and
+//! simulated in virtual time (`sim`), where a seed repeats a run exactly. This crate puts your own code into
+//! those runs, and makes a test of each file.
+//!
+//! # A suite
+//!
+//! A suite is a test target without the standard harness:
+//!
+//! ```toml
+//! [[test]]
+//! name = "scenarios"
+//! harness = false
+//! ```
+//!
+//! Its `main`, in `tests/scenarios.rs`, names the [behaviours](behaviour) that processes can have and calls
+//! [`suite`]:
+//!
+//! ```no_run
+//! use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
+//!
+//! /// Answers each request with the argument `greeting`.
+//! async fn greeter(mut inbox: Inbox, setup: Setup) {
+//!     let greeting = setup.text("greeting").unwrap_or("hello");
+//!     while let Some(request) = inbox.next().await {
+//!         let reply = request.reply(inbox.context.pid(), Some(greeting.as_bytes()));
+//!         inbox.send(request.from, reply).await;
+//!     }
+//! }
+//!
+//! fn main() -> std::process::ExitCode {
+//!     let mut behaviours = Behaviours::default();
+//!     behaviours.add("greeter", greeter);
+//!     regatta_harness::suite("scenarios", behaviours)
+//! }
+//! ```
+//!
+//! A typed server of your service needs no such loop:
+//! [`add_server_proxy`](behaviour::Behaviours::add_server_proxy) lets steps and loads call it.
+//!
+//! # A scenario, and a checker of its history
+//!
+//! `cargo test` runs each file below `scenarios` in each of its worlds. A file can also name a checker, which
+//! reads the [history] of the run when it has ended. This example runs one file through the
+//! [command line](cli) of a suite:
+//!
+//! ```
+//! use regatta_harness::behaviour::Behaviours;
+//! use regatta_harness::history::{EventKind, History};
+//! use regatta_harness::{cli, exit};
+//!
+//! const SCENARIO: &str = r#"
+//!     about  = "A call from another node is answered."
+//!     worlds = ["sim"]
+//!
+//!     [[node]]
+//!     name  = "n"
+//!     count = 2
+//!
+//!     [[process]]
+//!     on        = "n2"
+//!     behaviour = "echo"
+//!     global    = "svc/echo"
+//!
+//!     [[step]]
+//!     await = "'svc/echo' in nodes[0].names"
+//!
+//!     [[step]]
+//!     call = { from = "n1", to = "svc/echo" }
+//!
+//!     [[expect]]
+//!     history = "one-reply"
+//! "#;
+//!
+//! fn one_reply(history: &History) -> Result<(), String> {
+//!     let is_reply = |kind: &EventKind| matches!(kind, EventKind::Sent(message) if message.kind == "reply");
+//!     match history.events.iter().filter(|event| is_reply(&event.kind)).count() {
+//!         1 => Ok(()),
+//!         replies => Err(format!("{replies} replies were sent")),
+//!     }
+//! }
+//!
+//! let mut behaviours = Behaviours::default();
+//! behaviours.add_checker("one-reply", one_reply);
+//!
+//! let folder = tempfile::tempdir()?;
+//! let file = folder.path().join("call.toml");
+//! std::fs::write(&file, SCENARIO)?;
+//!
+//! let arguments = ["regatta".as_ref(), "run".as_ref(), file.as_os_str()];
+//! assert_eq!(cli::suite(arguments, &behaviours, "regatta"), exit::PASS);
+//! # Ok::<(), std::io::Error>(())
+//! ```
+//!
+//! A run that does not pass leaves a folder that explains it. `regatta replay` repeats the run, and
+//! `regatta shrink` reduces it to a minimal scenario.
+//!
+//! # Modules
+//!
+//! | To | See |
+//! |---|---|
+//! | write what processes do | [`behaviour`] |
+//! | check what happened in a run | [`history`] |
+//! | count the allocations of a load | [`load::allocation`] |
+//! | read scenario files and their conditions | [`scenario`], [`condition`] |
+//! | run and reduce scenarios from a program | [`run`], [`world`], [`shrink`], [`report`] |
+//!
+//! In the repository, `docs/SCENARIOS.md` is the reference of scenario files, and `docs/SERVICE.md` leads from
+//! an empty crate to a gate that fails when a commit makes a service slower.
 
 pub mod behaviour;
 pub mod cli;
+mod compat;
 mod fault;
 pub mod history;
 pub mod load;
@@ -16,9 +121,19 @@ pub mod shrink;
 mod suite;
 pub mod world;
 
+#[doc(hidden)]
+pub use compat::root::*;
 pub use regatta_scenario as scenario;
-pub use regatta_scenario::{condition, diagnostic, exit};
+pub use regatta_scenario::{condition, diagnostic};
 pub use suite::suite;
+
+/// The exit codes of a suite and of the command `regatta`.
+pub mod exit {
+    pub use regatta_scenario::exit::*;
+
+    #[doc(hidden)]
+    pub use crate::compat::exit::*;
+}
 
 /// The Rust code of the README compiles, and its first example runs.
 #[cfg(doctest)]

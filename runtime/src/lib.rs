@@ -1,14 +1,92 @@
 //! Processes, links, monitors and clusters in the style of Erlang's BEAM, over QUIC with mutual TLS.
 //!
-//! - A [`Runtime`] runs processes: async bodies with a mailbox, a pid, links and monitors.
-//! - A [`Server`] is a process with typed calls and casts. A [`Supervisor`](supervisor::Supervisor) restarts
-//!   processes that fail.
-//! - A [`ClusterNode`] makes a runtime a member of a cluster. Sends, calls, links and monitors then work the
-//!   same across nodes.
-//! - [`attach`] inspects, traces and operates running nodes.
+//! # Processes
 //!
-//! The cargo feature `generate`, on by default, adds what makes keys and certificates: [`ClusterCa`] and
-//! [`Identity::generate`]. Nodes that only load their identity can be built without it.
+//! A [`Runtime`] runs processes on tokio. A process is an async body with a [`Pid`] and a mailbox. A panic ends
+//! only that process, and those that link to it or monitor it learn why.
+//!
+//! ```
+//! use regatta::{ExitReason, Runtime};
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let runtime = Runtime::new();
+//! let worker = runtime.spawn(|mut ctx| async move {
+//!     let message = ctx.recv().await.message();
+//!     assert_eq!(message.as_deref(), Some(&b"hello"[..]));
+//! });
+//!
+//! runtime.send(worker.pid(), "hello").await?;
+//! assert_eq!(worker.join().await, ExitReason::Normal);
+//! # Ok(()) }
+//! ```
+//!
+//! # A supervised server, called from another node
+//!
+//! A [`Server`] is a process with typed calls and casts. A [`Supervisor`](supervisor::Supervisor) restarts it when
+//! it fails. A [`ClusterNode`] makes a runtime a member of a cluster: sends, calls, links and monitors then work
+//! the same across nodes.
+//!
+//! ```
+//! use regatta::server::ServerOptions;
+//! use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+//! use regatta::{ClusterNode, Context, ExitReason, Identity, Next, ReplyTo, Runtime, Server, ServerRef};
+//!
+//! struct Counter(u64);
+//!
+//! impl Server for Counter {
+//!     type Args = u64;
+//!     type Call = u64;
+//!     type Reply = u64;
+//!     type Cast = ();
+//!
+//!     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> {
+//!         Ok(Self(start))
+//!     }
+//!
+//!     async fn call(&mut self, more: u64, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+//!         self.0 += more;
+//!         caller.reply(self.0);
+//!         Next::Continue
+//!     }
+//! }
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! // For development, all nodes share one identity. `regatta ca` issues one to each node.
+//! let identity = Identity::generate()?;
+//! let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//! let tokyo = ClusterNode::bind("tokyo", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//! tokyo.connect(london.local_addr()?).await?;
+//!
+//! let child = ChildSpec::server::<Counter>("counter", ServerOptions::named("counter"), || 40);
+//! london.runtime().start::<Supervisor>(SupervisorSpec::new(Strategy::OneForOne).child(child)).await?;
+//!
+//! // A reference by name stays valid when the server is restarted.
+//! let counter = ServerRef::<Counter>::on("london", "counter")?;
+//! assert_eq!(tokyo.runtime().call(&counter, 2).await?, 42);
+//! # Ok(()) }
+//! ```
+//!
+//! A call across nodes can fail after the server has acted on it. [`CallError::may_have_happened`] tells whether
+//! it is safe to try again.
+//!
+//! # Modules
+//!
+//! | To | See |
+//! |---|---|
+//! | send, receive, link, monitor; names, groups and timers | [`actor`], [`Context`] |
+//! | write typed servers, and restart them | [`server`], [`supervisor`] |
+//! | form a cluster; global names, remote spawn, certificates, access rights | [`cluster`] |
+//! | use a cluster without being a member | [`ClusterClient`] |
+//! | inspect, trace and operate running nodes | [`attach`] |
+//! | replace the socket or the clock | [`net`], [`clock`] |
+//!
+//! In the repository, `docs/SEMANTICS.md` states what a program may rely on. The crate `regatta-harness` tests a
+//! service under partitions and crashes.
+//!
+//! # Cargo features
+//!
+//! `generate`, on by default, adds what makes keys and certificates: [`ClusterCa`] and [`Identity::generate`].
+//! Nodes that only load their identity can be built without it.
 
 /// Whether one of these bugs is planted. Always `false` without the feature `planted`.
 #[cfg(feature = "planted")]
@@ -28,6 +106,7 @@ pub mod actor;
 pub mod attach;
 pub mod clock;
 pub mod cluster;
+mod compat;
 pub mod net;
 pub mod server;
 pub mod supervisor;

@@ -38,3 +38,6 @@ pub use setup::{HARNESS_LABEL, Setup};
 pub(crate) use shared::{SharedState, StateUpdate};
 pub use tally::Tally;
 pub(crate) use tally::TallyCounts;
+
+#[doc(hidden)]
+pub use crate::compat::behaviour::*;

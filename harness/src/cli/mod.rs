@@ -16,3 +16,6 @@ pub use terminal::Terminal;
 pub use verbs::{EXIT_CODES, Verb, main, suite};
 
 pub use crate::report::output::Output;
+
+#[doc(hidden)]
+pub use crate::compat::cli::*;

@@ -34,3 +34,6 @@ pub(crate) use meter::Meter;
 pub(crate) use run::run;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};
+
+#[doc(hidden)]
+pub use crate::compat::load::*;

@@ -23,6 +23,7 @@ macro_rules! planted {
 
 pub mod access;
 pub(crate) mod cluster;
+mod compat;
 pub mod connection;
 pub mod engine;
 pub mod host;

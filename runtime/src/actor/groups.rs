@@ -13,6 +13,9 @@ use super::error::SendError;
 use super::received::Received;
 use super::runtime::Runtime;
 
+#[doc(hidden)]
+pub use crate::compat::actor_groups::*;
+
 /// Why a process did not join a group.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]

@@ -108,3 +108,6 @@ pub use remote::{AckFuture, DeliveryMode, Remote};
 pub use runtime::Runtime;
 pub use spawn::SpawnOptions;
 pub use timers::TimerRef;
+
+#[doc(hidden)]
+pub use crate::compat::actor::*;

@@ -10,6 +10,9 @@ use super::cell::ProcessCell;
 use super::exit;
 use super::join::Join;
 
+#[doc(hidden)]
+pub use crate::compat::actor_process::*;
+
 /// What a body may return, converted to the exit reason of its process.
 pub trait IntoExitReason {
     /// The exit reason.

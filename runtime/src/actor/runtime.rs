@@ -12,7 +12,8 @@ use tokio::sync::Notify;
 
 use super::abnormal_exit::ExitHook;
 use super::alias::Aliases;
-use super::builder::RuntimeBuilder;
+#[doc(hidden)]
+pub use super::builder::RuntimeBuilder;
 use super::cell::ProcessCell;
 use super::executor::Executor;
 use super::group_table::Groups;
@@ -28,6 +29,9 @@ use super::trace::Traces;
 use super::{current, exit, links, monitors, poll};
 use crate::clock::Clock;
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+#[doc(hidden)]
+pub use crate::compat::actor_runtime::*;
 
 /// A set of processes: the local half of a node. Cloning it returns another handle to the same runtime.
 ///

@@ -12,7 +12,8 @@ use regatta_proto::id::Name;
 use super::core::{Core, Work};
 use super::outbox::Outbox;
 use crate::actor::foreign;
-use crate::net::{Driven, Received};
+use crate::net::Received;
+use crate::net::driven::Driven;
 
 /// Polls of woken processes that one turn makes at most, and how long they may take.
 const WOKEN_POLLS: u32 = 256;

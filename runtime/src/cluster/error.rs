@@ -15,6 +15,9 @@ use super::trust::CertificateError;
 use crate::actor::SendError;
 use crate::supervisor::Restart;
 
+#[doc(hidden)]
+pub use crate::compat::cluster_error::*;
+
 /// Why a node was not started.
 #[derive(Debug, Error)]
 #[non_exhaustive]

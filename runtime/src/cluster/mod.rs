@@ -35,33 +35,44 @@
 //! | `debounce` | tells when watched files have changed |
 //! | `log_limit` | limits how fast strangers can fill the log |
 
+// The hidden modules are public because programs of an earlier release name types by them.
 mod access;
-mod attach;
-mod builder;
+#[doc(hidden)]
+pub mod attach;
+#[doc(hidden)]
+pub mod builder;
 mod client;
-mod confirmed;
-mod conflict;
+#[doc(hidden)]
+pub mod confirmed;
+#[doc(hidden)]
+pub mod conflict;
 mod core;
 mod debounce;
 mod dialing;
-mod discovery;
+#[doc(hidden)]
+pub mod discovery;
 mod driven;
-mod error;
-mod events;
+#[doc(hidden)]
+pub mod error;
+#[doc(hidden)]
+pub mod events;
 mod expiry;
 mod host;
 mod log_limit;
 mod messages;
-mod metrics;
+#[doc(hidden)]
+pub mod metrics;
 mod name_table;
 mod names;
-mod node;
+#[doc(hidden)]
+pub mod node;
 mod outbox;
 mod peers;
 mod reload;
 mod remote;
 mod remote_child;
-mod spawn;
+#[doc(hidden)]
+pub mod spawn;
 mod trust;
 mod unique;
 
@@ -93,3 +104,6 @@ pub use trust::{
     BACKDATE, CA_VALID_FOR, CaDirectory, CaDirectoryError, ClusterCa, DEFAULT_CLUSTER, IssueOptions,
     IssuedCertificate, NODE_VALID_FOR, RotationStep, SHARED_VALID_FOR,
 };
+
+#[doc(hidden)]
+pub use crate::compat::cluster::*;

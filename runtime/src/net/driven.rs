@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::socket::Received;
 
 /// A node as its network loop sees it.
-pub(crate) trait Driven: Send + Sync + 'static {
+pub trait Driven: Send + Sync + 'static {
     /// Stores the waker that is woken when something is queued.
     fn register(&self, cx: &Context<'_>);
 

@@ -27,7 +27,7 @@ use crate::clock::{Clock, Timer};
 const YIELD_MESSAGES: usize = 2;
 
 /// The loop over one socket.
-pub(crate) struct Driver<D: Driven, S: Socket> {
+pub struct Driver<D: Driven, S: Socket> {
     shared: Arc<LoopState<D, S>>,
     clock: Arc<dyn Clock>,
     timer: Box<dyn Timer>,
@@ -49,7 +49,7 @@ pub(crate) struct Driver<D: Driven, S: Socket> {
 
 impl<D: Driven, S: Socket> Driver<D, S> {
     /// A loop that looks again for up to `spin` before it sleeps. Must be called inside a tokio runtime.
-    pub(crate) fn new(driven: D, socket: S, spin: Duration, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(driven: D, socket: S, spin: Duration, clock: Arc<dyn Clock>) -> Self {
         let timer = clock.timer();
         let shared = Arc::new(LoopState::new(driven, socket));
         Self {
@@ -68,7 +68,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     }
 
     /// Whether the loop says goodbye to its peers when it is dropped before the end. Default `true`.
-    pub(crate) fn goodbye(mut self, goodbye: bool) -> Self {
+    pub fn goodbye(mut self, goodbye: bool) -> Self {
         self.goodbye = goodbye;
         self
     }

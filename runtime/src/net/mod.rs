@@ -12,8 +12,9 @@
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
 mod budget;
-mod driven;
-mod driver;
+pub(crate) mod driven;
+#[doc(hidden)]
+pub mod driver;
 mod fallback;
 mod handoff;
 pub mod socket;
@@ -22,8 +23,10 @@ mod spinner;
 mod turn;
 pub mod udp;
 
-pub(crate) use driven::Driven;
 pub(crate) use driver::Driver;
 pub use quinn_proto::EcnCodepoint;
 pub use socket::{Received, Socket, Transmit};
 pub use udp::UdpSocket;
+
+#[doc(hidden)]
+pub use crate::compat::net::*;

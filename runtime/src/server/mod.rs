@@ -50,6 +50,9 @@ pub use start::ServerOptions;
 
 use crate::actor::{Context, Received};
 
+#[doc(hidden)]
+pub use crate::compat::server::*;
+
 /// A type that can be sent to a server or returned by it: any type that serde can encode.
 ///
 /// It is encoded only when it leaves the node. Wrap what cannot leave it in [`LocalOnly`].

@@ -36,3 +36,6 @@ pub use control::{
 pub use run::Supervisor;
 pub use spec::{ChildKind, ChildSpec, Restart, Shutdown, Strategy, SupervisorSpec};
 pub use tree::{SupervisorTree, TreeChild};
+
+#[doc(hidden)]
+pub use crate::compat::supervisor::*;

@@ -1,0 +1,16 @@
+//! Earlier public names, hidden and deprecated, so that programs written against a release keep compiling.
+//! `docs/UPGRADE.md` lists what Rust cannot alias, and `scripts/compat` checks that nothing else is missing.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `paths` | types, constants and modules; the module that had them re-exports them |
+//! | `methods` | methods |
+//! | `variants` | variants of enums, as associated constants and functions |
+//! | `driver` | the network loop, for an engine of the program's own |
+
+mod driver;
+mod methods;
+mod paths;
+mod variants;
+
+pub(crate) use paths::*;

@@ -128,12 +128,12 @@ impl Function {
             Self::Size => "a list, a map, a text or bytes",
             Self::Contains | Self::StartsWith | Self::EndsWith | Self::Matches => "a text",
             Self::Max | Self::Min => "numbers or texts, or one list of them",
-            Self::Int => "a number that fits into an `int`, or a text with one",
-            Self::Uint => "a number that fits into a `uint`, or a text with one",
-            Self::Double => "a number, or a text with one",
+            Self::Int => "a number in the range of `int`",
+            Self::Uint => "a number in the range of `uint`",
+            Self::Double => "a number",
             Self::Bytes => "a text or bytes",
-            Self::Bool => "true or false, or a text that says so",
-            Self::String => "a value other than bytes that are not UTF-8",
+            Self::Bool => "`'true'` or `'false'`",
+            Self::String => "UTF-8",
             Self::Type | Self::Dyn => "a value",
         }
     }

@@ -87,12 +87,6 @@ pub(crate) struct Compiled {
     pub(crate) flaws: Vec<Problem>,
 }
 
-impl Compiled {
-    fn flawless(self) -> Result<Condition, Vec<Problem>> {
-        if self.flaws.is_empty() { Ok(self.condition) } else { Err(self.flaws) }
-    }
-}
-
 impl Condition {
     /// Compiles `source`. `steps.<id>`, `faults.<id>` and `loads.<id>` must be among `ids`, which the scenario declares.
     ///
@@ -100,7 +94,7 @@ impl Condition {
     /// The first syntax error; or up to ten other mistakes: unknown variables, fields and ids, operands of the wrong
     /// type, comparisons whose result is fixed, and a value that is neither true nor false.
     pub fn compile(source: &str, ids: &Ids) -> Result<Self, Vec<Problem>> {
-        Self::compile_in(source, Declared { ids, nodes: None, trusts: None })?.flawless()
+        Self::flawless(source, ids, Wanted::Condition)
     }
 
     /// Compiles an expression that may have any value, to be [explained](Self::explain).
@@ -108,19 +102,26 @@ impl Condition {
     /// # Errors
     /// As for [`compile`](Self::compile), but for the value.
     pub fn compile_value(source: &str, ids: &Ids) -> Result<Self, Vec<Problem>> {
-        Self::compiled(source, Declared { ids, nodes: None, trusts: None }, Wanted::Value)?.flawless()
+        Self::flawless(source, ids, Wanted::Value)
     }
 
     /// Compiles a condition of a file that declares these names.
     ///
     /// # Errors
     /// It is not an expression.
-    pub(crate) fn compile_in(source: &str, declared: Declared<'_>) -> Result<Compiled, Vec<Problem>> {
+    pub(crate) fn compile_in(source: &str, declared: Declared<'_>) -> Result<Compiled, Problem> {
         Self::compiled(source, declared, Wanted::Condition)
     }
 
-    fn compiled(source: &str, declared: Declared<'_>, wanted: Wanted) -> Result<Compiled, Vec<Problem>> {
-        let mut expression = parse::parse(source).map_err(|error| vec![error])?;
+    fn flawless(source: &str, ids: &Ids, wanted: Wanted) -> Result<Self, Vec<Problem>> {
+        let declared = Declared { ids, nodes: None, trusts: None };
+        let Compiled { condition, flaws } =
+            Self::compiled(source, declared, wanted).map_err(|error| vec![error])?;
+        if flaws.is_empty() { Ok(condition) } else { Err(flaws) }
+    }
+
+    fn compiled(source: &str, declared: Declared<'_>, wanted: Wanted) -> Result<Compiled, Problem> {
+        let mut expression = parse::parse(source)?;
         let flaws = check::check(source, &mut expression, declared, wanted);
         Ok(Compiled { condition: Self { source: source.into(), expression: Arc::new(expression) }, flaws })
     }

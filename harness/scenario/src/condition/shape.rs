@@ -153,7 +153,7 @@ impl Shape {
         let plain = match self {
             Self::Any => "a value",
             Self::Null => "null",
-            Self::Bool => "true or false",
+            Self::Bool => "a bool",
             Self::Number | Self::Double => "a number",
             Self::Text(_) => "a text",
             Self::Bytes => "bytes",

@@ -1,31 +1,38 @@
 //! Splits conditions into words.
 
-/// Whether a condition has this word outside of quotes.
+use crate::condition;
+
+/// Whether a condition has this word outside of quotes and comments.
 pub(super) fn has_word(condition: &str, word: &str) -> bool {
     tokens(condition).any(|(token, quoted)| token == word && !quoted)
 }
 
-/// The words of a condition, and each character between them, with whether it is in quotes.
+/// The words of a condition, and each character between them, with whether it is in quotes or in a comment.
 pub(super) fn tokens(condition: &str) -> impl Iterator<Item = (&str, bool)> {
-    let (mut rest, mut quote) = (condition, None);
+    let mut quoted = condition::quoted(condition).into_iter().peekable();
+    let mut start = 0;
     std::iter::from_fn(move || {
+        let rest = &condition[start..];
         let first = rest.chars().next()?;
         let is_word = |c: char| c.is_alphanumeric() || c == '_';
-        let end =
+        let length =
             if is_word(first) { rest.find(|c| !is_word(c)).unwrap_or(rest.len()) } else { first.len_utf8() };
-        let (token, after) = rest.split_at(end);
-        rest = after;
-        match quote {
-            None if first == '\'' || first == '"' => {
-                quote = Some(first);
-                return Some((token, true));
-            }
-            Some(open) if open == first => {
-                quote = None;
-                return Some((token, true));
-            }
-            _ => {}
-        }
-        Some((token, quote.is_some()))
+
+        quoted.next_if(|place| place.end <= start);
+        let is_quoted = quoted.peek().is_some_and(|place| place.contains(&start));
+        start += length;
+        Some((&rest[..length], is_quoted))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotes_end_where_they_end_in_cel() {
+        assert!(has_word("true // it's\n && faults.cut.active", "faults"));
+        assert!(has_word(r"'it\'s' + r'\' + '''it's''' in faults", "faults"));
+        assert!(!has_word("true // no faults", "faults"));
+    }
 }

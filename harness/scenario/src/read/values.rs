@@ -6,11 +6,11 @@ use std::time::Duration;
 use regatta_proto::id::Name;
 use serde_json::{Value as Json, json};
 
-use super::fields::{Fields, Found, Given, Placeholder};
+use super::fields::{Context, Fields, Found, Given, Placeholder};
 use super::limits::PAYLOAD_BYTES_MAX;
 use super::schema;
 use super::units::{self, BIT_RATE, DURATION, SIZE};
-use crate::condition::{Condition, Ids};
+use crate::condition::{Condition, Declared, Ids};
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::PAYLOAD_BYTES_MIN;
 use crate::tree::{Text, Value};
@@ -168,11 +168,16 @@ impl Fields<'_> {
     pub(super) fn condition(&self, key: &'static str) -> Found<'_, Condition> {
         self.value(key, "nodes.all(n, n.running)", schema::reference("condition"), |given| {
             let text = given.text()?;
-            let compiled = Condition::compile(&text.text, &given.context.names.ids);
-            let report = |problem: Problem| {
-                given.context.problems.report(Problem { span: text.place(problem.span.clone()), ..problem });
-            };
-            compiled.map_err(|problems| problems.into_iter().for_each(report)).ok()
+            let Context { names, has_matrix, problems, flaws, .. } = given.context;
+            // A node may exist in some cells of a matrix only.
+            let nodes = (!has_matrix).then_some(&names.nodes);
+            let declared = Declared { ids: &names.ids, nodes, trusts: Some(&names.trusts) };
+            let placed = |problem: Problem| Problem { span: text.place(problem.span.clone()), ..problem };
+
+            let compiled = Condition::compile_in(&text.text, declared);
+            let compiled = compiled.map_err(|mistake| problems.report(placed(mistake))).ok()?;
+            compiled.flaws.into_iter().for_each(|flaw| flaws.report(placed(flaw)));
+            Some(compiled.condition)
         })
     }
 }

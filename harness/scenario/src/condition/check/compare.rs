@@ -9,6 +9,8 @@ use crate::condition::shape::{Shape, Texts, Written};
 use crate::condition::variables::STATUSES;
 use crate::diagnostic::suggestion;
 
+const ALWAYS_FALSE: &str = "this comparison is always false";
+
 /// Why two values are never equal.
 enum Conflict {
     /// What the two are, or what their elements are.
@@ -26,8 +28,9 @@ impl Check<'_> {
         left: &Part,
         right: &Part,
     ) -> Shape {
-        let result = operator == Operator::NotEqual;
-        self.report(span, result, &left.shape, &right.shape, |check| check.advice(left, right));
+        let verdict =
+            if operator == Operator::Equal { ALWAYS_FALSE } else { "this comparison is always true" };
+        self.report(span, verdict, &left.shape, &right.shape, |check| check.advice(left, right));
         Shape::Bool
     }
 
@@ -64,7 +67,14 @@ impl Check<'_> {
         if let Kind::List(elements) = &mut right.kind {
             for element in elements {
                 let element = self.part(element);
-                self.equality(&element.span, Operator::Equal, &left, &element);
+                let advice = |check: &Self| check.advice(&left, &element);
+                self.report(
+                    &element.span,
+                    "this element is never found",
+                    &left.shape,
+                    &element.shape,
+                    advice,
+                );
             }
             return Shape::Bool;
         }
@@ -91,7 +101,7 @@ impl Check<'_> {
             self.flaw(span, message, help);
         }
 
-        self.report(span, false, &left.shape, &element, |check| {
+        self.report(span, ALWAYS_FALSE, &left.shape, &element, |check| {
             let value = check.text(&left);
             let list = check.text(&right);
             match (&left.shape, &element) {
@@ -122,11 +132,11 @@ impl Check<'_> {
         }
     }
 
-    /// Reports a comparison that always has this `result`, if values of the two shapes are never equal.
+    /// Reports a comparison with this `verdict`, if values of the two shapes are never equal.
     fn report(
         &mut self,
         span: &Range<usize>,
-        result: bool,
+        verdict: &str,
         left: &Shape,
         right: &Shape,
         advice: impl FnOnce(&Self) -> Option<String>,
@@ -135,7 +145,7 @@ impl Check<'_> {
             None => {}
             Some(Conflict::Word { span, message, help }) => _ = self.flaw(&span, message, help),
             Some(Conflict::Types(one, other)) => {
-                let message = format!("this comparison is always {result}: it compares {one} with {other}");
+                let message = format!("{verdict}: {one} is compared with {other}");
                 let help = advice(self);
                 self.flaw(span, message, help.as_deref().unwrap_or("compare values of the same type"));
             }
@@ -168,8 +178,8 @@ impl Check<'_> {
             | (Shape::Number | Shape::Double, Shape::Number | Shape::Double)
             | (Shape::Bytes, Shape::Bytes)
             | (Shape::Type, Shape::Type)
-            | (Shape::Record(_), Shape::Map(..))
-            | (Shape::Map(..), Shape::Record(_)) => None,
+            | (Shape::Record(_), Shape::Map(..) | Shape::MixedMap(_))
+            | (Shape::Map(..) | Shape::MixedMap(_), Shape::Record(_)) => None,
             (Shape::Record(one), Shape::Record(other)) if Arc::ptr_eq(one, other) => None,
             (Shape::Text(one), Shape::Text(other)) => self.text_conflict(one, other),
             (Shape::List(one), Shape::List(other)) => inside("a list", one, other),
@@ -218,7 +228,7 @@ impl Check<'_> {
         let meant = |part: &Part, other: &Part| {
             let text = self.text(part);
             match (&part.shape, &other.shape) {
-                (Shape::List(_) | Shape::Map(..), Shape::Number | Shape::Double) => {
+                (Shape::List(_) | Shape::Map(..), Shape::Number | Shape::Double | Shape::Null) => {
                     Some(format!("{text}.size()"))
                 }
                 (Shape::List(_) | Shape::Map(..), Shape::Text(_))
@@ -226,7 +236,6 @@ impl Check<'_> {
                 {
                     Some(format!("{} in {text}", self.text(other)))
                 }
-                (Shape::List(_) | Shape::Map(..), Shape::Null) => Some(format!("{text}.size() == 0")),
                 (Shape::Record(_), Shape::Text(_)) => Some(format!("{text}.{}", naming_field(&part.shape)?)),
                 (Shape::Record(record), Shape::Number | Shape::Double) => {
                     let is_number = |shape: &Shape| matches!(shape, Shape::Number | Shape::Double);

@@ -55,6 +55,8 @@ pub(super) fn check(
 struct Part {
     shape: Shape,
     span: Range<usize>,
+    /// Whether it needs parentheses before a dot.
+    is_operation: bool,
 }
 
 struct Check<'a> {
@@ -82,14 +84,15 @@ impl Check<'_> {
     /// The text of a part, for a message.
     fn text(&self, part: &Part) -> String {
         if part.span.len() > QUOTED_BYTES_MAX {
-            "…".to_owned()
-        } else {
-            text_of(&self.source[part.span.clone()])
+            return "…".to_owned();
         }
+        let text = text_of(&self.source[part.span.clone()]);
+        if part.is_operation { format!("({text})") } else { text }
     }
 
     fn part(&mut self, expression: &mut Expression) -> Part {
-        Part { shape: self.shape(expression), span: expression.span.clone() }
+        let is_operation = matches!(expression.kind, Kind::Binary(..) | Kind::Conditional(..));
+        Part { shape: self.shape(expression), span: expression.span.clone(), is_operation }
     }
 
     fn shape(&mut self, expression: &mut Expression) -> Shape {
@@ -163,9 +166,11 @@ impl Check<'_> {
         if !is_boolean(&part.shape) {
             let text = self.text(&part);
             let help = match part.shape {
-                Shape::Number | Shape::Double => format!("did you mean `{text} > 0`?"),
+                Shape::Number | Shape::Double => {
+                    format!("compare it with something, for example `{text} > 0`")
+                }
                 Shape::List(_) | Shape::Map(..) | Shape::Text(_) => {
-                    format!("did you mean `{text}.size() > 0`?")
+                    format!("compare it with something, for example `{text}.size() > 0`")
                 }
                 _ => "compare it with something".to_owned(),
             };

@@ -92,7 +92,7 @@ fn what_cel_does_not_define_has_no_value() {
         ("0u - 1u", "the result is not a number that fits into 64 bits"),
         ("-(-9223372036854775808)", "the result is not a number that fits into 64 bits"),
         ("-1u", "a number with a sign is needed, but the value is 1u"),
-        ("uint(-1)", "a number that fits into a `uint`, or a text with one is needed, but the value is -1"),
+        ("uint(-1)", "a number in the range of `uint` is needed, but the value is -1"),
         ("{'a': 1, 'a': 2}", r#"the map has the key "a" twice"#),
         ("{1.5: 1}", "a text, a whole number, true or false is needed, but the value is 1.5"),
         ("[1][0.5]", "a whole number is needed, but the value is 0.5"),

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use regatta_scenario::diagnostic::Diagnostics;
+use regatta_scenario::document::format::FormatError;
 use regatta_scenario::{DiscoverError, exit};
 use thiserror::Error;
 
@@ -24,18 +25,26 @@ pub enum Error {
     /// A build cannot run the scenario.
     #[error(transparent)]
     Trial(#[from] TrialError),
+    /// A stored document is damaged, or of a later version. The message names its file, which is unchanged.
+    #[error(transparent)]
+    Document(io::Error),
     /// A file cannot be read or written.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 impl Error {
+    /// The error of a stored document.
+    pub(crate) fn of_document(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::InvalidData { Self::Document(error) } else { Self::Io(error) }
+    }
+
     /// The exit code of a command that ends with this error.
     #[must_use]
     pub const fn exit_code(&self) -> u8 {
         match self {
             Self::Discover(_) | Self::Usage(_) => exit::USAGE,
-            Self::Scenario(_) => exit::BAD_FILE,
+            Self::Scenario(_) | Self::Document(_) => exit::BAD_FILE,
             Self::Trial(TrialError::Interrupted) => exit::INTERRUPTED,
             Self::Trial(_) => exit::UNSUPPORTED,
             Self::Io(_) => exit::INTERNAL,
@@ -83,4 +92,7 @@ pub enum TrialError {
         /// Its error message.
         detail: String,
     },
+    /// The program's results are of a later version than this one reads.
+    #[error("the results of the suite cannot be read: {0}")]
+    Document(FormatError),
 }

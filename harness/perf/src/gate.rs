@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use regatta_scenario as scenario;
+use regatta_scenario::document::format::Upgrade;
 use regatta_scenario::model::Level;
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,7 @@ use crate::error::{Error, TrialError};
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
 use crate::suite::{Program, Suite};
-use crate::tiers::counts::{self, Counts};
+use crate::tiers::counts::{self, Counts, Tools};
 use crate::tiers::exact::{self, ExactResult};
 use crate::tiers::method::{COUNTS, Method, PAIRED};
 use crate::tiers::paired::{self, Pair, PairedComparison};
@@ -45,7 +46,8 @@ pub struct GateResult {
 }
 
 impl Document for GateResult {
-    const SCHEMA: &'static str = "regatta.gate/1";
+    const SCHEMA: &'static str = "regatta.gate/2";
+    const UPGRADE: Upgrade = crate::upgrade::gate;
 }
 
 /// What to compare.
@@ -87,6 +89,23 @@ impl Plan {
             Tier::Paired => self.base.is_some() && has_scenario(paired, self.method.paired()),
         }
     }
+
+    /// Refuses a plan that would leave out a comparison that it asks for.
+    fn check(&self) -> Result<(), Error> {
+        let compares_builds = self.runs(Tier::Counts) || self.runs(Tier::Paired);
+        let names_scenario = self.method.counts.is_some() || self.method.paired.is_some();
+        let why = match self.base {
+            None if compares_builds || (names_scenario && self.tiers.is_empty()) => {
+                "the tiers `counts` and `paired` compare two builds; name the other one with --base REV"
+                    .to_owned()
+            }
+            Some(_) if !compares_builds && self.tiers.is_empty() => {
+                format!("a base is compared by paired gates, and there is neither {COUNTS} nor {PAIRED}")
+            }
+            _ => return Ok(()),
+        };
+        Err(why.into())
+    }
 }
 
 /// Runs the tiers of the plan, the most reliable first. `results` has the accepted values.
@@ -101,10 +120,14 @@ pub fn run(
 ) -> Result<GateResult, Error> {
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
-    if plan.base.is_some() && plan.tiers.is_empty() && !counts && !paired {
-        let why = format!("a base is compared by paired gates, and there is neither {COUNTS} nor {PAIRED}");
-        return Err(why.into());
-    }
+    plan.check()?;
+
+    let (suite, base) = match plan.base.as_ref().filter(|_| counts || paired) {
+        Some(revision) => suite.with_base(revision, progress).map(|(head, base)| (head, Some(base)))?,
+        None => (suite.clone(), None),
+    };
+    let suite = &suite;
+
     let origin = suite.origin();
     let self_test = SelfTest::stored(results, &origin.machine);
     let exact =
@@ -121,13 +144,13 @@ pub fn run(
         paired: None,
         self_test,
     };
-    if let Some(revision) = plan.base.as_ref().filter(|_| counts || paired) {
-        progress(&format!("building {revision}"));
-        let base = suite.at(revision)?;
+    if let Some(base) = base {
         gate.base_commit = Some(base.commit);
         if counts {
             let scenario = plan.method.counts();
-            gate.counts = Some(counts::compare(&base.program, suite, scenario, progress)?);
+            let is_asked_for = !plan.tiers.is_empty() || plan.method.counts.is_some();
+            let tools = if is_asked_for || !paired { Tools::Required } else { Tools::Optional };
+            gate.counts = Some(counts::compare(&base.program, suite, scenario, tools, progress)?);
         }
         if paired {
             let (_, metrics) = paired_metrics(plan.method.paired(), &suite.info.vocabulary)?;
@@ -174,14 +197,26 @@ impl GateResult {
         let counts = self.counts.iter().flat_map(|counts| &counts.metrics);
         let counts = counts.map(|result| (result.verdict, result.metric.level));
         let paired = self.paired.iter().map(|paired| (paired.verdict(), Level::Block));
-        self.verdict = Verdict::overall(exact.chain(counts).chain(paired));
+        let unjudged = self.is_base_unjudged().then_some((Verdict::Inconclusive, Level::Block));
+        self.verdict = Verdict::overall(exact.chain(counts).chain(paired).chain(unjudged));
+    }
+
+    /// Whether a base was built, and no metric has a verdict on it.
+    pub(crate) fn is_base_unjudged(&self) -> bool {
+        let counts = self.counts.iter().flat_map(|counts| &counts.metrics).map(|result| result.verdict);
+        let paired = self.paired.iter().flat_map(|paired| &paired.metrics).map(|result| result.verdict);
+        self.base_commit.is_some() && counts.chain(paired).all(|verdict| verdict == Verdict::Inconclusive)
     }
 
     /// Accepts the exact values of this build.
     ///
     /// # Errors
-    /// A file cannot be written.
+    /// A file cannot be written. Or one is of a later version: then none is changed.
     pub fn accept(&mut self, results: &Path) -> Result<(), Error> {
+        self.exact
+            .iter()
+            .try_for_each(|result| result.check_acceptable(results))
+            .map_err(Error::of_document)?;
         for result in &mut self.exact {
             result.accept(results, &self.origin.machine)?;
         }

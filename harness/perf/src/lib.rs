@@ -3,6 +3,54 @@
 //! Nothing here runs a scenario itself. A suite is a program that answers `run … --json -`. This crate starts such
 //! programs, lets them take turns, and reads the [document](regatta_scenario::document::RunDocument) that each writes.
 //!
+//! The commands `regatta bench` and `regatta gate` are thin shells around this crate; `docs/MEASURING.md` explains the
+//! methods.
+//!
+//! # Examples
+//!
+//! Measure the load scenarios of the project around the current folder, and compare them with a stored run:
+//!
+//! ```no_run
+//! use regatta_perf::suite::{Choice, Stop, Suite};
+//! use regatta_perf::{bench, results};
+//!
+//! let results = results::folder();
+//! let suite = Suite::open(&Choice::default(), Stop::default())?;
+//! let plan = bench::Plan {
+//!     paths: vec!["scenarios/load".into()],
+//!     rounds: 3,
+//!     world: None,
+//!     filter: None,
+//!     long: false,
+//!     seed: 1,
+//! };
+//!
+//! let mut benchmark = bench::measure(&suite, &results, &plan, &mut |progress| eprintln!("{progress}"))?.benchmark;
+//! benchmark.compare(&bench::store::read(&results, "before")?);
+//! print!("{}", benchmark.report().markdown());
+//! # Ok::<(), regatta_perf::Error>(())
+//! ```
+//!
+//! The rule of the gate also judges figures that you measured yourself, in blocks of three trials:
+//!
+//! ```
+//! use regatta_perf::tiers::rule::{Series, judge};
+//! use regatta_perf::tiers::{Metric, Verdict};
+//! use regatta_scenario::model::Level;
+//!
+//! let metric = Metric { name: "p50_us".into(), higher_is_better: false, threshold: 0.08, level: Level::Block };
+//! let series = Series {
+//!     base: [30.1, 29.8, 30.4, 29.9].repeat(3),
+//!     copy: [29.9, 30.0, 30.3, 30.0].repeat(3),
+//!     head: [36.2, 35.7, 36.1, 36.4].repeat(3),
+//! };
+//!
+//! let results = judge(&[metric], vec![series], &[]);
+//! assert_eq!(results[0].verdict, Verdict::Regression);
+//! ```
+//!
+//! # Modules
+//!
 //! | Module | Job | Uses |
 //! |---|---|---|
 //! | [`report`] | benchmarks, gates and self-tests as text, Markdown, HTML and JUnit | all below |
@@ -13,6 +61,7 @@
 //! | `trial` | programs that run a scenario, alone or in turns | `suite` |
 //! | [`suite`] | the program of a project that runs scenarios, now and at another revision | |
 //! | [`results`] | the folder `results` | |
+//! | `upgrade` | documents of earlier versions, in today's shape | |
 //! | `stats` | pure statistics | |
 
 pub mod bench;
@@ -25,6 +74,7 @@ mod stats;
 pub mod suite;
 pub mod tiers;
 mod trial;
+mod upgrade;
 
 pub use error::{Error, TrialError};
 pub use trial::{Arm, Health, NamedFigures};

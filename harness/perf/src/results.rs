@@ -7,9 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use regatta_scenario::document::format::{Format, Upgrade};
 use regatta_scenario::document::{Machine, revision};
 use regatta_scenario::shell::quoted;
-use regatta_scenario::{files, name_text};
+use regatta_text::{files, name_text};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
@@ -19,8 +20,10 @@ use crate::error::Error;
 
 /// A document that is kept as a JSON file. Its field `schema` names its version.
 pub trait Document: Serialize + DeserializeOwned {
-    /// The version that this program reads and writes.
+    /// The version that this program writes, and the latest that it reads.
     const SCHEMA: &'static str;
+    /// Gives a document of an earlier version today's shape.
+    const UPGRADE: Upgrade = |_| {};
 }
 
 /// Where figures come from.
@@ -29,7 +32,7 @@ pub trait Document: Serialize + DeserializeOwned {
 pub struct Origin {
     /// The revision of the working tree: a commit, with `-dirty` appended if files differ from it.
     pub revision: String,
-    /// A checksum of the program that was measured: equal for equal builds.
+    /// A checksum of the program that was measured: equal for equal builds. Empty if it was not recorded.
     #[serde(default)]
     pub program: String,
     /// The command line.
@@ -66,31 +69,25 @@ pub fn folder() -> PathBuf {
     files::project().join("results")
 }
 
-/// Reads a document; `None` if there is no such file.
+/// The format of a document.
+pub(crate) const fn format_of<T: Document>() -> Format {
+    Format::new(T::SCHEMA, T::UPGRADE)
+}
+
+/// Reads a document of this version or an earlier one; `None` if there is no such file.
 ///
 /// # Errors
-/// The file cannot be read, or holds another version. The message names the file.
+/// The file cannot be read, is damaged, or holds a later version or another document. The message names the file.
 pub fn read<T: Document>(path: &Path) -> io::Result<Option<T>> {
-    let read = || {
-        let value: serde_json::Value = serde_json::from_str(&fs::read_to_string(path)?)?;
-        if value["schema"] != T::SCHEMA {
-            let message =
-                format!("its schema is {}, and this program reads \"{}\"", value["schema"], T::SCHEMA);
-            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-        }
-        Ok(Some(serde_json::from_value(value)?))
-    };
-    match read() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        document => document.map_err(|error| named(path, &error)),
-    }
+    format_of::<T>().read(path)
 }
 
 /// Writes a document, and the folders above it.
 ///
 /// # Errors
-/// The file cannot be written. The message names it.
+/// The file cannot be written, or holds a later version or another document. It is unchanged, and the message names it.
 pub fn write<T: Document>(path: &Path, document: &T) -> io::Result<()> {
+    format_of::<T>().check_replaceable(path)?;
     write_text(path, &(serde_json::to_string_pretty(document)? + "\n"))
 }
 
@@ -120,7 +117,7 @@ pub(crate) fn write_lines(path: &Path, lines: impl Iterator<Item = serde_json::V
 }
 
 fn named(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+    io::Error::new(error.kind(), format!("{}: {error}", name_text(path)))
 }
 
 /// What a scenario file is called in results: its path in the project, without extension, as in `scenarios/load/latency`. The

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use regatta_scenario::World;
 use regatta_scenario::document::revision;
+use regatta_text::name_text;
 
 use super::terminal::{Failure, Terminal};
 use crate::report::folder;
@@ -33,7 +34,7 @@ impl Replay {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;
         }
         let kept = kept::read(&self.run, &terminal.behaviours.vocabulary())?;
-        let Kept { folder, manifest, scenario, changed } = kept;
+        let Kept { folder, manifest, scenario, warnings, changed } = kept;
         let then = &manifest.run;
         let Ok(world) = then.world.parse::<World>() else {
             let message = format!("it ran in a world `{}`, which there is not", then.world);
@@ -55,7 +56,11 @@ impl Replay {
         );
         if let Some(changed) = changed {
             let copy = folder.join(folder::SCENARIO);
-            writeln!(terminal.err, "note: {file} {changed}; what is run is {}", copy.display());
+            writeln!(terminal.err, "note: {file} {changed}; what is run is {}", name_text(&copy));
+        }
+        for warning in warnings {
+            let text = warning.render_warning(terminal.err.colour);
+            terminal.err.write_raw(&format!("{text}\n\n"));
         }
         let (revision, before) = (revision(), &manifest.revision);
         if revision != *before {
@@ -71,7 +76,7 @@ impl Replay {
         if let Some(root) = &self.report
             && let Some(folder) = folder::write(root, &report).map_err(|error| Failure::write(root, error))?
         {
-            writeln!(terminal.out, "explained in  {}/", folder.display());
+            writeln!(terminal.out, "explained in  {}/", name_text(&folder));
         }
         let digest = match (&then.digest, report.digest.map(|digest| format!("{digest:016x}"))) {
             (Some(then), Some(now)) if *then == now => format!("digest {now}, as recorded: the same run"),

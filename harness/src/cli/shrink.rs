@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use regatta_scenario::shell::quoted;
-use regatta_scenario::{Scenario, Vocabulary, exit, files, name_text};
+use regatta_scenario::{Scenario, Vocabulary};
+use regatta_text::shell::quoted;
+use regatta_text::{exit, files, name_text, plural};
 
-use super::terminal::{Failure, Terminal, plural};
-use crate::report::kept;
+use super::terminal::{Failure, Terminal};
+use crate::report::kept::{self, KeptError};
 use crate::report::manifest::MANIFEST;
 use crate::report::output::Output;
 use crate::run::RunOptions;
@@ -90,6 +91,10 @@ impl Shrink {
         let planted = None;
         if !self.what.is_file() || self.what.ends_with(MANIFEST) {
             let kept = kept::read(&self.what, vocabulary)?;
+            // The result is a new scenario file, which has to pass today's checks.
+            let Scenario { file, source, .. } = &kept.scenario;
+            regatta_scenario::load_str(file, source, vocabulary).map_err(KeptError::Scenario)?;
+
             let seed = self.seed.unwrap_or(kept.manifest.run.seed);
             return Ok((kept.scenario, seed, planted.or(kept.manifest.planted)));
         }

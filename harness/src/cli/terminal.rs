@@ -80,8 +80,7 @@ impl Failure {
 
 impl From<KeptError> for Failure {
     fn from(error: KeptError) -> Self {
-        let code = if let KeptError::Scenario(_) = error { exit::BAD_FILE } else { exit::USAGE };
-        Self::new(code, error)
+        Self::new(error.exit_code(), error)
     }
 }
 

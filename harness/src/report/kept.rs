@@ -4,8 +4,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use regatta_scenario::diagnostic::Diagnostics;
-use regatta_scenario::{Scenario, Vocabulary, files, name_text, read_text};
+use regatta_scenario::diagnostic::{Diagnostic, Diagnostics};
+use regatta_scenario::{Scenario, Vocabulary, read_text};
+use regatta_text::{exit, files, name_text};
 use thiserror::Error;
 
 use super::folder::{SCENARIO, root};
@@ -23,6 +24,8 @@ pub(crate) struct Kept {
     pub(crate) manifest: Manifest,
     /// The scenario that was run. Its file may have changed since.
     pub(crate) scenario: Scenario,
+    /// What this program finds wrong with the scenario, although it can run it.
+    pub(crate) warnings: Vec<Diagnostic>,
     /// How the file has changed, if it has.
     pub(crate) changed: Option<&'static str>,
 }
@@ -47,6 +50,16 @@ pub(crate) enum KeptError {
     Scenario(Diagnostics),
 }
 
+impl KeptError {
+    /// The exit code of a command that ends with this error.
+    pub(crate) const fn exit_code(&self) -> u8 {
+        match self {
+            Self::Missing(..) | Self::None(_) | Self::Foreign(..) => exit::USAGE,
+            Self::Manifest(_) | Self::Scenario(_) => exit::BAD_FILE,
+        }
+    }
+}
+
 /// Reads a run. `name` is its folder, the folder's name below one of the [`roots`], or [`LAST`].
 ///
 /// # Errors
@@ -65,8 +78,8 @@ pub(crate) fn read(name: &Path, vocabulary: &Vocabulary) -> Result<Kept, KeptErr
     let found = manifest.find_file(&folder);
     let file = found.as_deref().unwrap_or(manifest.file());
     let cell = &manifest.run.cell;
-    let cells = regatta_scenario::load_str(file, &source, vocabulary).map_err(KeptError::Scenario)?;
-    let scenario = cells.into_iter().nth(manifest.cell_index);
+    let loaded = regatta_scenario::load_stored(file, &source, vocabulary).map_err(KeptError::Scenario)?;
+    let scenario = loaded.cells.into_iter().nth(manifest.cell_index);
     let scenario = scenario
         .filter(|scenario| scenario.cell.to_string() == *cell)
         .ok_or_else(|| foreign(format!("its {SCENARIO} has no cell `{cell}`")))?;
@@ -77,7 +90,7 @@ pub(crate) fn read(name: &Path, vocabulary: &Vocabulary) -> Result<Kept, KeptErr
         Some(Err(_)) => Some("cannot be read"),
         None => Some("is not there any more"),
     };
-    Ok(Kept { folder, manifest, scenario, changed })
+    Ok(Kept { folder, manifest, scenario, warnings: loaded.warnings, changed })
 }
 
 /// The places where folders are looked for.

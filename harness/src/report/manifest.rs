@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use regatta_scenario::document::format::{Earlier, Format};
 use regatta_scenario::document::{ScenarioResult, revision};
-use regatta_scenario::{files, name_text};
+use regatta_text::{files, name_text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

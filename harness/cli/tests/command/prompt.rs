@@ -179,11 +179,11 @@ fn a_run_is_played_again_from_its_folder_to_the_same_digest() {
     fs::write(&manifest, kept.replace("\"sim\"", "\"moon\"")).expect("written");
     holds(&regatta(path, &["replay"], ""), 64, &["a world `moon`, which there is not"]);
     fs::write(&manifest, kept.replace("regatta.failure/2", "regatta.failure/9")).expect("written");
-    holds(&regatta(path, &["replay"], ""), 64, &["is a `regatta.failure/9`"]);
+    holds(&regatta(path, &["replay"], ""), 65, &["is a `regatta.failure/9`"]);
     fs::write(&manifest, "{}").expect("written");
     holds(
         &regatta(path, &["replay"], ""),
-        64,
+        65,
         &["run.json: it is not a valid `regatta.failure/2`", "missing field"],
     );
 }

@@ -2,6 +2,7 @@
 //! the comparison informs and never fails; `regatta gate --base` lets both builds take turns instead.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use regatta_scenario::document::FIGURES;
 use serde::{Deserialize, Serialize};
@@ -64,24 +65,55 @@ pub enum Rounds {
 impl Benchmark {
     /// Compares this run with a stored one.
     pub fn compare(&mut self, baseline: &Self) {
-        let same = |a: &LoadResult, b: &LoadResult| a.title() == b.title() && a.world == b.world;
-        let (mut changes, mut unmatched) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut unmatched = Vec::new();
+        let mut distributions: BTreeMap<_, _> =
+            baseline.loads.iter().map(|load| (load.title(), load.distribution.clone())).collect();
+        let mut left: Vec<&LoadResult> = baseline.loads.iter().collect();
+
         for now in &self.loads {
-            match baseline.loads.iter().find(|before| same(before, now)) {
-                Some(before) => changes.extend(compare(before, now)),
-                None => unmatched.push(format!("{} (not in {})", now.title(), baseline.name)),
-            }
+            let Some(before) = self.counterpart(now, baseline) else {
+                unmatched.push(format!("{} (not in {})", now.title(), baseline.name));
+                continue;
+            };
+            changes.extend(compare(before, now));
+            distributions.remove(&before.title());
+            distributions.insert(now.title(), before.distribution.clone());
+            left.retain(|load| !std::ptr::eq(*load, before));
         }
-        let missing = baseline.loads.iter().filter(|before| !self.loads.iter().any(|now| same(before, now)));
-        unmatched.extend(missing.map(|before| format!("{} (only in {})", before.title(), baseline.name)));
-        let distributions = baseline.loads.iter().map(|load| (load.title(), load.distribution.clone()));
+        unmatched.extend(left.iter().map(|before| format!("{} (only in {})", before.title(), baseline.name)));
+
         self.comparison = Some(Comparison {
             baseline: baseline.name.clone(),
             revision: baseline.origin.revision.clone(),
             changes,
             unmatched,
-            distributions: distributions.collect(),
+            distributions,
         });
+    }
+
+    /// The load of another run that is the same as this one of ours.
+    fn counterpart<'a>(&self, load: &LoadResult, other: &'a Self) -> Option<&'a LoadResult> {
+        let is_alike =
+            |a: &LoadResult, b: &LoadResult| a.load == b.load && a.cell == b.cell && a.world == b.world;
+        let same = other.loads.iter().find(|of| is_alike(load, of) && of.scenario == load.scenario);
+        // Runs without the checksum of their program name a scenario by its folder and name, not by its whole path.
+        let has_short_names = self.origin.program.is_empty() != other.origin.program.is_empty();
+        if same.is_some() || !has_short_names {
+            return same;
+        }
+
+        let only = |run: &'_ Self, like: &LoadResult| {
+            let ends_alike = |of: &LoadResult| {
+                Path::new(&of.scenario).ends_with(&like.scenario)
+                    || Path::new(&like.scenario).ends_with(&of.scenario)
+            };
+            let mut found =
+                run.loads.iter().enumerate().filter(|(_, of)| is_alike(like, of) && ends_alike(of));
+            found.next().filter(|_| found.next().is_none()).map(|(index, _)| index)
+        };
+        let found = &other.loads[only(other, load)?];
+        only(self, found).map(|_| found)
     }
 }
 

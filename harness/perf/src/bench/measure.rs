@@ -91,7 +91,9 @@ pub fn measure(
                         }
                     }
                 }
-                Err(error @ (TrialError::Start { .. } | TrialError::Interrupted)) => return Err(error.into()),
+                Err(
+                    error @ (TrialError::Start { .. } | TrialError::Document(_) | TrialError::Interrupted),
+                ) => return Err(error.into()),
                 Err(error) => failures.push(format!("{name} in round {round}: {error}")),
             }
         }

@@ -17,6 +17,7 @@ pub mod store;
 
 use std::collections::BTreeMap;
 
+use regatta_scenario::document::format::Upgrade;
 use regatta_scenario::document::{Figures, Percentiles, Stretch};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +51,8 @@ pub struct Benchmark {
 }
 
 impl Document for Benchmark {
-    const SCHEMA: &'static str = "regatta.bench/1";
+    const SCHEMA: &'static str = "regatta.bench/2";
+    const UPGRADE: Upgrade = crate::upgrade::benchmark;
 }
 
 /// One load of one matrix cell, over all rounds.

@@ -5,10 +5,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use regatta_scenario::files;
+use regatta_text::name_text;
 
 use super::{Benchmark, Measurement};
 use crate::error::Error;
 use crate::results::{self, MANIFEST, RunFolder, replaced_folder, run_folder, write_lines, write_text};
+
+/// Bytes of the scenario, cell and load in the name of an interval log.
+const LOG_NAME_BYTES_MAX: usize = 200;
 
 /// Checks that a run can have this name, which is that of a folder.
 fn check_name(name: &str) -> Result<(), Error> {
@@ -16,19 +20,21 @@ fn check_name(name: &str) -> Result<(), Error> {
     if is_folder { Ok(()) } else { Err(format!("`{name}` cannot be the name of a run").into()) }
 }
 
-/// Checks that a run can be stored under this name, and would replace nothing but an earlier run.
+/// Checks that a run can be stored under this name, and would replace nothing but an earlier benchmark.
 ///
 /// # Errors
-/// It cannot.
+/// It cannot: the folder holds something else, such as a benchmark of a later version.
 pub fn check_place(results: &Path, name: &str) -> Result<(), Error> {
     check_name(name)?;
     let folder = run_folder(results, name);
-    if folder.exists() && !folder.join(MANIFEST).is_file() {
-        return Err(
-            format!("`{}` exists and is not a stored run; choose another name", folder.display()).into()
-        );
-    }
-    results::check_writable(&folder.join(MANIFEST))
+    let manifest = folder.join(MANIFEST);
+
+    let why = match results::read::<Benchmark>(&manifest) {
+        Ok(None) if folder.exists() => format!("`{}` exists and is not a stored run", name_text(&folder)),
+        Err(error) if folder.exists() => error.to_string(),
+        _ => return results::check_writable(&manifest),
+    };
+    Err(format!("{why}\nnothing was changed; choose another name, or delete the folder").into())
 }
 
 /// Writes everything about a benchmark into the folder of a run, and gives it the name of that.
@@ -44,8 +50,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
         for (load, figures) in &mut run.figures {
             let log = std::mem::take(&mut figures.log);
             if !log.is_empty() {
-                let cell = run.cell.replace(['/', '\\', ' '], "-");
-                let path = format!("hlog/{}{cell}.{load}.{round}.hlog", run.name);
+                let path = format!("hlog/{}.{round}.hlog", log_name(&run.name, &run.cell, load));
                 write_text(&folder.join(path), &log)?;
             }
         }
@@ -59,13 +64,29 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     results::write(&folder.join(MANIFEST), &measurement.benchmark)
 }
 
+/// The path of a load's interval logs, without the round. The cell and the load cannot leave the scenario's folder, and a
+/// checksum keeps names apart that are changed or cut.
+fn log_name(scenario: &str, cell: &str, load: &str) -> String {
+    let start = scenario.rfind('/').map_or(0, |slash| slash + 1);
+    let (folder, name) = scenario.split_at(start);
+    let name = format!("{name}{cell}.{load}");
+
+    let mut plain = name.replace(|char: char| "/\\ ".contains(char) || char.is_control(), "-");
+    plain.truncate(plain.floor_char_boundary(LOG_NAME_BYTES_MAX));
+    if plain == name {
+        format!("{folder}{name}")
+    } else {
+        format!("{folder}{plain}-{:08x}", crc32fast::hash(name.as_bytes()))
+    }
+}
+
 /// Reads a stored benchmark by its name or folder.
 ///
 /// # Errors
-/// There is no such run; the message lists those that exist. Or the run is of another version.
+/// There is no such run; the message lists those that exist. Or the run is damaged, or of a later version.
 pub fn read(results: &Path, name: &str) -> Result<Benchmark, Error> {
     for folder in [run_folder(results, name), replaced_folder(results, name), PathBuf::from(name)] {
-        if let Some(benchmark) = results::read(&folder.join(MANIFEST))? {
+        if let Some(benchmark) = results::read(&folder.join(MANIFEST)).map_err(Error::of_document)? {
             return Ok(benchmark);
         }
     }
@@ -132,6 +153,22 @@ mod tests {
         assert!(!text("runs.jsonl").contains("#log"), "kept once");
         let missing = read(results.path(), "other").expect_err("no such run");
         assert_eq!(missing.to_string(), "no stored run `other`; stored runs: base");
+    }
+
+    #[test]
+    fn every_cell_and_load_has_a_log_of_its_own_in_the_folder_of_its_scenario() {
+        let results = tempfile::tempdir().expect("a folder");
+        let mut measurement = measurement();
+        let (_, run) = measurement.runs.remove(0);
+        let long = format!("[k={}]", "x".repeat(300));
+        for cell in ["[k=a/b]", "[k=a-b]", "[k=a b]", "[k=\0]", &long] {
+            let figures = [("/../../../up".to_owned(), run.figures["latency"].clone())].into();
+            measurement.runs.push((1, ScenarioResult { cell: cell.to_owned(), figures, ..run.clone() }));
+        }
+
+        let folder = store(results.path(), "base", &mut measurement).expect("written");
+        let logs = fs::read_dir(folder.join("hlog/load")).expect("a folder").flatten();
+        assert_eq!(logs.filter(|log| log.path().is_file()).count(), 5);
     }
 
     #[test]

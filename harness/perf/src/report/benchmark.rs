@@ -1,6 +1,7 @@
 //! The report of a benchmark: latency, throughput and costs apart, each figure with its range.
 
 use regatta_scenario::document::{FIGURES, Figures};
+use regatta_text::plural;
 
 use super::number::{change, figure, figure_or_dash, short};
 use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
@@ -15,10 +16,11 @@ impl Benchmark {
             .extend(self.failures.iter().map(|why| Note::new(Status::Bad, format!("not measured: {why}"))));
         let sections = [self.latency(), self.throughput(), self.costs()];
         let comparison = self.comparison.as_ref().map(comparison);
-        let sections = sections.into_iter().chain(comparison).filter(|section| !section.rows.is_empty());
-        let rounds = if self.rounds == 1 { "1 round".to_owned() } else { format!("{} rounds", self.rounds) };
+        let sections = sections.into_iter().filter(|section| !section.rows.is_empty());
+        let sections = sections.chain(comparison).chain([self.tests()]);
+        let rounds = plural(self.rounds, "round");
         let health = format!(
-            "{:.0} % busy, {:.1} % stolen by the host, {} datagrams dropped by the kernel",
+            "{:.0} % busy, {:.1} % withheld by the host, {} datagrams dropped by the kernel",
             self.health.busy * 100.0,
             self.health.steal * 100.0,
             self.health.udp_receive_errors
@@ -35,6 +37,24 @@ impl Benchmark {
             sections: sections.collect(),
             details: self.origin.details([("Seed", self.seed.to_string()), ("Machine state", health)]),
         }
+    }
+
+    /// A test for each load, and one for each run without figures.
+    fn tests(&self) -> Section {
+        let measured = self.loads.iter().map(|load| {
+            let figures = FIGURES
+                .iter()
+                .filter_map(|of| Some(format!("{}: {}", of.name, figure(load.median(of.name)?))));
+            let cells = ["measured".to_owned(), load.title(), load.rounds.to_string()];
+            Row { details: figures.collect(), ..Row::new(cells) }
+        });
+        let failed = self.failures.iter().map(|why| {
+            let cells = ["not measured".to_owned(), why.clone(), "0".to_owned()];
+            Row { status: Status::Inconclusive, ..Row::new(cells) }
+        });
+
+        let section = Section::of_tests("Loads", &["result", "load", "rounds"], measured.chain(failed));
+        Section { is_collapsed: true, ..section }
     }
 
     fn loads(&self, is_latency: bool) -> impl Iterator<Item = &LoadResult> {
@@ -124,6 +144,7 @@ fn how(load: &LoadResult) -> String {
     let of = |name: &str| load.median(name).unwrap_or(0.0);
     match load.model.as_str() {
         "open" => format!("open, {}/s", figure(of("offered_rate"))),
+        "ramp" => format!("ramp, {}/s on average", figure(of("offered_rate"))),
         model @ ("closed" | "search") if of("in_flight") > 0.0 => {
             format!("{model}, {} in flight", of("in_flight"))
         }
@@ -275,6 +296,38 @@ mod tests {
         let text = report.text(false);
         assert!(text.contains("27.00 to 33.00") && text.contains("not measured: load/x"), "{text}");
         assert!(report.markdown().contains("| load/saturation | search, 256 in flight | 120.0 k |"));
+    }
+
+    #[test]
+    fn a_load_is_a_test_and_a_run_without_figures_an_error() {
+        let xml = benchmark(vec![load("latency", "closed", 1.0)]).report().junit();
+        assert!(xml.contains(r#"tests="2" failures="0" errors="1""#), "{xml}");
+        assert!(xml.contains(r#"name="load/latency""#) && xml.contains("p50_us: 30.00"), "{xml}");
+    }
+
+    #[test]
+    fn a_baseline_without_a_common_load_is_not_left_out_silently() {
+        let mut now = benchmark(vec![load("latency", "closed", 1.0)]);
+        now.compare(&benchmark(vec![load("flood", "flood", 0.0)]));
+        let text = now.report().text(false);
+        assert!(text.contains("not compared: load/latency (not in run)"), "{text}");
+    }
+
+    #[test]
+    fn a_short_name_of_an_earlier_release_matches_only_if_it_is_unambiguous() {
+        let compared = |folders: &[&str]| {
+            let below = |folder| LoadResult {
+                scenario: format!("{folder}/load/latency"),
+                ..load("latency", "closed", 1.0)
+            };
+            let mut now = benchmark(folders.iter().map(below).collect());
+            now.origin.program = "0badcafe".to_owned();
+            now.compare(&benchmark(vec![load("latency", "closed", 1.0)]));
+            let comparison = now.comparison.expect("compared");
+            (comparison.changes.len(), comparison.unmatched.len())
+        };
+        assert_eq!(compared(&["scenarios"]), (2, 0));
+        assert_eq!(compared(&["a", "b"]), (0, 3));
     }
 
     #[test]

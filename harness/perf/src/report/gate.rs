@@ -49,7 +49,8 @@ impl GateResult {
         sections.extend(detects.map(|section| Section { is_collapsed: true, ..section }));
         let status = if self.verdict == Verdict::Pass { Status::Good } else { self.verdict.status() };
         let steal = self.paired.iter().flat_map(|paired| &paired.health).map(|health| health.steal);
-        let steal = steal.reduce(f64::max).map(|steal| ("Processor time stolen by the host", percent(steal)));
+        let steal =
+            steal.reduce(f64::max).map(|steal| ("Processor time withheld by the host", percent(steal)));
         Report {
             title: "Performance gate".to_owned(),
             verdict: Some((status, self.verdict.name())),
@@ -57,7 +58,7 @@ impl GateResult {
                 format!("{} compared with {}", self.origin.revision, self.baseline()),
                 self.origin.machine.to_string(),
             ],
-            summary: Vec::new(),
+            summary: self.warnings(),
             sections,
             details: self.origin.details([("Seed", self.seed.to_string())].into_iter().chain(steal)),
         }
@@ -66,10 +67,25 @@ impl GateResult {
     /// What this build is compared with.
     fn baseline(&self) -> String {
         match (&self.base, self.base_commit.as_ref().and_then(|commit| commit.get(..12))) {
-            (None, _) => "the accepted values".to_owned(),
-            (Some(base), Some(commit)) if !base.starts_with(commit) => format!("{base} ({commit})"),
-            (Some(base), _) => base.clone(),
+            (Some(base), Some(commit)) if base.starts_with(commit) => base.clone(),
+            (Some(base), Some(commit)) => format!("{base} ({commit})"),
+            _ => "the accepted values".to_owned(),
         }
+    }
+
+    /// Why the comparison with the base says less than it seems to.
+    fn warnings(&self) -> Vec<Note> {
+        let mut warnings = Vec::new();
+        if self.base_commit.as_ref().is_some_and(|commit| commit.starts_with(&self.origin.revision)) {
+            warnings.push(Note::new(
+                Status::Warning,
+                "the base is this very commit: both builds have the same sources",
+            ));
+        }
+        if self.is_base_unjudged() {
+            warnings.push(Note::new(Status::Inconclusive, "no metric was compared with the base"));
+        }
+        warnings
     }
 }
 
@@ -136,8 +152,11 @@ fn paired_section(of: &PairedComparison) -> Section {
     let text = format!(
         "{blocks} blocks; ratios are computed within a block, and the copy of the base shows the noise.{rounds}"
     );
-    section.notes.push(Note::new(Status::Neutral, text));
-    section.charts = of.metrics.iter().map(blocks_chart).collect();
+    // A document of an earlier version may have only the medians.
+    if blocks != 1 {
+        section.notes.push(Note::new(Status::Neutral, text));
+        section.charts = of.metrics.iter().map(blocks_chart).collect();
+    }
     section
 }
 

@@ -1,7 +1,7 @@
 //! Reports for a browser: one file without scripts that needs no network.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use regatta_scenario::printable;
+use regatta_text::printable;
 
 use super::{Note, Report, Row, Section, Status};
 

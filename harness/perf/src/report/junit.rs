@@ -3,7 +3,7 @@
 //! A regression is a failure and an inconclusive verdict an error. What is only reported passes.
 
 use maud::{PreEscaped, html};
-use regatta_scenario::printable;
+use regatta_text::{name_text, printable};
 
 use super::{Report, Row, Section, Status};
 
@@ -22,7 +22,7 @@ impl Report {
                     testsuite name=(suite.title) tests=(suite.rows.len()) failures=(count(suite, Status::Bad))
                         errors=(count(suite, Status::Inconclusive)) {
                         @for row in &suite.rows {
-                            testcase name=(row.cells[1]) {
+                            testcase name=(name_text(&row.cells[1])) classname=(suite.title) {
                                 @match row.status {
                                     Status::Bad => failure message=(row.cells[0]) { (explanation(suite, row)) }
                                     Status::Inconclusive => error message=(row.cells[0]) { (explanation(suite, row)) }

@@ -1,6 +1,6 @@
 //! Reports for a pull request.
 
-use regatta_scenario::printable;
+use regatta_text::printable;
 
 use super::{Report, Section, Status};
 
@@ -18,10 +18,11 @@ impl Report {
     /// The report as Markdown.
     #[must_use]
     pub fn markdown(&self) -> String {
+        let title = escape(&self.title);
         let title = match self.verdict {
-            Some((Status::Neutral | Status::Good, verdict)) => format!("### {}: ✅ {verdict}", self.title),
-            Some((status, verdict)) => format!("### {}: {}{verdict}", self.title, status.emoji()),
-            None => format!("### {}", self.title),
+            Some((Status::Neutral | Status::Good, verdict)) => format!("### {title}: ✅ {verdict}"),
+            Some((status, verdict)) => format!("### {title}: {}{verdict}", status.emoji()),
+            None => format!("### {title}"),
         };
         let mut lines = vec![title, String::new(), escape(&self.subtitle.join(" · ")), String::new()];
         lines.extend(
@@ -37,12 +38,15 @@ impl Report {
 impl Section {
     fn markdown(&self, lines: &mut Vec<String>) {
         lines.extend([String::new(), format!("**{}**", escape(&self.title)), String::new()]);
+        let cells = |cells: &[String]| cells.iter().map(|cell| escape(cell)).collect::<Vec<_>>();
         if !self.rows.is_empty() {
             let align = |column| if column < self.text_columns { "---" } else { "--:" };
             let align: Vec<&str> = (0..self.columns.len()).map(align).collect();
-            lines.extend([format!("| {} |", self.columns.join(" | ")), format!("|{}|", align.join("|"))]);
+            lines.extend([
+                format!("| {} |", cells(&self.columns).join(" | ")),
+                format!("|{}|", align.join("|")),
+            ]);
         }
-        let cells = |cells: &[String]| cells.iter().map(|cell| escape(cell)).collect::<Vec<_>>();
         lines.extend(
             self.rows
                 .iter()
@@ -58,17 +62,38 @@ impl Section {
     }
 }
 
-/// The text on one line, without the signs of Markdown that could break the report.
+/// The text on one line, with a backslash before each sign that has a meaning in GitHub's Markdown.
 fn escape(text: &str) -> String {
+    let text = text.replace(['\n', '\t'], " ");
+    let text = text.trim();
+    let block_sign = block_sign(text);
+
     let mut out = String::with_capacity(text.len());
-    for char in text.chars() {
-        match char {
-            '\n' => out.push(' '),
-            '\\' | '*' | '[' | '<' | '|' => out.extend(['\\', char]),
-            _ => out.push(char),
+    for (at, char) in text.char_indices() {
+        let is_sign = match char {
+            '\\' | '*' | '[' | '<' | '|' | '`' | '~' | '&' | '$' | '#' => true,
+            // Within a word it is no emphasis.
+            '_' => {
+                !(text[..at].ends_with(char::is_alphanumeric)
+                    && text[at + 1..].starts_with(char::is_alphanumeric))
+            }
+            _ => block_sign == Some(at),
+        };
+        if is_sign {
+            out.push('\\');
         }
+        out.push(char);
     }
     out
+}
+
+/// Where the sign is that would make a line with this text a quote, a list, a rule, or the underline of a heading.
+fn block_sign(text: &str) -> Option<usize> {
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    let signs: &[char] = if digits == 0 { &['>', '-', '+', '='] } else { &['.', ')'] };
+    let rest = text[digits..].strip_prefix(signs)?;
+    let is_number = !text.starts_with('>') && rest.starts_with(|char: char| char.is_ascii_digit());
+    (!is_number).then_some(digits)
 }
 
 /// The text as code, within more backticks than it has in a row.
@@ -82,6 +107,32 @@ fn code(text: &str) -> String {
 mod tests {
     use super::super::Row;
     use super::*;
+
+    #[test]
+    fn a_title_and_a_column_are_text() {
+        let sections = vec![Section::new("t", &["a|b"], 1, [Row::new(["x".to_owned()])])];
+        let text =
+            Report { title: "<img src=x>*a*\n# b".to_owned(), sections, ..Report::default() }.markdown();
+        assert!(text.starts_with("### \\<img src=x>\\*a\\* \\# b\n"), "{text}");
+        assert!(text.contains(r"| a\|b |"), "{text}");
+    }
+
+    #[test]
+    fn only_signs_with_a_meaning_are_escaped() {
+        for (text, escaped) in [
+            ("`a` ~~b~~ &amp; $c$ _d_", r"\`a\` \~\~b\~\~ \&amp; \$c\$ \_d\_"),
+            ("    > quote", r"\> quote"),
+            ("- item", r"\- item"),
+            ("---", r"\---"),
+            ("12. item", r"12\. item"),
+            ("1) item", r"1\) item"),
+        ] {
+            assert_eq!(escape(text), escaped);
+        }
+        for plain in ["busy.cpu_us_per_message", "+1.5 %", "-1.5 %", "12.50", "1 -> 2"] {
+            assert_eq!(escape(plain), plain);
+        }
+    }
 
     #[test]
     fn a_name_cannot_break_the_table_or_the_page() {

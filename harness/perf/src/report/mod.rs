@@ -25,7 +25,11 @@ mod text;
 use std::io;
 use std::path::Path;
 
-use crate::results::write_text;
+use serde_json::Value;
+
+use crate::bench::Benchmark;
+use crate::gate::GateResult;
+use crate::results::{self, MANIFEST, write_text};
 pub use html::STYLE;
 pub use model::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
 
@@ -33,6 +37,26 @@ pub use model::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Sectio
 pub const PAGE: &str = "report.html";
 
 impl Report {
+    /// The report of the benchmark or gate that is stored in a folder; `None` if there is none.
+    ///
+    /// # Errors
+    /// Its document cannot be read, is damaged, or is of a later version. The message names the file.
+    pub fn stored(folder: &Path) -> io::Result<Option<Self>> {
+        let file = folder.join(MANIFEST);
+        let document =
+            regatta_scenario::read_text(&file).ok().and_then(|text| serde_json::from_str(&text).ok());
+        let is_gate = document.is_some_and(|document: Value| match document["schema"].as_str() {
+            Some(schema) => schema.starts_with("regatta.gate/"),
+            None => document.get("exact").is_some(),
+        });
+
+        Ok(if is_gate {
+            results::read(&file)?.as_ref().map(GateResult::report)
+        } else {
+            results::read(&file)?.as_ref().map(Benchmark::report)
+        })
+    }
+
     /// Writes the report into the folder of a run.
     ///
     /// # Errors

@@ -8,16 +8,25 @@ impl SelfTest {
     /// The report.
     #[must_use]
     pub fn report(&self) -> Report {
+        let gaps = self.gaps();
         let verdict = match self.identical.and(self.identical_counts).regressions {
-            0 => (Status::Good, "no false positives"),
+            0 if gaps.is_empty() => (Status::Good, "no false positives"),
+            0 => (Status::Inconclusive, "no false positives, but inconclusive"),
             _ => (Status::Bad, "false positives"),
         };
         let mut summary = self.origin.warnings(&[]);
-        if self.timed_out {
-            summary.push(Note::new(Status::Warning, "time ran out before all decisions were made"));
-        }
-        let failures = self.unsupported.iter().chain(&self.failures);
-        summary.extend(failures.map(|why| Note::new(Status::Warning, format!("not tested: {why}"))));
+        let unsupported = self.unsupported.iter().map(|why| format!("not tested: {why}"));
+        summary.extend(unsupported.chain(gaps.clone()).map(|why| Note::new(Status::Warning, why)));
+
+        let cells = vec![verdict.1.to_owned(), "the gate".to_owned()];
+        let test = Section::of_tests(
+            "Verdict",
+            &["verdict", "on"],
+            [Row { cells, status: verdict.0, details: gaps }],
+        );
+        let mut sections = self.sections();
+        sections.push(Section { is_collapsed: true, ..test });
+
         Report {
             title: "Self-test of the gate".to_owned(),
             verdict: Some(verdict),
@@ -27,7 +36,7 @@ impl SelfTest {
                 self.origin.machine.to_string(),
             ],
             summary,
-            sections: self.sections(),
+            sections,
             details: self.origin.details([("Blocks in a round", self.plan.blocks.to_string())]),
         }
     }

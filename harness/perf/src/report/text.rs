@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use owo_colors::{OwoColorize, Style};
-use regatta_scenario::{columns, printable};
+use regatta_text::{columns, name_text, printable};
 
 use super::{Report, Status};
 
@@ -29,11 +29,15 @@ impl Report {
         let mut out = String::new();
         // Writing to a string does not fail.
         let mut line = |indent: &str, text: &str, style: Style| {
-            let _ = writeln!(out, "{indent}{}", paint(text, style));
+            // Further lines are indented more, so that none can pass for a row or a verdict.
+            let text = text.replace('\n', &format!("\n{indent}    "));
+            let _ = writeln!(out, "{indent}{}", paint(&text, style));
         };
         for section in self.sections.iter().filter(|section| !section.is_collapsed) {
             line("", &section.title, Style::new().bold());
-            let rows = section.rows.iter().map(|row| &row.cells[..]);
+            let cells = section.rows.iter().map(|row| row.cells.iter().map(name_text).collect());
+            let cells: Vec<Vec<String>> = cells.collect();
+            let rows = cells.iter().map(Vec::as_slice);
             let columns = std::iter::once(&section.columns[..]);
             let lines = columns::align(columns.chain(rows), section.text_columns);
             let mut lines = lines.into_iter();
@@ -60,7 +64,19 @@ impl Report {
 
 #[cfg(test)]
 mod tests {
+    use super::super::{Row, Section};
     use super::*;
+
+    #[test]
+    fn a_line_end_in_a_name_or_a_note_starts_no_row() {
+        let row = Row {
+            details: vec!["why\npass  z".to_owned()],
+            ..Row::new(["bad", "x\npass\ty"].map(String::from))
+        };
+        let sections = vec![Section::of_tests("t", &["verdict", "name"], [row])];
+        let text = Report { sections, ..Report::default() }.text(false);
+        assert!(text.contains("  bad      x\\npass\\ty\n      why\n          pass  z\n"), "{text}");
+    }
 
     #[test]
     fn a_control_character_does_not_reach_the_terminal() {

@@ -5,11 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use regatta_scenario::document::Machine;
-use regatta_scenario::exit;
+use regatta_scenario::document::format::Upgrade;
+use regatta_text::{exit, units};
 use serde::{Deserialize, Serialize};
 
 use super::Decisions;
+use crate::error::Error;
 use crate::results::{self, Document, Origin};
+use crate::upgrade;
 
 /// How many decisions a self-test makes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, Args)]
@@ -23,8 +26,8 @@ pub struct Plan {
     /// Decisions for each slowdown.
     #[arg(long, value_name = "N", default_value_t = PER_SLOWDOWN, requires = "self_test")]
     pub per_slowdown: u64,
-    /// Start no decision after this time.
-    #[arg(long, value_name = "MINUTES", default_value_t = 44, requires = "self_test")]
+    /// Start no decision after this time: a number of minutes, or a duration such as `1h30m`.
+    #[arg(long, value_name = "TIME", default_value_t = 44, value_parser = minutes, requires = "self_test")]
     #[serde(skip)]
     pub minutes: u64,
     /// Blocks in a round.
@@ -67,7 +70,8 @@ pub struct SelfTest {
 }
 
 impl Document for SelfTest {
-    const SCHEMA: &'static str = "regatta.self-test/1";
+    const SCHEMA: &'static str = "regatta.self-test/2";
+    const UPGRADE: Upgrade = upgrade::self_test;
 }
 
 /// How the gate judges one metric.
@@ -109,39 +113,63 @@ pub struct AllSelfTests {
 }
 
 impl SelfTest {
-    /// The exit code of the command: a false positive is a failure; a self-test that is incomplete, or finds no slowdown that a
-    /// metric catches, is inconclusive.
+    /// The exit code of the command: a false positive is a failure; a self-test that is incomplete, has no verdict on
+    /// identical builds, or finds no slowdown that a metric catches, is inconclusive.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
-        let is_blind = |metric: &MetricSelfTest| !metric.slowdowns.is_empty() && metric.resolution.is_none();
         if self.identical.and(self.identical_counts).regressions > 0 {
             exit::EXPECTATION_FAILED
-        } else if self.timed_out || !self.failures.is_empty() || self.metrics.iter().any(is_blind) {
+        } else if !self.gaps().is_empty() {
             exit::INVALID
         } else {
             exit::PASS
         }
     }
 
+    /// Why this self-test does not show that the gate works; empty if it does.
+    pub(crate) fn gaps(&self) -> Vec<String> {
+        let mut gaps: Vec<String> = self.failures.iter().map(|why| format!("not tested: {why}")).collect();
+        if self.timed_out {
+            gaps.push("time ran out before all decisions were made".to_owned());
+        }
+        if self.identical.count == self.identical.inconclusive {
+            gaps.push("no decision on identical builds had a verdict".to_owned());
+        }
+        let blind =
+            self.metrics.iter().filter(|metric| !metric.slowdowns.is_empty() && metric.resolution.is_none());
+        gaps.extend(blind.map(|metric| format!("{}: no slowdown was caught 9 times in 10", metric.name)));
+        gaps
+    }
+
     /// Stores this result, with its decisions on identical builds added to those of earlier self-tests of the machine. A
     /// self-test with fewer decisions than by default says less than an earlier one, so it only adds these.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// The file cannot be written, or the earlier result cannot be read. It is unchanged.
     pub fn store(&self, results: &Path) -> io::Result<()> {
-        let earlier = Self::stored(results, &self.origin.machine);
-        let mut all = earlier.as_ref().map_or_else(AllSelfTests::default, |earlier| earlier.all);
+        let path = path(results, &self.origin.machine);
+        let earlier = results::read::<Self>(&path)?;
+        let all = earlier.as_ref().map(|earlier| earlier.all);
+        let mut all = all.or_else(|| upgrade::all_self_tests(&path)).unwrap_or_default();
         all.self_tests += 1;
         all.identical = all.identical.and(self.identical).and(self.identical_counts);
         let is_short = self.plan.identical < IDENTICAL || self.plan.per_slowdown < PER_SLOWDOWN;
         let latest = earlier.filter(|_| is_short).unwrap_or_else(|| self.clone());
-        results::write(&path(results, &self.origin.machine), &Self { all, ..latest })
+        results::write(&path, &Self { all, ..latest })
     }
 
-    /// The latest result on machines of this kind, if there is one that this version reads.
+    /// The latest result on machines of this kind, if there is one.
+    ///
+    /// # Errors
+    /// Its file cannot be read, is damaged, or holds a later version. The message names the file.
+    pub fn read(results: &Path, machine: &Machine) -> Result<Option<Self>, Error> {
+        results::read(&path(results, machine)).map_err(Error::of_document)
+    }
+
+    /// The same as [`read`](Self::read), but `None` if the result cannot be read.
     #[must_use]
     pub fn stored(results: &Path, machine: &Machine) -> Option<Self> {
-        results::read(&path(results, machine)).ok()?
+        Self::read(results, machine).ok()?
     }
 }
 
@@ -149,9 +177,20 @@ fn path(results: &Path, machine: &Machine) -> PathBuf {
     results.join("self-test").join(format!("{}.json", machine.id))
 }
 
+/// Reads `44` or `1h30m`. A part of a minute counts as a whole one.
+fn minutes(text: &str) -> Result<u64, String> {
+    text.parse().or_else(|_| Ok(units::duration(text)?.as_nanos().div_ceil(60_000_000_000) as u64))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_is_a_number_of_minutes_or_a_duration() {
+        assert_eq!(["44", "0", "2min", "1h30m", "90s"].map(minutes), [44, 0, 2, 90, 2].map(Ok));
+        assert!(minutes("2 parsecs").is_err() && minutes("-1").is_err());
+    }
 
     #[test]
     fn the_latest_result_is_kept_and_decisions_on_identical_builds_add_up() {

@@ -62,7 +62,7 @@ pub fn run(
     let (mut identical, mut identical_counts) = (Decisions::default(), Decisions::default());
     let (mut decisions, mut failures, mut timed_out) = (Vec::new(), Vec::new(), false);
     for (index, task) in tasks.iter().enumerate() {
-        if started.elapsed().as_secs() > plan.minutes * 60 {
+        if started.elapsed().as_secs() > plan.minutes.saturating_mul(60) {
             timed_out = true;
             break;
         }

@@ -1,11 +1,12 @@
 //! Builds a suite with Cargo.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::Target;
+use super::{Sharing, Target};
 use crate::error::Error;
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
@@ -15,12 +16,20 @@ pub(super) fn cargo(folder: &Path) -> Command {
     cargo
 }
 
+/// What Cargo has built.
+pub(super) struct Built {
+    /// The program of the suite.
+    pub(super) program: PathBuf,
+    /// The folders of the packages that it consists of.
+    pub(super) packages: BTreeSet<PathBuf>,
+}
+
 impl Target {
-    /// Builds the suite, and returns its program. Cargo itself shows its progress, and what does not compile.
+    /// Builds the suite. Cargo itself shows its progress, and what does not compile.
     ///
     /// # Errors
     /// It does not build.
-    pub(super) fn build(&self, profile: Option<&str>) -> Result<PathBuf, Error> {
+    pub(super) fn build(&self, profile: Option<&str>) -> Result<Built, Error> {
         let mut cargo = cargo(&self.package);
         let kind = if self.is_test { "test" } else { "bin" };
         let verb: &[&str] = if self.is_test { &["test", "--no-run"] } else { &["build"] };
@@ -30,11 +39,17 @@ impl Target {
         }
         // The folder is given since it may depend on where Cargo is started.
         cargo.arg("--target-dir").arg(&self.build_folder);
+        if self.sharing == Sharing::Gate {
+            // `--target-dir` does not override `build.build-dir`. That is a template, which has no way to write a brace.
+            let is_template = self.build_folder.to_string_lossy().contains(['{', '}']);
+            let within_tree = Path::new("{workspace-root}/target/gate/intermediate");
+            cargo.env("CARGO_BUILD_BUILD_DIR", if is_template { within_tree } else { &self.build_folder });
+        }
         cargo.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
         let output =
             cargo.output().map_err(|error| Error::Usage(format!("cannot start `cargo`: {error}")))?;
         let program = output.status.success().then(|| program(&output.stdout, &self.name, kind)).flatten();
-        program.ok_or_else(|| {
+        program.map(|program| Built { program, packages: packages(&output.stdout) }).ok_or_else(|| {
             let (name, package) = (&self.name, self.package.display());
             format!("the {kind} target `{name}` of {package} does not build").into()
         })
@@ -42,14 +57,22 @@ impl Target {
 }
 
 /// The program of a target, from Cargo's messages. Its place depends on profile, platform and configuration.
-fn program(messages: &[u8], name: &str, kind: &str) -> Option<PathBuf> {
-    let messages = messages.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
-    let mut programs = messages.filter_map(|message: Value| {
+fn program(output: &[u8], name: &str, kind: &str) -> Option<PathBuf> {
+    let mut programs = messages(output).filter_map(|message| {
         let target = &message["target"];
         let is_wanted = target["name"] == name && target["kind"] == serde_json::json!([kind]);
         message["executable"].as_str().filter(|_| is_wanted).map(PathBuf::from)
     });
     programs.next_back()
+}
+
+fn packages(output: &[u8]) -> BTreeSet<PathBuf> {
+    let folder = |message: Value| Path::new(message["manifest_path"].as_str()?).parent()?.canonicalize().ok();
+    messages(output).filter_map(folder).collect()
+}
+
+fn messages(output: &[u8]) -> impl DoubleEndedIterator<Item = Value> {
+    output.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok())
 }
 
 #[cfg(test)]

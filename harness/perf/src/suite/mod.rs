@@ -14,6 +14,7 @@ mod program;
 mod project;
 mod revision;
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use regatta_scenario::document::SuiteInfo;
 
 pub use program::{Program, Stop};
 pub use project::Choice;
-use project::Target;
+use project::{Sharing, Target};
 pub(crate) use revision::Base;
 
 use crate::error::Error;
@@ -35,14 +36,29 @@ pub struct Suite {
     pub program: Program,
     /// What it can run, and how it was built.
     pub info: Arc<SuiteInfo>,
-    /// The Cargo target that it was built from; `None` for this program.
-    target: Option<Target>,
+    /// Where its program comes from.
+    source: Source,
     /// The Cargo profile that it was built with.
     profile: String,
 }
 
+/// Where the program of a suite comes from.
+#[derive(Debug, Clone)]
+enum Source {
+    /// It was built from the working tree.
+    Target(Target),
+    /// It was built from this commit.
+    Commit(Target, String),
+    /// It is the running command `regatta`.
+    ThisProgram,
+    /// The caller has named it.
+    Given,
+}
+
 /// The Cargo profile for measurements.
 const PROFILE: &str = "release";
+/// The gate's folder for builds of the user's working tree.
+const HEAD: &str = "head";
 
 /// Builds the suite of the project around the current folder, and returns it as the command `regatta`, without arguments.
 /// `None` outside a project with a suite: there, this program is the suite.
@@ -51,7 +67,7 @@ const PROFILE: &str = "release";
 /// The project is not clear about its suite, the suite does not build, or it is none.
 pub fn of_project(choice: &Choice) -> Result<Option<Command>, Error> {
     let Some(target) = Target::find(choice)? else { return Ok(None) };
-    let program = target.build(choice.profile.as_deref())?;
+    let program = target.build(choice.profile.as_deref())?.program;
     let command = || program::command(&program, target.is_test);
     // The test of another kind would take the verb for the name of a test, run none, and pass.
     program::info(command())?;
@@ -64,14 +80,29 @@ impl Suite {
     /// # Errors
     /// The project is not clear about its suite, or the suite does not build.
     pub fn open(choice: &Choice, stop: Stop) -> Result<Self, Error> {
-        let profile = choice.profile.clone().unwrap_or_else(|| PROFILE.to_owned());
-        let target = Target::find(choice)?;
+        Self::of_target(Target::find(choice)?, choice.profile.as_deref().unwrap_or(PROFILE), stop)
+    }
+
+    /// Builds the suite as [`open`](Self::open) does, for a gate with a base. That does not trust a build in a folder that
+    /// other working trees may use, so this saves one.
+    ///
+    /// # Errors
+    /// The project is not clear about its suite, or the suite does not build.
+    pub fn open_for_base(choice: &Choice, stop: Stop) -> Result<Self, Error> {
+        let apart = |target: Target| {
+            if target.sharing == Sharing::Shared { target.in_gate_folder(HEAD) } else { target }
+        };
+        Self::of_target(Target::find(choice)?.map(apart), choice.profile.as_deref().unwrap_or(PROFILE), stop)
+    }
+
+    fn of_target(target: Option<Target>, profile: &str, stop: Stop) -> Result<Self, Error> {
         let program = match &target {
-            Some(target) => Program::copy(&target.build(Some(&profile))?, target.is_test, stop)?,
+            Some(target) => Program::copy(&target.build(Some(profile))?.program, target.is_test, stop)?,
             None => Program::copy(&std::env::current_exe()?, false, stop)?,
         };
         let info = Arc::new(program::info(program.command())?);
-        Ok(Self { program, info, target, profile })
+        let source = target.map_or(Source::ThisProgram, Source::Target);
+        Ok(Self { program, info, source, profile: profile.to_owned() })
     }
 
     /// The suite of a program that is the command `regatta`.
@@ -81,18 +112,81 @@ impl Suite {
     pub fn of_command(program: &Path) -> Result<Self, Error> {
         let program = Program::copy(program, false, Stop::default())?;
         let info = Arc::new(program::info(program.command())?);
-        Ok(Self { program, info, target: None, profile: PROFILE.to_owned() })
+        Ok(Self { program, info, source: Source::Given, profile: PROFILE.to_owned() })
     }
 
-    /// Builds the same target as it was at another revision.
-    pub(crate) fn at(&self, revision: &str) -> Result<Base, Error> {
-        let target = self.target.clone().map_or_else(Target::command, Ok)?;
-        target.at(revision, &self.profile, self.program.stop())
+    /// Builds the suite as it was at another revision. Scenarios are still read with the behaviours of this one.
+    ///
+    /// # Errors
+    /// There is no such revision, or it does not build.
+    pub fn at_revision(&self, revision: &str) -> Result<Self, Error> {
+        let target = self.target()?;
+        let Base { commit, program, .. } = target.at(revision, &self.profile, self.program.stop())?;
+
+        let mut info = SuiteInfo::clone(&self.info);
+        info.machine.optimised |= self.profile == PROFILE;
+        let source = Source::Commit(target, commit);
+        Ok(Self { program, info: Arc::new(info), source, profile: self.profile.clone() })
+    }
+
+    /// Builds the base of a gate. Returns it with this suite, which is built again if it may be from other sources.
+    pub(crate) fn with_base(
+        &self,
+        revision: &str,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<(Self, Base), Error> {
+        let target = self.target()?;
+        progress(&format!("building {revision}"));
+        let base = target.at(revision, &self.profile, self.program.stop())?;
+        if !self.may_be_stale(&target, &base) {
+            return Ok((self.clone(), base));
+        }
+
+        progress("building the working tree in a folder of its own");
+        let head =
+            Self::of_target(Some(target.in_gate_folder(HEAD)), &self.profile, self.program.stop().clone())?;
+        Ok((head, base))
+    }
+
+    /// Whether the program may have been built from other sources than those of the working tree.
+    fn may_be_stale(&self, target: &Target, base: &Base) -> bool {
+        let is_suspect = match target.sharing {
+            Sharing::Workspace => self.program.id() == base.program.id() && !base.changed.is_empty(),
+            Sharing::Shared => true,
+            Sharing::Gate => false,
+        };
+        match self.source {
+            Source::Target(_) => is_suspect,
+            Source::ThisProgram => is_suspect || !is_built_since(&target.build_folder, base),
+            Source::Commit(..) | Source::Given => false,
+        }
+    }
+
+    fn target(&self) -> Result<Target, Error> {
+        match &self.source {
+            Source::Target(target) | Source::Commit(target, _) => Ok(target.clone()),
+            Source::ThisProgram | Source::Given => Target::command(),
+        }
     }
 
     /// Where the figures of this suite come from.
     #[must_use]
     pub fn origin(&self) -> Origin {
-        Origin { program: self.program.id().to_owned(), machine: self.info.machine.clone(), ..Origin::now() }
+        let mut origin = Origin {
+            program: self.program.id().to_owned(),
+            machine: self.info.machine.clone(),
+            ..Origin::now()
+        };
+        if let Source::Commit(_, commit) = &self.source {
+            origin.revision = commit.chars().take(12).collect();
+        }
+        origin
     }
+}
+
+/// Whether the running program was built in `folder`, after the last change of a source that differs from the base.
+fn is_built_since(folder: &Path, base: &Base) -> bool {
+    let modified = |file: &Path| fs::metadata(file).and_then(|file| file.modified()).ok();
+    let (Ok(program), Ok(folder)) = (std::env::current_exe(), fs::canonicalize(folder)) else { return false };
+    program.starts_with(folder) && base.changed.iter().all(|file| modified(file) <= modified(&program))
 }

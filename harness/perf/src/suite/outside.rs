@@ -15,6 +15,8 @@ pub(super) fn resolve(root: &Path, tree: &Path, manifest: &Path) -> Result<(), E
     // Cargo itself reports a file that is no TOML.
     let Ok(mut table) = fs::read_to_string(&file)?.parse::<Table>() else { return Ok(()) };
     if in_table(&mut table, root, manifest.parent().unwrap_or(Path::new(""))) {
+        // It may be a link to a file of the user.
+        fs::remove_file(&file)?;
         fs::write(&file, table.to_string())?;
     }
     Ok(())
@@ -57,6 +59,21 @@ fn leads_out(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_that_a_manifest_links_to_is_not_changed() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let theirs = folder.path().join("theirs.toml");
+        let manifest = "dependencies.x.path = \"../x\"\n";
+        fs::write(&theirs, manifest).expect("written");
+        std::os::unix::fs::symlink(&theirs, folder.path().join("Cargo.toml")).expect("a link");
+
+        resolve(Path::new("/w/repo"), folder.path(), Path::new("Cargo.toml")).expect("resolved");
+        assert_eq!(fs::read_to_string(theirs).expect("there"), manifest);
+        assert!(
+            fs::read_to_string(folder.path().join("Cargo.toml")).expect("there").contains("/w/repo/../x")
+        );
+    }
 
     #[test]
     fn only_paths_that_leave_the_repository_become_absolute() {

@@ -1,5 +1,6 @@
 //! Finds the suite of a Cargo project: the test target that runs its scenarios.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::slice;
 
@@ -41,6 +42,24 @@ pub(super) struct Target {
     pub(super) workspace: PathBuf,
     /// Where Cargo builds it.
     pub(super) build_folder: PathBuf,
+    /// Who else builds there.
+    pub(super) sharing: Sharing,
+    /// Where the gate builds for this workspace, and for no other.
+    pub(super) gate_folder: PathBuf,
+}
+
+/// Who uses the folders of a build.
+///
+/// Cargo names a build after the package's path within its workspace, and judges it by the times of the sources. In a
+/// shared folder it therefore takes the build of one working tree for that of another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sharing {
+    /// They are in the workspace.
+    Workspace,
+    /// They are configured to be elsewhere, where other working trees may build too.
+    Shared,
+    /// They are the gate's, for one working tree.
+    Gate,
 }
 
 /// What `cargo metadata` says, as far as it matters here.
@@ -49,6 +68,8 @@ struct Metadata {
     packages: Vec<Package>,
     workspace_root: PathBuf,
     target_directory: PathBuf,
+    /// Where intermediate results are, if Cargo tells them apart.
+    build_directory: Option<PathBuf>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -96,6 +117,11 @@ impl Target {
         });
         let why = "--base builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
         command.ok_or_else(|| why.to_owned().into())
+    }
+
+    /// The same target, built in the gate's folder of this name.
+    pub(super) fn in_gate_folder(&self, name: &str) -> Self {
+        Self { build_folder: self.gate_folder.join(name), sharing: Sharing::Gate, ..self.clone() }
     }
 }
 
@@ -148,12 +174,24 @@ impl Metadata {
     }
 
     fn target(&self, package: &Package, name: &str, is_test: bool) -> Target {
+        let real = |path: &Path| fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        let is_inside = real(&self.target_directory).starts_with(real(&self.workspace_root));
+        let is_one_folder = self.build_directory.as_ref().is_none_or(|build| *build == self.target_directory);
+
+        let mut gate_folder = self.target_directory.join("gate");
+        if !is_inside {
+            let workspace = crc32fast::hash(self.workspace_root.as_os_str().as_encoded_bytes());
+            gate_folder.push(format!("{workspace:08x}"));
+        }
+
         Target {
             name: name.to_owned(),
             is_test,
             package: package.folder().to_owned(),
             workspace: self.workspace_root.clone(),
             build_folder: self.target_directory.clone(),
+            sharing: if is_inside && is_one_folder { Sharing::Workspace } else { Sharing::Shared },
+            gate_folder,
         }
     }
 }

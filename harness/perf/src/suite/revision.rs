@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use regatta_text::name_text;
+
 use super::{Program, Stop, Target, outside};
 use crate::error::Error;
 
@@ -14,6 +16,8 @@ pub(crate) struct Base {
     pub(crate) commit: String,
     /// Its program.
     pub(crate) program: Program,
+    /// The Rust sources and manifests that differ in the user's working tree.
+    pub(super) changed: Vec<PathBuf>,
 }
 
 impl Target {
@@ -23,8 +27,8 @@ impl Target {
         let commit = format!("{revision}^{{commit}}");
         let commit = git(&self.package, &["rev-parse", "--verify", "--end-of-options", &commit])?;
         let root = PathBuf::from(git(&self.package, &["rev-parse", "--show-toplevel"])?);
-        let gate = self.build_folder.join("gate");
-        fs::create_dir_all(&gate)?;
+        let gate = &self.gate_folder;
+        fs::create_dir_all(gate)?;
         let lock = File::create(gate.join("lock"))?;
         lock.lock()?;
         let tree = gate.join("tree");
@@ -44,31 +48,64 @@ impl Target {
         if !lock_file.exists() && now.exists() {
             fs::copy(now, lock_file)?;
         }
-        let base = Self { package, workspace, build_folder: gate.join("build"), ..self.clone() };
-        let program = base.build(Some(profile));
-        let program =
-            program.map_err(|error| Error::Usage(format!("revision {revision} ({commit}): {error}")))?;
-        Ok(Base { commit, program: Program::copy(&program, self.is_test, stop.clone())? })
+
+        // The command has not always been in the same package.
+        let package = if package.is_dir() || self.is_test { package } else { workspace.clone() };
+        let failed = |why: String| Error::Usage(format!("revision {revision} ({commit}): {why}"));
+        if !package.is_dir() {
+            return Err(failed(format!("it has no package in `{}`", name_text(&self.package))));
+        }
+        let base = Self { package, workspace, ..self.in_gate_folder("build") };
+        let built = base.build(Some(profile)).map_err(|error| failed(error.to_string()))?;
+
+        let changed = changed_sources(&root, &commit)?;
+        if let Some(package) = built.packages.iter().find(|package| {
+            package.starts_with(&root) && changed.iter().any(|file| file.starts_with(package))
+        }) {
+            return Err(failed(format!(
+                "it was built with the changed package `{}` of this working tree, so the change cannot be measured; \
+                 depend on that by a relative path within the repository",
+                name_text(package)
+            )));
+        }
+        let program = Program::copy(&built.program, self.is_test, stop.clone())?;
+        Ok(Base { commit, program, changed })
     }
 }
 
+/// The Rust sources and manifests in the working tree `root` that differ from `commit`.
+fn changed_sources(root: &Path, commit: &str) -> Result<Vec<PathBuf>, Error> {
+    let files =
+        git(root, &["diff", "--name-only", "-z", commit, "--", "*.rs", "*Cargo.toml", "*Cargo.lock"])?;
+    Ok(files.split('\0').filter(|file| !file.is_empty()).map(|file| root.join(file)).collect())
+}
+
 /// Makes `tree` a working tree of the repository `root` at `commit`. Files that do not differ keep their times.
+///
+/// The entry for `tree` in the list of working trees is all that changes in the repository.
 fn check_out(root: &Path, tree: &Path, commit: &str) -> Result<(), Error> {
-    let path = tree.to_string_lossy();
-    let is_tree = tree.join(".git").is_file() && git(tree, &["rev-parse", "HEAD"]).is_ok();
-    if is_tree {
+    let repository = |folder: &Path| {
+        let found = git(folder, &["rev-parse", "--git-common-dir"]).ok()?;
+        fs::canonicalize(folder.join(found)).ok()
+    };
+    // A build folder from a cache, or in a copy of the project, has the working tree of another clone.
+    let is_ours =
+        tree.join(".git").is_file() && repository(tree).is_some_and(|of| Some(of) == repository(root));
+
+    if is_ours {
         git(tree, &["checkout", "--quiet", "--force", "--detach", commit])?;
     } else {
-        // A build folder from a cache has the working tree of another clone.
         if tree.exists() {
             fs::remove_dir_all(tree)?;
         }
-        // Git may still list a working tree whose folder was deleted.
-        git(root, &["worktree", "prune"])?;
-        git(root, &["worktree", "add", "--quiet", "--force", "--detach", &path, commit])?;
+        // Git may still list this working tree; `--force` replaces that entry alone. `git worktree prune` would also drop
+        // those of the user whose folders are not mounted.
+        git(root, &["worktree", "add", "--quiet", "--force", "--detach", &tree.to_string_lossy(), commit])?;
     }
+
     git(tree, &["clean", "--quiet", "-ffdx"])?;
-    git(tree, &["submodule", "--quiet", "update", "--init", "--recursive", "--force"])?;
+    // `--init` would activate every submodule in the user's configuration.
+    git(tree, &["-c", "submodule.active=.", "submodule", "--quiet", "update", "--recursive", "--force"])?;
     Ok(())
 }
 
@@ -78,6 +115,9 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
     for variable in ["GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"] {
         git.env_remove(variable);
     }
+    // The user's hooks are meant for the user's checkouts.
+    git.args(["-c", "core.hooksPath=/dev/null"]);
+
     let output = git.current_dir(folder).args(arguments).output();
     let output = output.map_err(|error| Error::Usage(format!("cannot start `git`: {error}")))?;
     if output.status.success() {

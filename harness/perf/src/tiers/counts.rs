@@ -5,6 +5,7 @@
 
 use std::path::Path;
 
+use regatta_scenario::model::Level;
 use serde::{Deserialize, Serialize};
 
 use super::counters::{Counter, PerMessage, TwoLengths, parse};
@@ -63,11 +64,19 @@ pub struct Growth {
     pub head: f64,
 }
 
+/// Whether a gate can pass without valgrind and strace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tools {
+    Required,
+    Optional,
+}
+
 /// Counts the metrics of a scenario's paired gates for two builds.
 pub(crate) fn compare(
     base: &Program,
     head: &Suite,
     scenario: &Path,
+    tools: Tools,
     progress: &mut dyn FnMut(&str),
 ) -> Result<Counts, Error> {
     let (scenario, metrics) = paired_metrics(scenario, &head.info.vocabulary)?;
@@ -82,6 +91,12 @@ pub(crate) fn compare(
             Err(error @ Error::Trial(TrialError::Interrupted)) => return Err(error),
             // The tool works with the base, so the head is at fault.
             Err(error) if counter.count(base, &lengths).is_ok() => return Err(error),
+            Err(why)
+                if metric.level == Level::Block && (tools == Tools::Required || counter.check().is_ok()) =>
+            {
+                let notes = vec![format!("not counted: {why}")];
+                counts.metrics.push(CountResult { notes, ..judge(metric, [0.0; 2], [0.0; 2]) });
+            }
             Err(why) => counts.unsupported.push(format!("{}: {why}", metric.name)),
         }
     }
@@ -149,7 +164,6 @@ fn growth(base: &PerMessage, head: &PerMessage) -> Vec<Growth> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use regatta_scenario::model::Level;
 
     use super::*;
 

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use regatta_scenario::document::Machine;
 use regatta_scenario::model::GateRule;
 use regatta_scenario::{Scenario, World};
+use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use super::Verdict;
@@ -103,7 +104,8 @@ impl ExactResult {
             return Err("two runs of this build differ, so these values are not exact".to_owned().into());
         }
         self.values = values;
-        let accepted = results::read::<AcceptedValues>(&path(results, &self.scenario))?
+        let accepted = self
+            .accepted(results, cells)?
             .ok_or("no accepted values; `regatta gate --accept` accepts these".to_owned())?;
         self.differences = differences(&accepted.values, &self.values);
         if self.differences.is_empty() {
@@ -119,10 +121,34 @@ impl ExactResult {
         Ok(())
     }
 
+    /// The accepted values. Earlier releases named their file after the scenario's folder and name alone.
+    fn accepted(&mut self, results: &Path, cells: &[Scenario]) -> io::Result<Option<AcceptedValues>> {
+        if let Some(accepted) = results::read(&path(results, &self.scenario))? {
+            return Ok(Some(accepted));
+        }
+
+        let Some(short_name) = cells.first().map(Scenario::area_and_name) else { return Ok(None) };
+        // That may be the path of another scenario in the project, whose values these are.
+        if results.with_file_name(format!("{short_name}.toml")).exists() {
+            return Ok(None);
+        }
+        let path = path(results, &short_name);
+        let accepted = results::read(&path)?;
+        if accepted.is_some() {
+            self.notes.push(format!("compared with {}", name_text(&path)));
+        }
+        Ok(accepted)
+    }
+
+    /// Checks that the measured values would not replace a file of a later version.
+    pub(crate) fn check_acceptable(&self, results: &Path) -> io::Result<()> {
+        results::format_of::<AcceptedValues>().check_replaceable(&path(results, &self.scenario))
+    }
+
     /// Accepts the measured values, if there are any, and returns their file. `machine` says how the suite was built.
     ///
     /// # Errors
-    /// The file cannot be written.
+    /// The file cannot be written, or is of a later version. It is unchanged.
     pub fn accept(&mut self, results: &Path, machine: &Machine) -> io::Result<Option<PathBuf>> {
         if self.values.is_empty() {
             return Ok(None);
@@ -138,7 +164,7 @@ impl ExactResult {
             },
         )?;
         self.verdict = Verdict::Pass;
-        self.notes = vec![format!("accepted in {}", path.display())];
+        self.notes = vec![format!("accepted in {}", name_text(&path))];
         Ok(Some(path))
     }
 }

@@ -9,7 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use regatta_scenario::World;
-use regatta_scenario::document::{GO, Outcome, READY, ScenarioResult};
+use regatta_scenario::document::format::FormatError;
+use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
 use serde::Deserialize;
 
 use crate::error::TrialError;
@@ -145,10 +146,11 @@ impl Trial {
         struct Results {
             scenarios: Vec<ScenarioResult>,
         }
-        let why = match serde_json::from_str(&self.document) {
+        let why = match FORMAT.parse(&self.document) {
             Ok(Results { scenarios }) if !scenarios.is_empty() => return Ok(scenarios),
             Ok(_) => "no scenario was run".to_owned(),
-            Err(error) => error.to_string(),
+            Err(FormatError::Damaged { source, .. }) => source.to_string(),
+            Err(error) => return Err(TrialError::Document(error)),
         };
         let code = self.child.wait().map_or_else(
             |error| error.to_string(),
@@ -190,6 +192,24 @@ mod tests {
         assert_eq!(figures.get("latency.model"), None);
         let failed = figures_of(&run("fail")).expect_err("no figures");
         assert_eq!(failed.to_string(), "the scenario's outcome is `fail`: why");
+    }
+
+    #[test]
+    fn the_figures_of_an_earlier_build_get_todays_names_and_those_of_a_later_one_are_refused() {
+        let results = |schema: &str| {
+            let run =
+                r#"{"outcome":"pass","figures":{"l":{"times_sealed_udp":0.5,"ladder":[{"rate":7.0}]}}}"#;
+            let mut command = Command::new("echo");
+            command.arg(format!(r#"{{"schema":"{schema}","scenarios":[{run}]}}"#));
+            command.stdout(Stdio::piped()).stderr(Stdio::piped());
+            let mut trial = Trial::start(&mut command, &Stop::default()).expect("it starts");
+            assert!(!trial.wait(TRIAL_TIMEOUT).expect("it ends"));
+            trial.results()
+        };
+        let figures = &results("regatta.run/1").expect("results")[0].figures["l"];
+        assert_eq!((figures.normalized_rate, figures.steps[0].rate), (Some(0.5), 7.0));
+        let refused = results("regatta.run/99").expect_err("a later version").to_string();
+        assert!(refused.contains("`regatta.run/99`"), "{refused}");
     }
 
     #[test]

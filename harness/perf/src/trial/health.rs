@@ -1,9 +1,12 @@
-//! Whether the machine was quiet: processor time taken by the host, and datagrams that the kernel dropped.
+//! Whether the machine was quiet: processor time taken by the host or a quota, and datagrams that the kernel dropped.
 
 use std::fs;
+use std::path::Path;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
+
+use super::quota::Throttling;
 
 /// The share of stolen processor time above which figures are not trusted.
 const STEAL_MAX: f64 = 0.05;
@@ -14,7 +17,7 @@ const UDP_ERRORS_MAX: u64 = 1_000;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Health {
-    /// Share of the processor time that the host gave to other machines.
+    /// Share of the processor time that the host withheld: for other machines, or to enforce a CPU quota.
     pub steal: f64,
     /// Share of the processor time that any program used.
     pub busy: f64,
@@ -30,7 +33,10 @@ impl Health {
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if self.steal > STEAL_MAX {
-            problems.push(format!("the host took {:.1} % of the processor time", self.steal * 100.0));
+            let share = self.steal * 100.0;
+            problems.push(format!(
+                "the host took {share:.1} % of the processor time, for other machines or by a CPU quota"
+            ));
         }
         if self.udp_receive_errors > UDP_ERRORS_MAX {
             problems.push(format!("the kernel dropped {} datagrams", self.udp_receive_errors));
@@ -44,11 +50,17 @@ impl Health {
 pub(crate) struct HealthMonitor {
     started: Instant,
     counters: [u64; 4],
+    throttling: Throttling,
 }
 
 impl HealthMonitor {
     pub(crate) fn start() -> Self {
-        Self { started: Instant::now(), counters: counters() }
+        Self::of_process(Path::new("/proc/self"))
+    }
+
+    /// `process` is the folder of this program in `/proc`.
+    pub(super) fn of_process(process: &Path) -> Self {
+        Self { started: Instant::now(), counters: counters(), throttling: Throttling::start(process) }
     }
 
     /// The state of the machine since the start.
@@ -56,11 +68,14 @@ impl HealthMonitor {
         let now = counters();
         let since = |index: usize| now[index].saturating_sub(self.counters[index]);
         let share = |ticks: u64| ticks as f64 / since(0).max(1) as f64;
+        let seconds = self.started.elapsed().as_secs_f64();
+        let throttled = self.throttling.time().as_secs_f64() / seconds.max(f64::MIN_POSITIVE);
+
         Health {
-            steal: share(since(2)),
+            steal: (share(since(2)) + throttled).min(1.0),
             busy: 1.0 - share(since(1)),
             udp_receive_errors: since(3),
-            seconds: self.started.elapsed().as_secs_f64(),
+            seconds,
         }
     }
 }

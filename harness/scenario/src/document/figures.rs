@@ -12,7 +12,7 @@ use super::Percentiles;
 #[serde(default)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
 pub struct Figures {
-    /// The load's model: `closed`, `flood`, `search`, `open` or `curve`.
+    /// The load's model: `closed`, `flood`, `search`, `open`, `ramp` or `curve`.
     pub model: String,
     /// Whether the load has ended.
     pub done: bool,
@@ -87,7 +87,7 @@ impl Figures {
     #[must_use]
     pub fn is_latency(&self) -> bool {
         match self.model.as_str() {
-            "open" => true,
+            "open" | "ramp" => true,
             "closed" => self.in_flight <= 1,
             _ => false,
         }

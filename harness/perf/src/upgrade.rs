@@ -1,0 +1,200 @@
+//! Documents of earlier versions, in today's shape.
+//!
+//! Version 1 of each format has two shapes. The second, with a field `origin`, is that of version 2; this file converts the
+//! first. A figure that it did not record is 0. Fields that follow from others are left for the reader to ignore.
+
+use std::fs;
+use std::path::Path;
+
+use regatta_scenario::document::Figures;
+use regatta_scenario::document::format::Earlier;
+use serde_json::{Value, json};
+
+use crate::results::{MANIFEST, format_of};
+use crate::self_test::{AllSelfTests, Decisions, SelfTest};
+
+pub(crate) fn benchmark(benchmark: &mut Earlier<'_>) {
+    if is_first_shape(benchmark) {
+        origin(benchmark, "/revision");
+        benchmark.rename("/id", "/name");
+        benchmark.rename("/measured", "/loads");
+        benchmark.each("/loads", load);
+    }
+}
+
+pub(crate) fn gate(gate: &mut Earlier<'_>) {
+    if is_first_shape(gate) {
+        origin(gate, "/head");
+        gate.rename("/answer", "/verdict");
+        if gate.get("/base_commit") == "" {
+            gate.take("/base_commit");
+        }
+        if gate.get("/base") == "results/exact" {
+            gate.take("/base");
+        }
+
+        gate.each("/exact", exact);
+        gate.rename("/counts/counted", "/counts/metrics");
+        gate.each("/counts/metrics", |counted| {
+            verdict(counted);
+            counted.rename("/copy", "/base_difference");
+            counted.rename("/grew", "/growth");
+        });
+        gate.rename("/comparison", "/paired");
+        paired(gate);
+
+        gate.rename("/proof", "/self_test");
+        gate.rename("/collected/self_tests", "/self_test/all/self_tests");
+        decisions(gate, "/collected/count", "/self_test/all/identical");
+    }
+
+    if let Some(mut test) = gate.take("/self_test") {
+        // A program never puts a later self-test into an earlier gate; the reader refuses what is damaged.
+        let _ = format_of::<SelfTest>().upgrade(&mut test, None);
+        gate.set("/self_test", test);
+    }
+}
+
+pub(crate) fn self_test(test: &mut Earlier<'_>) {
+    if !is_first_shape(test) {
+        return;
+    }
+    test.set("/command", "");
+    origin(test, "/revision");
+    test.rename("/extent/equal", "/plan/identical");
+    test.rename("/extent/each", "/plan/per_slowdown");
+    test.rename("/extent/blocks", "/plan/blocks");
+    test.rename("/cut", "/timed_out");
+    decisions(test, "/equal", "/identical");
+    decisions(test, "/equal_counts", "/identical_counts");
+    test.each("/metrics", |metric| {
+        decisions(metric, "/equal", "/identical");
+        metric.rename("/levels", "/slowdowns");
+        metric.each("/slowdowns", |slowdown| decisions(slowdown, "/count", "/decisions"));
+    });
+
+    if let Some(all) = test.file().and_then(all_self_tests) {
+        test.set("/all", json!(all));
+    }
+}
+
+/// The decisions of all self-tests, which the first shape has in a file beside the latest one, with a line for each.
+pub(crate) fn all_self_tests(latest: &Path) -> Option<AllSelfTests> {
+    let mut all = AllSelfTests::default();
+    for line in lines(&latest.with_extension("jsonl")) {
+        all.self_tests += 1;
+        for of in [&line["equal"], &line["equal_counts"]] {
+            let [count, regressions, inconclusive] =
+                ["decisions", "alarms", "inconclusive"].map(|name| of[name].as_u64().unwrap_or(0));
+            all.identical = all.identical.and(Decisions { count, regressions, inconclusive });
+        }
+    }
+    (all.self_tests > 0).then_some(all)
+}
+
+fn is_first_shape(document: &Earlier<'_>) -> bool {
+    document.get("/origin").is_null() && !document.get("/machine").is_null()
+}
+
+fn origin(document: &mut Earlier<'_>, revision: &str) {
+    document.rename(revision, "/origin/revision");
+    for field in ["command", "unix_s", "machine"] {
+        document.rename(&format!("/{field}"), &format!("/origin/{field}"));
+    }
+}
+
+fn decisions(document: &mut Earlier<'_>, from: &str, to: &str) {
+    for (old, new) in [("decisions", "count"), ("alarms", "regressions"), ("inconclusive", "inconclusive")] {
+        document.rename(&format!("{from}/{old}"), &format!("{to}/{new}"));
+    }
+}
+
+fn load(load: &mut Earlier<'_>) {
+    let median = |figure: &str| load.get(&format!("/figures/{figure}/median")).as_f64().unwrap_or(0.0);
+    let mean_us = median("mean_us");
+    let model = load.get("/model").as_str().unwrap_or_default().to_owned();
+    let figures = Figures { model, in_flight: median("in_flight") as u64, ..Figures::default() };
+    load.set("/is_latency", figures.is_latency());
+
+    load.rename("/figures/times_sealed_udp", "/figures/normalized_rate");
+    load.rename("/figures/times_sealed_udp_margin", "/figures/normalized_rate_margin");
+    load.rename("/ladder", "/steps");
+    load.set("/distribution", json!([]));
+    if load.get("/times").is_object() {
+        load.rename("/times/curve", "/distribution");
+        load.set("/times/mean_us", mean_us);
+    }
+
+    load.rename("/moments", "/over_time");
+    load.each("/over_time", |moment| {
+        moment.set("/times", json!({ "mean_us": 0.0, "p90_us": 0.0, "p999_us": 0.0 }));
+        for field in ["count", "p50_us", "p99_us", "max_us"] {
+            moment.rename(&format!("/{field}"), &format!("/times/{field}"));
+        }
+    });
+}
+
+fn exact(result: &mut Earlier<'_>) {
+    let Some(standing) = result.take("/standing") else { return };
+    let detail = &standing["detail"];
+    let none = json!([]);
+    let (verdict, note, differences) = match standing["word"].as_str() {
+        Some("equal") => ("pass", None, &none),
+        Some("changed") => {
+            let compiler = detail["other_compiler"].as_str();
+            let note = compiler.map(|compiler| format!("the accepted values are from {compiler}"));
+            ("regression", note, &detail["differences"])
+        }
+        Some("never-accepted") => ("inconclusive", Some("no accepted values".to_owned()), &none),
+        Some("not-exact") => ("inconclusive", Some("two runs of this build differ".to_owned()), detail),
+        Some("failed") => ("inconclusive", detail.as_str().map(str::to_owned), &none),
+        _ => return,
+    };
+    result.set("/verdict", verdict);
+    result.set("/notes", Vec::from_iter(note));
+    result.set("/differences", differences.clone());
+}
+
+/// A verdict had its reasons in it.
+fn verdict(metric: &mut Earlier<'_>) {
+    metric.set("/notes", json!([]));
+    metric.rename("/verdict/why", "/notes");
+    metric.rename("/verdict/word", "/verdict");
+}
+
+fn paired(gate: &mut Earlier<'_>) {
+    // The values of each block were only in this file, in the folder of the run.
+    let manifest = gate.file().filter(|file| file.ends_with(MANIFEST));
+    let blocks = manifest.map(|file| lines(&file.with_file_name("blocks.jsonl"))).unwrap_or_default();
+
+    for (round, from, to) in
+        [(1, "/paired/evidence", "/paired/metrics"), (2, "/paired/second", "/paired/second_round")]
+    {
+        let blocks: Vec<&Value> =
+            blocks.iter().filter(|line| line["round"] == round).map(|line| &line["block"]).collect();
+        gate.rename(from, to);
+        gate.each(to, |metric| {
+            verdict(metric);
+            series(metric, &blocks);
+        });
+    }
+}
+
+/// Without blocks, the median of each arm stands for its series.
+fn series(metric: &mut Earlier<'_>, blocks: &[&Value]) {
+    let name = metric.get("/metric/name").as_str().unwrap_or_default().to_owned();
+    for (index, arm) in ["base", "copy", "head"].into_iter().enumerate() {
+        let values: Vec<f64> = if blocks.is_empty() {
+            metric.get("/medians")[index].as_f64().into_iter().collect()
+        } else {
+            blocks.iter().map(|block| block[arm][&name].as_f64().unwrap_or(0.0)).collect()
+        };
+        metric.set(&format!("/series/{arm}"), values);
+    }
+}
+
+/// The JSON values on the lines of a file that may be missing.
+fn lines(file: &Path) -> Vec<Value> {
+    let text = fs::read_to_string(file).unwrap_or_default();
+    text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+}

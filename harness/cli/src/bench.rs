@@ -7,7 +7,7 @@ use regatta_perf::bench::{Benchmark, Plan, measure, store};
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_scenario::document::{Machine, revision};
-use regatta_scenario::exit;
+use regatta_text::exit;
 
 use super::output::{Outputs, Progress, keep};
 
@@ -43,12 +43,7 @@ impl BenchArgs {
         let (baseline, stored) = (read(&self.baseline)?, read(&self.stored)?);
         if let Some(baseline) = &baseline {
             let machine = stored.as_ref().map_or_else(Machine::this, |run| run.origin.machine.clone());
-            if machine.id != baseline.origin.machine.id {
-                let other = &baseline.origin.machine;
-                let why =
-                    format!("`{}` is from another kind of machine ({other}, not {machine})", baseline.name);
-                return Err(why.into());
-            }
+            check_machine(baseline, &machine)?;
         }
         let compare = |benchmark: &mut Benchmark| {
             if let Some(baseline) = &baseline {
@@ -69,7 +64,11 @@ impl BenchArgs {
         compare(&mut measurement.benchmark);
         let folder = keep(terminal, || {
             let run = match &self.save {
-                Some(name) => RunFolder::named(&results, name)?,
+                Some(name) => {
+                    // Something else may have taken the name during the measurement.
+                    store::check_place(&results, name)?;
+                    RunFolder::named(&results, name)?
+                }
                 None => RunFolder::unique(&results, &revision())?,
             };
             store::write(&run, &mut measurement)?;
@@ -82,4 +81,13 @@ impl BenchArgs {
         }
         Ok(if benchmark.failures.is_empty() { exit::PASS } else { exit::INVALID })
     }
+}
+
+/// Checks that figures from `machine` can be compared with a stored run.
+pub(super) fn check_machine(baseline: &Benchmark, machine: &Machine) -> Result<(), Error> {
+    let other = &baseline.origin.machine;
+    if other.id == machine.id {
+        return Ok(());
+    }
+    Err(format!("`{}` is from another kind of machine ({other}, not {machine})", baseline.name).into())
 }

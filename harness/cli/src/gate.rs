@@ -1,11 +1,10 @@
 //! `regatta gate`: whether this build may replace another one.
 
-use std::path::PathBuf;
-
 use clap::Args;
 use regatta_harness::cli::Terminal;
-use regatta_perf::gate::{self, Tier};
-use regatta_perf::results::{self, RunFolder, write_text};
+use regatta_perf::gate::{self, GateResult, Tier};
+use regatta_perf::results::{self, RunFolder};
+use regatta_perf::self_test::SelfTest;
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_perf::{Error, self_test};
 
@@ -31,59 +30,74 @@ pub(super) struct GateArgs {
     self_test_plan: self_test::Plan,
     #[command(flatten)]
     outputs: Outputs,
-    /// Write the verdicts as JUnit tests.
-    #[arg(long, value_name = "FILE", conflicts_with = "self_test", help_heading = "Reports")]
-    junit: Option<PathBuf>,
 }
 
 impl GateArgs {
     pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
         self.outputs.check()?;
-        self.junit.as_deref().map_or(Ok(()), results::check_writable)?;
-        let suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
-        let needs_speed = self.self_test || self.plan.runs(Tier::Counts) || self.plan.runs(Tier::Paired);
-        if needs_speed && !suite.info.machine.optimised {
+        let compares_builds = self.plan.runs(Tier::Counts) || self.plan.runs(Tier::Paired);
+        let open =
+            if compares_builds && self.plan.base.is_some() { Suite::open_for_base } else { Suite::open };
+        let suite = open(choice, Stop::new(terminal.interruption()))?;
+        if (self.self_test || compares_builds) && !suite.info.machine.optimised {
             let why =
                 "the figures of a build without optimisation mean nothing; use --release, or --tiers exact";
             return Err(why.to_owned().into());
         }
-        if self.self_test { self.test_itself(&suite, terminal) } else { self.compare(&suite, terminal) }
-    }
+        if self.self_test {
+            return self.test_itself(&suite, terminal);
+        }
 
-    fn compare(&self, suite: &Suite, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
-        let results = results::folder();
-        let mut gate = {
-            let mut progress = Progress::new(terminal);
-            gate::run(suite, &results, &self.plan, &mut |text| progress.show(text))?
-        };
+        let mut gate = measure(&suite, &self.plan, terminal)?;
         if self.accept {
-            gate.accept(&results)?;
+            gate.accept(&results::folder())?;
         }
-        let report = gate.report();
-        if let Some(path) = &self.junit {
-            write_text(path, &report.junit())?;
-        }
-        let store = || {
-            let run = RunFolder::unique(&results, &format!("gate-{}", gate.origin.revision))?;
-            gate.store(run.path())?;
-            Ok(run.finish()?)
-        };
-        let folder = if results.is_dir() { keep(terminal, store) } else { None };
-        self.outputs.write(&gate, &report, folder.as_deref(), terminal)?;
-        Ok(gate.verdict.exit_code())
+        report(&gate, &self.outputs, terminal)
     }
 
     fn test_itself(&self, suite: &Suite, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+        let results = results::folder();
+        // The result is added to the stored one, and takes most of an hour.
+        SelfTest::read(&results, &suite.info.machine)?;
+
         let test = {
             let mut progress = Progress::new(terminal);
             let mut show = |text: &str| progress.show(text);
             self_test::run(suite, &self.plan.method, &self.self_test_plan, &mut show)?
         };
         self.outputs.write(&test, &test.report(), None, terminal)?;
-        let results = results::folder();
         if results.is_dir() {
             keep(terminal, || Ok(test.store(&results)?));
         }
         Ok(test.exit_code())
     }
+}
+
+/// Runs the tiers of a gate, and shows their progress.
+pub(super) fn measure(
+    suite: &Suite,
+    plan: &gate::Plan,
+    terminal: &mut Terminal<'_>,
+) -> Result<GateResult, Error> {
+    let results = results::folder();
+    if let Err(error) = SelfTest::read(&results, &suite.info.machine) {
+        writeln!(terminal.err, "warning: the report leaves out the self-test: {error}");
+    }
+
+    let mut progress = Progress::new(terminal);
+    gate::run(suite, &results, plan, &mut |text| progress.show(text))
+}
+
+/// Stores and shows the result of a gate, and returns its exit code.
+pub(super) fn report(gate: &GateResult, outputs: &Outputs, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+    let results = results::folder();
+    let store = || {
+        let run = RunFolder::unique(&results, &format!("gate-{}", gate.origin.revision))?;
+        gate.store(run.path())?;
+        Ok(run.finish()?)
+    };
+    let folder = if results.is_dir() { keep(terminal, store) } else { None };
+
+    outputs.write(gate, &gate.report(), folder.as_deref(), terminal)?;
+    Ok(gate.verdict.exit_code())
 }

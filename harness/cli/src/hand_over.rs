@@ -6,6 +6,7 @@ use std::process::Command;
 
 use regatta_perf::Error;
 use regatta_perf::suite::Choice;
+use regatta_text::shell::quoted;
 
 /// The options of [`Choice`], which the suite does not have.
 const OPTIONS: [&str; 2] = ["--suite", "--profile"];
@@ -13,7 +14,7 @@ const OPTIONS: [&str; 2] = ["--suite", "--profile"];
 /// Replaces this process by the suite, with the same arguments. Returns only if that fails.
 pub(super) fn to(mut suite: Command, choice: &Choice, arguments: &[OsString]) -> Error {
     // Messages that say how to run something again name this command.
-    let named = choice.suite.iter().map(|suite| format!(" --suite {suite}"));
+    let named = choice.suite.iter().map(|suite| format!(" --suite {}", quoted(suite)));
     suite.env("REGATTA_COMMAND", format!("regatta{}", named.collect::<String>()));
     suite.args(without_options(arguments)).exec().into()
 }

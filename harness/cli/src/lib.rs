@@ -2,11 +2,13 @@
 //!
 //! `run`, `check`, `replay` and `shrink` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
-//! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`].
+//! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
+//! command lines of earlier releases working.
 
 mod acl;
 mod bench;
 mod ca;
+mod compat;
 mod gate;
 mod hand_over;
 mod output;
@@ -18,6 +20,8 @@ use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
 use regatta_perf::suite::{self, Choice};
+
+use compat::{CommandLine, OldVerb};
 
 /// Test and measure clusters with scenario files, look into running ones, and manage their certificates.
 #[derive(Debug, Parser)]
@@ -52,13 +56,23 @@ enum Verb {
 
 /// Runs the command line `arguments`, whose first is the name of the program, and returns the exit code.
 pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
-    let arguments: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-    let all = arguments.clone();
-    regatta_harness::cli::main(all, &Behaviours::default(), "regatta", |cli: &Cli, terminal| {
+    let line = CommandLine::new(arguments.into_iter().map(Into::into).collect());
+    let arguments = &line.arguments;
+    let behaviours = Behaviours::default();
+    if line.has_old_verb() {
+        return regatta_harness::cli::main(arguments, &behaviours, "regatta", |verb: &OldVerb, terminal| {
+            verb.run(terminal).unwrap_or_else(|error| output::fail(&error, terminal))
+        });
+    }
+
+    regatta_harness::cli::main(arguments, &behaviours, "regatta", |cli: &Cli, terminal| {
+        if let Some(warning) = line.warning {
+            writeln!(terminal.err, "warning: {warning}");
+        }
         let result = match &cli.verb {
             Verb::Suite(verb) => match suite::of_project(&cli.choice) {
                 Ok(None) => return verb.run(terminal),
-                Ok(Some(suite)) => Err(hand_over::to(suite, &cli.choice, &arguments)),
+                Ok(Some(suite)) => Err(hand_over::to(suite, &cli.choice, arguments)),
                 Err(error) => Err(error),
             },
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),

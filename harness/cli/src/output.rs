@@ -8,6 +8,7 @@ use regatta_harness::cli::{Output, Terminal};
 use regatta_perf::Error;
 use regatta_perf::report::{PAGE, Report};
 use regatta_perf::results::{check_writable, write_text};
+use regatta_text::name_text;
 
 /// Files that a report is written to.
 #[derive(Debug, Args)]
@@ -22,13 +23,19 @@ pub(super) struct Outputs {
     /// Write the report as one HTML page.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Write the results as JUnit tests.
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
 }
 
 impl Outputs {
     /// Checks that the requested files can be written.
     pub(super) fn check(&self) -> Result<(), Error> {
         let json = self.json.iter().filter(|path| *path != Path::new("-"));
-        json.chain(&self.markdown).chain(&self.html).try_for_each(|path| check_writable(path))
+        json.chain(&self.markdown)
+            .chain(&self.html)
+            .chain(&self.junit)
+            .try_for_each(|path| check_writable(path))
     }
 
     /// Shows the report on the terminal and writes the requested files. `folder` is that of the run, if it has one.
@@ -56,10 +63,13 @@ impl Outputs {
         if let Some(path) = &self.html {
             write_text(path, &report.html())?;
         }
+        if let Some(path) = &self.junit {
+            write_text(path, &report.junit())?;
+        }
         let text = report.text(out.colour);
         out.write_raw(&text);
         if let Some(folder) = folder {
-            writeln!(out, "{}", folder.join(PAGE).display());
+            writeln!(out, "{}", name_text(folder.join(PAGE)));
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The command in a user's project, whose suite is a test target. The suite here is a small program that answers as one does.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -141,9 +142,29 @@ impl Project {
         self.git(&["commit", "--quiet", "--allow-empty", "--message", "x"]);
     }
 
+    /// A project whose last commit raised the work from 100 to 130.
+    fn with_regression() -> Self {
+        let project = Self::new();
+        project.commit();
+        project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 80;\n");
+        project.commit();
+        project
+    }
+
+    fn script(&self, name: &str, text: &str) {
+        self.write(name, &format!("#!/bin/sh\n{text}\n"));
+        fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o755)).expect("it may be run");
+    }
+
+    /// A gate against the commit before the last, with one block: enough to see which programs it compares.
+    fn short_gate(&self) -> Command {
+        self.regatta(&["gate", "--base", "HEAD~1", "--blocks", "1", "--json", "-"])
+    }
+
     fn regatta(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_regatta"));
         command.args(arguments).current_dir(self.path("repo/service")).env_remove("CARGO_TARGET_DIR");
+        command.env_remove("CARGO_BUILD_BUILD_DIR");
         command
     }
 }
@@ -154,6 +175,23 @@ fn text(output: &Output) -> String {
 
 fn document(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", text(output)))
+}
+
+/// The work of the base and of the head, as a gate has measured it.
+fn compared(gate: &mut Command) -> [f64; 2] {
+    let output = gate.output().expect("it runs");
+    let series = &document(&output)["paired"]["metrics"][0]["series"];
+    ["base", "head"].map(|arm| series[arm][0].as_f64().expect("a figure"))
+}
+
+fn ends(command: &mut Command, code: i32, part: &str) {
+    let output = command.output().expect("it runs");
+    assert!(
+        output.status.code() == Some(code) && text(&output).contains(part),
+        "{}: {}",
+        output.status,
+        text(&output)
+    );
 }
 
 #[test]
@@ -203,6 +241,115 @@ fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
         assert_eq!(metric["series"]["head"][0].as_f64(), Some(130.0), "{metric}");
     }
     project.git(&["diff", "--cached", "--quiet"]);
+}
+
+#[test]
+fn a_gate_leaves_the_other_working_trees_the_hooks_and_the_configuration_alone() {
+    let project = Project::new();
+    project.git(&["remote", "add", "origin", &project.path("repo").to_string_lossy()]);
+    project.git(&["-C", "../outside", "init", "--quiet"]);
+    project.git(&["-C", "../outside", "add", "--all"]);
+    project.git(&["-C", "../outside", "commit", "--quiet", "--message", "x"]);
+    project.git(&["-c", "protocol.file.allow=always", "submodule", "--quiet", "add", "../outside", "module"]);
+    project.commit();
+    project.commit();
+    project.git(&["submodule", "--quiet", "deinit", "--force", "module"]);
+    project.git(&["worktree", "add", "--quiet", "--detach", "../mounted"]);
+    fs::rename(project.path("mounted"), project.path("unmounted")).expect("renamed");
+    project.script("repo/.git/hooks/post-checkout", &format!("touch '{}'", project.path("hooked").display()));
+    let configuration = || fs::read_to_string(project.path("repo/.git/config")).expect("readable");
+    let before = configuration();
+
+    // The second time, Git still lists the gate's working tree, whose folder is gone.
+    for _ in 0..2 {
+        let mut gate = project.short_gate();
+        assert_eq!(compared(gate.env("GIT_ALLOW_PROTOCOL", "file")), [100.0, 100.0]);
+        let tree = project.path("repo/service/target/gate/tree");
+        assert!(tree.join("module/Cargo.toml").is_file(), "the base has its submodules");
+        fs::remove_dir_all(tree).expect("removed");
+    }
+
+    fs::rename(project.path("unmounted"), project.path("mounted")).expect("renamed");
+    project.git(&["-C", "../mounted", "diff", "--quiet"]);
+    assert!(!project.path("hooked").exists());
+    assert_eq!(configuration(), before);
+}
+
+#[test]
+fn a_shared_folder_for_intermediate_results_mixes_up_no_builds() {
+    let project = Project::with_regression();
+    let shared = project.path("shared");
+    // If the base were built there, Cargo would take it for the head the next time.
+    for _ in 0..2 {
+        assert_eq!(compared(project.short_gate().env("CARGO_BUILD_BUILD_DIR", &shared)), [100.0, 130.0]);
+    }
+    ends(project.regatta(&["bench", "--rounds=1"]).env("CARGO_BUILD_BUILD_DIR", &shared), 0, " 130");
+}
+
+#[test]
+fn the_build_of_another_working_tree_is_not_taken_for_the_head() {
+    let project = Project::with_regression();
+    project.git(&["worktree", "add", "--quiet", "--detach", "../other", "HEAD~1"]);
+    for target in [project.path("shared"), project.path("repo/service/target")] {
+        let mut other = project.regatta(&["bench", "--rounds=1"]);
+        ends(other.current_dir(project.path("other/service")).env("CARGO_TARGET_DIR", &target), 0, " 100");
+        assert_eq!(
+            compared(project.short_gate().env("CARGO_TARGET_DIR", &target)),
+            [100.0, 130.0],
+            "{target:?}"
+        );
+    }
+}
+
+#[test]
+fn a_base_that_uses_a_changed_package_of_the_working_tree_is_refused() {
+    let project = Project::new();
+    let inside = project.path("repo/inside");
+    project.write("repo/service/Cargo.toml", &MANIFEST.replace("../inside", &inside.to_string_lossy()));
+    project.commit();
+    project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 80;\n");
+    project.commit();
+    ends(&mut project.short_gate(), 64, "repo/inside` of this working tree");
+}
+
+#[test]
+fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
+    let project = Project::with_regression();
+    let counted = GATE.replace("duration = \"1s\"", "messages = 10").replace("cpu_us", "instructions");
+    let counts = |text: &str| project.write("repo/service/scenarios/load/counts.toml", text);
+    project.script("tools/valgrind", "exit 127");
+    let path = format!("{}:{}", project.path("tools").display(), std::env::var("PATH").expect("a path"));
+    let gate = || {
+        let mut gate = project.regatta(&["gate", "--base", "HEAD~1", "--tiers", "counts"]);
+        gate.env("PATH", &path);
+        gate
+    };
+
+    counts(&counted);
+    ends(&mut gate(), 2, "not counted: `valgrind` is not installed");
+    // The last table of the file is its gate.
+    counts(&format!("{counted}level = \"warn\"\n"));
+    ends(&mut gate(), 2, "no metric was compared with the base");
+
+    for without_base in
+        [&["gate", "--tiers", "exact,paired"], &["gate", "--paired", "scenarios/load/gate.toml"]]
+    {
+        ends(&mut project.regatta(without_base), 64, "name the other one with --base REV");
+    }
+}
+
+#[test]
+fn the_verb_compare_builds_both_revisions_and_not_the_working_tree() {
+    let project = Project::with_regression();
+    project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 999;\n");
+    let compare = |a, b| compared(&mut project.regatta(&["compare", a, b, "--blocks", "1", "--json", "-"]));
+    assert_eq!(compare("HEAD~1", "HEAD"), [100.0, 130.0]);
+    assert_eq!(compare("HEAD", "HEAD~1"), [130.0, 100.0]);
+    ends(
+        &mut project.regatta(&["compare", "HEAD", "nothing"]),
+        64,
+        "`nothing` is neither a stored run nor a revision",
+    );
 }
 
 #[test]

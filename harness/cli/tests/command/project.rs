@@ -329,7 +329,7 @@ fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
     ends(&mut gate(), 2, "not counted: `valgrind` is not installed");
     // The last table of the file is its gate.
     counts(&format!("{counted}level = \"warn\"\n"));
-    ends(&mut gate(), 2, "no metric was compared with the base");
+    ends(&mut gate(), 2, "no metric has a verdict on the base");
 
     for without_base in
         [&["gate", "--tiers", "exact,paired"], &["gate", "--paired", "scenarios/load/gate.toml"]]

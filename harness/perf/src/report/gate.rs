@@ -83,7 +83,7 @@ impl GateResult {
             ));
         }
         if self.is_base_unjudged() {
-            warnings.push(Note::new(Status::Inconclusive, "no metric was compared with the base"));
+            warnings.push(Note::new(Status::Inconclusive, "no metric has a verdict on the base"));
         }
         warnings
     }

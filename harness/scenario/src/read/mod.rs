@@ -51,4 +51,8 @@ pub use limits::{CELLS_MAX, FILE_BYTES_MAX};
 pub use text::{Loaded, check, load, load_fault, load_stored, load_str, read_text};
 
 #[cfg(test)]
+mod finding_tests;
+#[cfg(test)]
+mod size_tests;
+#[cfg(test)]
 mod tests;

@@ -77,7 +77,8 @@ fn the_reference_names_every_key_word_behaviour_and_field() {
     let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));
     let mut words: BTreeSet<String> = fields.chain(scenario::behaviours()).map(str::to_owned).collect();
     keys_and_words(&scenario::schema(), &mut words);
-    let code = text.split('`').skip(1).step_by(2);
+    // Line by line, so that a backquote inside of code does not turn the rest of the page around.
+    let code = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
     let named: BTreeSet<&str> =
         code.flat_map(|code| code.split(|c: char| !c.is_alphanumeric() && c != '_' && c != '-')).collect();
     let missing: Vec<_> = words.iter().filter(|word| !named.contains(word.as_str())).collect();

@@ -70,6 +70,7 @@
 //!     call = { from = "n1", to = "svc/echo" }
 //!
 //!     [[expect]]
+//!     id      = "answered-once"
 //!     history = "one-reply"
 //! "#;
 //!

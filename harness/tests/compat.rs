@@ -43,9 +43,11 @@ id   = "ask"
 call = { from = "n1", to = "relay@n1" }
 
 [[expect]]
+id      = "the-call-is-answered"
 finally = "steps.ask.outcome == 'ok' && received.echo.messages == 1"
 
 [[expect]]
+id      = "by-the-echo"
 history = "the-echo-replied"
 "#;
 

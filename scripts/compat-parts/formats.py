@@ -1,0 +1,57 @@
+"""no field of a stored format is gone, and the stored fixtures open"""
+
+import json
+
+from trees import ROOT, Result, run, tail
+
+# The tests that open the fixtures of each release, and those that compare docs/schema with the code.
+TESTS = "test(/^stored::/) | test(/schema/) | (package(regatta) & test(/release/))"
+
+
+def check(release, _quick):
+    schemas = [] if release.settings.get("migrated") else sorted(release.tree.glob("docs/schema/*.json"))
+    count = 0
+    broken = []
+    for schema in schemas:
+        name = schema.relative_to(release.tree)
+        released = fields(schema)
+        count += len(released)
+        broken += [f"{name}: {field} is gone" for field in sorted(released - fields(ROOT / name))]
+
+    if run("cargo", "nextest", "--version", check=False).returncode != 0:
+        run("cargo", "install", "--locked", "cargo-nextest")
+    tests = run(*"cargo nextest run --locked --workspace --tests --no-fail-fast -E".split(), TESTS, check=False)
+    if tests.returncode != 0:
+        broken.append(f"the tests `{TESTS}` fail:\n{tail(tests.stderr)}")
+
+    compared = f"{count:,} fields of {len(schemas)} schemas, and " if schemas else ""
+    return Result(f"{compared}the tests of the fixtures", broken)
+
+
+def fields(file):
+    """The path of each field that a JSON Schema describes, and of each fixed value: `.runs[].outcome = "pass"`."""
+    root = json.loads(file.read_text()) if file.exists() else {}
+
+    def below(schema, path, references):
+        if not isinstance(schema, dict):
+            return
+        reference = schema.get("$ref")
+        if reference and reference not in references:
+            target = root
+            for key in reference.split("/")[1:]:
+                target = target[key]
+            yield from below(target, path, references | {reference})
+
+        # The version of a format may change.
+        if path != ".schema":
+            values = [schema["const"]] if "const" in schema else schema.get("enum", [])
+            yield from (f"{path} = {json.dumps(value)}" for value in values)
+        for name, member in schema.get("properties", {}).items():
+            yield f"{path}.{name}"
+            yield from below(member, f"{path}.{name}", references)
+        for member in [schema.get("items"), schema.get("additionalProperties"), *schema.get("prefixItems", [])]:
+            yield from below(member, f"{path}[]", references)
+        for member in [*schema.get("oneOf", []), *schema.get("anyOf", []), *schema.get("allOf", [])]:
+            yield from below(member, path, references)
+
+    return set(below(root, "", frozenset()))

@@ -109,6 +109,11 @@ impl Recorder {
         (events, dropped)
     }
 
+    /// The recorded events that `is_wanted` selects, in the order in which they were added.
+    pub(crate) fn select(&self, is_wanted: impl Fn(&Event) -> bool) -> Vec<Event> {
+        self.kept.lock().events.iter().filter(|event| is_wanted(event)).cloned().collect()
+    }
+
     /// Removes and returns the recorded events.
     pub(crate) fn take(&self) -> Vec<Event> {
         self.kept.lock().events.drain(..).collect()

@@ -31,8 +31,10 @@ pub(crate) struct Artifacts {
     pub(crate) steps: Vec<Duration>,
     /// When each nemesis started, by index.
     pub(crate) nemeses: BTreeMap<usize, Duration>,
-    /// The last datagrams, ordered by time.
+    /// The last datagrams, and the older ones that are needed to decrypt them, ordered by time.
     pub(crate) captured: Vec<Captured>,
+    /// How many older datagrams were dropped.
+    pub(crate) datagrams_forgotten: u64,
     /// The secrets of connections.
     pub(crate) keys: Vec<String>,
     /// Each node's log.
@@ -49,11 +51,19 @@ impl Artifacts {
         step_at(&self.steps, at)
     }
 
-    /// Collects everything but keys and logs, while the nodes still run.
+    /// Adds the datagrams of nodes that were paused, and could hand them over only when they were stopped.
+    pub(super) async fn add_late_datagrams(&mut self, session: &Session) {
+        let (late, _) = session.cluster.captured().await;
+        let ended_ns = self.ended.as_nanos();
+        self.captured.extend(late.into_iter().filter(|datagram| u128::from(datagram.at_ns) < ended_ns));
+        self.captured.sort_by_key(|datagram| datagram.at_ns);
+    }
+
+    /// Collects everything but keys and logs. Nodes that have ended show no global names.
     pub(super) async fn collect(session: &Session) -> Self {
         let Session { cluster, faults, points, shared, .. } = session;
         let ended = points.now();
-        let (captured, _) = cluster.captured().await;
+        let (captured, datagrams_forgotten) = cluster.captured().await;
         let counts = cluster.counts();
         let (events, forgotten) = shared.recorder.events();
         let with_counts = |(key, record)| (key, record, counts.get(&key).copied().unwrap_or_default());
@@ -68,6 +78,7 @@ impl Artifacts {
             steps: session.results.lock().step_starts.clone(),
             nemeses: faults.nemeses.lock().clone(),
             captured,
+            datagrams_forgotten,
             registries: names.collect(),
             ended,
             ..Self::default()

@@ -76,12 +76,14 @@ impl LastFrame {
     }
 
     fn send(&mut self, session: &Session, out: &File) {
-        write(out, &Update::Frame(self.frame.clone()));
-        if session.world == World::Sim {
-            // At the end of the input, it goes on without waiting.
-            let _ = io::stdin().read_line(&mut String::new());
-            self.resumed = Some(Instant::now());
-        }
+        session.cluster.context().pulse.rest(|| {
+            write(out, &Update::Frame(self.frame.clone()));
+            if session.world == World::Sim {
+                // At the end of the input, it goes on without waiting.
+                let _ = io::stdin().read_line(&mut String::new());
+                self.resumed = Some(Instant::now());
+            }
+        });
     }
 }
 

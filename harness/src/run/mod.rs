@@ -2,7 +2,7 @@
 //!
 //! A run has three parts, which share a `Session`: the `ScenarioRunner` does the steps and runs the loads,
 //! the `FaultInjector` starts and ends faults, and the `Monitor` observes the cluster and judges
-//! expectations. The result is a [`RunReport`].
+//! expectations. The result is a [`RunReport`]. The calling thread watches the run, and gives it up if it stands still.
 
 mod artifacts;
 mod attach;
@@ -26,6 +26,9 @@ mod runner;
 mod session;
 mod single;
 mod snapshot;
+mod standstill;
+#[cfg(test)]
+mod standstill_tests;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -33,6 +36,7 @@ mod timeline;
 mod traffic;
 mod turns;
 mod waits;
+mod watchdog;
 
 pub(crate) use artifacts::Artifacts;
 pub(crate) use faults::FaultOrigin;
@@ -42,3 +46,4 @@ pub use prompt::{END, find_step};
 pub use report::RunReport;
 pub(crate) use report::{COMMAND, FAILED};
 pub use single::run;
+pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};

@@ -3,12 +3,22 @@
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::watch;
 
 use crate::behaviour::Behaviours;
 
 /// The choices of a run.
+///
+/// Later releases may add fields. Name those that you need, and take the others from the default:
+///
+/// ```
+/// use regatta_harness::run::RunOptions;
+///
+/// let options = RunOptions { seed: 7, ..RunOptions::default() };
+/// assert!(!options.explain);
+/// ```
 #[derive(Debug, Clone, Default)]
 pub struct RunOptions {
     /// The seed of all random choices.
@@ -29,6 +39,9 @@ pub struct RunOptions {
     pub planted: Option<regatta::planted::Bug>,
     /// How many times longer the time limits are in real time. Default: once.
     pub time_factor: Option<NonZeroU32>,
+    /// How much real time the run may spend without progress: in `sim` at one moment of virtual time, and in any world in
+    /// its checkers. Default: the scenario's `timeout`, and at least 5 s.
+    pub standstill_max: Option<Duration>,
     /// Where the run stops for commands. It has no timeout then.
     pub breakpoint: Option<Breakpoint>,
     /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard

@@ -20,16 +20,17 @@ use super::monitor::Monitor;
 use super::prompt::Prompt;
 use super::report::{FAILED, RunReport};
 use super::session::{Session, finding};
-use super::timeline::timeline;
+use super::standstill::blame;
+use super::timeline::{self, timeline};
 use crate::history::EventKind;
-use crate::world::{NodeCommand, NodeHandle, Task};
+use crate::world::{Cluster, NodeCommand, NodeHandle, Task};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
 /// How long the nodes may take to stop after a run.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
-/// How long nodes may take to report what has happened on them.
-const REPORT_WITHIN: Duration = Duration::from_secs(5);
+/// The finding about what is left after that.
+const NOTHING_LEFT: &str = "always on: nothing is left";
 
 /// Plays one run.
 pub(super) struct ScenarioRunner {
@@ -40,6 +41,18 @@ pub(super) struct ScenarioRunner {
     pub(super) sequences: Mutex<HashMap<(Pid, Pid), u64>>,
     /// Held by the load that has its turn.
     pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) stage: Mutex<Stage>,
+}
+
+/// How far a run has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It starts its nodes and does its steps.
+    Steps,
+    /// It judges its expectations.
+    Verdict,
+    /// It checks and stops its nodes.
+    Shutdown,
 }
 
 impl ScenarioRunner {
@@ -50,6 +63,7 @@ impl ScenarioRunner {
             session,
             sequences: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
+            stage: Mutex::new(Stage::Steps),
         })
     }
 
@@ -77,8 +91,14 @@ impl ScenarioRunner {
             played = timeout(within, self.play_steps()) => played,
         };
         self.injector.over.send_replace(true);
-        for nemesis in nemeses {
-            nemesis.join().await;
+        let lifted = timeout(STOP_WITHIN, async {
+            for nemesis in nemeses {
+                nemesis.join().await;
+            }
+        });
+        if lifted.await.is_err() {
+            let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
+            self.session.find(finding(Outcome::Fail, "nemesis", message));
         }
         if played.is_err() {
             let (line, position) = self.position();
@@ -90,9 +110,13 @@ impl ScenarioRunner {
         }
         observing.abort();
         let until = self.session.points.now();
-        self.collect_reports().await;
+        let blocked = self.collect_reports().await;
+
+        *self.stage.lock() = Stage::Verdict;
         judge_expectations(&self.session, &self.monitor, until);
         judge_always(&self.session);
+
+        *self.stage.lock() = Stage::Shutdown;
         if !self.session.has_findings() {
             self.check_nodes().await;
         }
@@ -101,20 +125,22 @@ impl ScenarioRunner {
         if !passed || options.explain {
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }
-        let left = match timeout(STOP_WITHIN, self.stop_nodes()).await {
-            Ok(left) if passed => left,
-            Ok(_) => Vec::new(),
-            Err(_) => vec![format!("the nodes had not ended after {} s", STOP_WITHIN.as_secs())],
-        };
-        for left in left {
-            self.session.find(finding(Outcome::Fail, "always on: nothing is left", left));
+        blocked.iter().for_each(|node| cluster.abandon_node(node));
+        self.shut_down(passed).await;
+        match &mut report.artifacts {
+            Some(artifacts) => artifacts.add_late_datagrams(&self.session).await,
+            None if self.session.has_findings() => {
+                report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
+            }
+            None => {}
         }
+
         (report.exits, report.exits_left_out) = self.session.exits();
         if self.session.has_findings() {
             report.waits = self.monitor.waits();
         }
         report.detection = self.monitor.detection(until);
-        report.timeline = timeline(scenario, &self.session.shared.recorder.events().0);
+        report.timeline = timeline(scenario, &self.session.shared.recorder.select(timeline::is_shown));
         let mut results = results.lock();
         report.findings = std::mem::take(&mut results.findings);
         report.accepted = std::mem::take(&mut results.accepted);
@@ -123,12 +149,24 @@ impl ScenarioRunner {
         report
     }
 
-    /// Waits until the nodes have reported everything that has happened on them, which those in other OS
-    /// processes do with a delay.
-    async fn collect_reports(&self) {
-        // A node reports before it replies.
-        let replies = join_all(self.unpaused_nodes().map(|node| node.ask::<bool>(NodeCommand::IsIdle)));
-        let _late = timeout(REPORT_WITHIN, replies).await;
+    /// Stops all nodes. What they leave is a finding if the run has `passed` so far.
+    async fn shut_down(&self, passed: bool) {
+        match timeout(STOP_WITHIN, self.stop_nodes()).await {
+            Ok(left) if passed => {
+                left.into_iter().for_each(|left| self.session.find(finding(Outcome::Fail, NOTHING_LEFT, left)));
+            }
+            Ok(_) => {}
+            Err(_) => {
+                let message = format!("the nodes had not ended after {} s", STOP_WITHIN.as_secs());
+                // A simulation runs on this thread, so none of its processes is running now.
+                let found = if self.session.world == World::Sim {
+                    finding(Outcome::Fail, NOTHING_LEFT, message)
+                } else {
+                    blame(NOTHING_LEFT, &message, &Cluster::busy(&self.session.cluster.with_threads()).await)
+                };
+                self.session.find(found);
+            }
+        }
     }
 
     /// Lets each node check its waits, dials and memory.
@@ -146,7 +184,7 @@ impl ScenarioRunner {
         }
     }
 
-    fn unpaused_nodes(&self) -> impl Iterator<Item = NodeHandle> {
+    pub(super) fn unpaused_nodes(&self) -> impl Iterator<Item = NodeHandle> {
         let paused = self.session.cluster.paused();
         self.session.cluster.nodes().into_iter().filter(move |node| !paused.contains(&node.name))
     }
@@ -161,7 +199,7 @@ impl ScenarioRunner {
     }
 
     /// What the run is doing: the line of the file, and a text.
-    fn position(&self) -> (Option<usize>, String) {
+    pub(super) fn position(&self) -> (Option<usize>, String) {
         let Session { scenario, points, results, .. } = &*self.session;
         let results = results.lock();
         if let Some(index) = results.steps.iter().position(|step| step.outcome == "running") {
@@ -235,6 +273,7 @@ impl ScenarioRunner {
             results.steps[index].outcome = "running";
             results.step_starts.push(self.session.points.now());
         }
+        self.session.cluster.context().pulse.beat();
         self.session.record(EventKind::StepStarted { step: index });
         let done = self.step(index, step).await;
         let outcome = done.as_ref().map_or(FAILED, |(outcome, _)| outcome);

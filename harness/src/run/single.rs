@@ -12,15 +12,19 @@ use super::options::RunOptions;
 use super::report::RunReport;
 use super::runner::ScenarioRunner;
 use super::session::Session;
+use super::watchdog::watch;
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Logs, Recorder};
 use crate::world::{
-    self, Backend, CAPTURE_BYTES, Cluster, InprocBackend, ProcessBackend, RunContext, RunSettings, Sim,
+    self, Backend, CAPTURE_BYTES, Cluster, InprocBackend, ProcessBackend, Pulse, RunContext, RunSettings, Sim,
     SimBackend, SimClock, ViewParts,
 };
 
-/// Runs a scenario in a world, on its own tokio runtime.
+/// Runs a scenario in a world, on its own thread and tokio runtime.
+///
+/// This returns even if a process or a checker never does: see [`RunOptions::standstill_max`]. A thread that such code blocks
+/// cannot be ended, and is left until the program ends.
 #[must_use]
 pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
     let begun = Instant::now();
@@ -43,7 +47,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
             World::Inproc | World::Process => in_real_time(options, &mut report),
         };
         if let Err(error) = played {
-            report.add(Outcome::Internal, "harness", format!("no tokio runtime: {error}"));
+            report.add(Outcome::Internal, "harness", format!("no thread or tokio runtime: {error}"));
         }
     }
     for message in missing {
@@ -55,7 +59,6 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
 }
 
 fn in_real_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
-    let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let clock = Arc::new(SystemClock);
     let recorder = Recorder::new(clock.clone(), Instant::now(), report.scenario.loads.is_empty());
     let context = context(&report.scenario, options, clock, recorder);
@@ -65,17 +68,29 @@ fn in_real_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> 
     };
     let cluster = Cluster::new(context.clone(), backend.clone());
     let session = Session::new(options.clone(), report.world, cluster);
-    *report = tokio.block_on(ScenarioRunner::new(session).play(report.clone()));
-    tokio.shutdown_background();
+    let runner = ScenarioRunner::new(session);
+
+    let play = runner.clone().play(report.clone());
+    let beating = runner.clone();
+    let played = watch(&context.pulse, runner.patience(), move || {
+        let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        tokio.spawn(async move { beating.beat().await });
+        let played = tokio.block_on(play);
+        tokio.shutdown_background();
+        io::Result::Ok(played)
+    })?;
+
+    match played {
+        Some(played) => *report = played?,
+        None => runner.give_up(report)?,
+    }
+    runner.session.cluster.abandon();
     add_logs(report, &context, &*backend);
     Ok(())
 }
 
 fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
     let records = report.scenario.loads.is_empty();
-    // The bug is planted in this thread. An earlier run may have left another one.
-    #[cfg(feature = "planted")]
-    regatta::planted::plant(options.planted);
     let sim = Sim::new(options.seed, records.then(|| Capture::new(CAPTURE_BYTES)));
     let clock = Arc::new(SimClock(sim.clone()));
     let recorder = Recorder::simulated(clock.clone(), records);
@@ -83,14 +98,37 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     let backend = Arc::new(SimBackend::new(sim.clone(), context.clone()));
     let cluster = Cluster::new(context.clone(), backend.clone());
     let session = Session::new(options.clone(), World::Sim, cluster);
-    let play = ScenarioRunner::new(session).play(report.clone());
-    *report = match &context.logs {
-        Some(logs) => logs.collect(|| sim.run(play))?,
-        None => sim.run(play)?,
+    let runner = ScenarioRunner::new(session);
+
+    let simulate = {
+        let play = runner.clone().play(report.clone());
+        let sim = sim.clone();
+        let context = context.clone();
+        #[cfg(feature = "planted")]
+        let planted = options.planted;
+        move || {
+            // A bug is planted in a thread.
+            #[cfg(feature = "planted")]
+            regatta::planted::plant(planted);
+            match &context.logs {
+                Some(logs) => logs.collect(|| sim.run(play, &context.pulse)),
+                None => sim.run(play, &context.pulse),
+            }
+        }
     };
+    let played = watch(&context.pulse, runner.patience(), simulate)?.transpose()?.flatten();
+
     let recorder = &context.shared.recorder;
-    recorder.mix(&[sim.digest()]);
-    report.digest = Some(recorder.digest());
+    if let Some(played) = played {
+        *report = played;
+        recorder.mix(&[sim.digest()]);
+        report.digest = Some(recorder.digest());
+    } else {
+        // How far it came depends on the machine, so it has no digest.
+        let explained = runner.give_up(report);
+        sim.halt();
+        explained?;
+    }
     report.virtual_time = Some(recorder.now());
     add_logs(report, &context, &*backend);
     Ok(())
@@ -121,6 +159,7 @@ fn context(
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),
         shared: Arc::new(SharedState::new(recorder)),
+        pulse: Arc::new(Pulse::default()),
     })
 }
 

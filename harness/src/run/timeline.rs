@@ -8,6 +8,12 @@ use regatta_scenario::document::{Stretch, Timeline};
 
 use crate::history::{Event, EventKind};
 
+/// Whether a timeline shows this event.
+pub(super) const fn is_shown(event: &Event) -> bool {
+    use EventKind::{FaultEnded, FaultStarted, LoadEnded, LoadStarted};
+    matches!(event.kind, LoadStarted { .. } | LoadEnded { .. } | FaultStarted { .. } | FaultEnded { .. })
+}
+
 /// The loads and faults among the events.
 pub(super) fn timeline(scenario: &Scenario, events: &[Event]) -> Timeline {
     let mut line = Timeline::default();

@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::same::{Same, is_universal};
 use super::search::{Ended, Progress, Search, Size};
-use crate::run::{self, FaultOrigin, RunOptions, RunReport};
+use crate::run::{self, FaultOrigin, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
 
 /// The most runs of a search by default.
 pub const RUNS_DEFAULT: usize = 1000;
@@ -94,9 +94,11 @@ pub fn shrink(
     let plain = Draft::of(scenario, options.seed);
     let whole = plain.explicit(&chosen(&first));
     let wanted = first.findings.iter().map(|finding| Same::of(finding, scenario, None)).collect();
+    // Most candidates stand still as well, and each would take the whole timeout.
+    let standstill_max = options.standstill_max.or((finding.what == STANDSTILL).then_some(STANDSTILL_MIN));
     let mut search = Search {
         file: &scenario.file,
-        options,
+        options: &RunOptions { standstill_max, ..options.clone() },
         runs_max,
         runs: 1,
         tried: HashSet::new(),

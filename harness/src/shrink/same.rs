@@ -5,6 +5,8 @@ use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::Rule;
 
+use crate::run::STANDSTILL;
+
 /// A failure without its numbers, which differ from run to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Same {
@@ -22,10 +24,12 @@ impl Same {
     pub(super) fn of(finding: &Finding, scenario: &Scenario, draft: Option<&Draft>) -> Self {
         let on_line = |line| scenario.steps.iter().position(|step| step.line == line);
         let index = finding.line.and_then(on_line);
+        // Which of several processes is the busiest, in the second line, differs from run to run.
+        let first_line = finding.message.lines().next().filter(|_| finding.what == STANDSTILL);
         Self {
             outcome: finding.outcome,
             what: finding.what.clone(),
-            message: masked(&finding.message),
+            message: masked(first_line.unwrap_or(&finding.message)),
             step: index.and_then(|index| draft.map_or(Some(index), |draft| draft.step(index))),
         }
     }

@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
 use futures_util::future::{BoxFuture, ready};
-use regatta::{Identity, Pid};
+use regatta::{Identity, Pid, Runtime};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::busy::Busy;
 use super::command::{NodeCommand, NodeReply};
 use super::error::{NodeError, StartError};
 use super::view::NodeView;
@@ -97,6 +98,16 @@ pub(crate) trait NodeControl: Send + Sync {
     /// The last datagrams that the node sent.
     fn captured(self: Arc<Self>) -> Boxed<Capture> {
         Box::pin(ready(Capture::default()))
+    }
+
+    /// The node's runtime, if it is in this OS process and has not ended.
+    fn runtime(&self) -> Option<Runtime> {
+        None
+    }
+
+    /// The processes that keep the node busy, if it is in another OS process.
+    fn busy(self: Arc<Self>) -> Boxed<Vec<Busy>> {
+        Box::pin(ready(Vec::new()))
     }
 
     /// Freezes the node, or lets it go on.

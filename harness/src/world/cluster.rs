@@ -1,6 +1,7 @@
 //! The nodes of a run, the same for every backend: which run, which addresses and identities they have, and
 //! the rules of their network.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use regatta_scenario::Scenario;
 use regatta_scenario::model::Connect;
 
 use super::backend::{Backend, Capture, Hook, NodeHandle, NodeLaunch};
+use super::busy::{self, Busy};
 use super::command::NodeCommand;
 use super::context::RunContext;
 use super::error::{Cause, NodeError, StartError};
@@ -36,6 +38,8 @@ struct State {
     /// Identities for running nodes. A paused node reads its folder late.
     identity_folders: Vec<tempfile::TempDir>,
     running: BTreeMap<String, Running>,
+    /// The nodes that were asked to shut down, and have not done so yet.
+    stopping: BTreeMap<String, NodeHandle>,
     /// The nodes in the order of their first start: a node dials those that started before it.
     started: Vec<String>,
     /// How often each node was started.
@@ -71,6 +75,7 @@ impl Cluster {
             identities: Identities::new(context.clone()),
             identity_folders: Vec::new(),
             running: BTreeMap::new(),
+            stopping: BTreeMap::new(),
             started: Vec::new(),
             launches: BTreeMap::new(),
             network: Network { addresses: Vec::new(), rules },
@@ -146,6 +151,7 @@ impl Cluster {
         let scenario = &self.context.scenario;
         let index = index_of(scenario, name);
         let node = &scenario.nodes[index];
+        self.context.pulse.beat();
         let (launch, identity) = self.prepare(index)?;
         let launched = self.backend.launch(launch, identity).await;
         let handle = launched.map_err(|error| wrong_state(name, &format!("did not start: {error}")))?;
@@ -204,11 +210,13 @@ impl Cluster {
             node.control.clone().pause(false).await;
         }
         self.remove(name)?;
+        self.state.lock().stopping.insert(name.to_owned(), node.clone());
         let mut left = node.ask::<Vec<String>>(NodeCommand::Stop).await.unwrap_or_else(|error| {
             vec![format!("an unknown state, because it ended before it was stopped: {error}")]
         });
         self.keep_counts(&node).await;
-        left.extend(node.control.clean_up().await);
+        left.extend(node.control.clone().clean_up().await);
+        self.state.lock().stopping.remove(name);
         if left.is_empty() {
             Ok(())
         } else {
@@ -238,9 +246,36 @@ impl Cluster {
 
     /// Ends all nodes without waiting for them.
     pub(crate) fn abandon(&self) {
-        for node in std::mem::take(&mut self.state.lock().running).into_values() {
-            node.handle.control.abandon();
+        for node in self.with_threads() {
+            self.abandon_node(&node);
         }
+    }
+
+    /// Ends a node without waiting for it.
+    pub(crate) fn abandon_node(&self, node: &NodeHandle) {
+        {
+            let mut state = self.state.lock();
+            state.running.remove(&node.name);
+            state.stopping.remove(&node.name);
+        }
+        node.control.abandon();
+    }
+
+    /// The nodes that run or shut down.
+    pub(crate) fn with_threads(&self) -> Vec<NodeHandle> {
+        let mut nodes = self.nodes();
+        nodes.extend(self.state.lock().stopping.values().cloned());
+        nodes
+    }
+
+    /// The processes that keep these nodes busy, the busiest first. Blocks the thread for up to two seconds.
+    pub(crate) async fn busy(nodes: &[NodeHandle]) -> Vec<Busy> {
+        let elsewhere = join_all(nodes.iter().map(|node| node.control.clone().busy())).await;
+        let here = nodes.iter().filter_map(|node| Some((node.name.clone(), node.control.runtime()?)));
+        let mut all = busy::sample(&here.collect::<Vec<_>>());
+        all.extend(elsewhere.into_iter().flatten());
+        all.sort_by_key(|busy| Reverse(busy.hits));
+        all
     }
 
     /// Pauses a node, or lets it go on.

@@ -8,6 +8,7 @@ use regatta::Clock;
 use regatta_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
+use super::pulse::Pulse;
 use super::view_parts::ViewParts;
 use crate::behaviour::{Behaviours, SharedState};
 use crate::history::Logs;
@@ -28,6 +29,8 @@ pub(crate) struct RunContext {
     pub(crate) keys: Arc<TlsKeyLog>,
     /// The logs of the nodes in this OS process, unless the harness reads its stderr.
     pub(crate) logs: Option<Logs>,
+    /// The signs of life of the run.
+    pub(crate) pulse: Arc<Pulse>,
 }
 
 /// The choices for all nodes of a run, as data.

@@ -110,6 +110,13 @@ impl InprocControl {
     }
 }
 
+impl Drop for InprocControl {
+    /// Dropping a tokio runtime would wait for a worker that a process may block for ever.
+    fn drop(&mut self) {
+        self.abandon();
+    }
+}
+
 impl NodeControl for InprocControl {
     fn ask(self: Arc<Self>, command: NodeCommand) -> Boxed<NodeReply> {
         let reply = self.with(|running| {
@@ -134,6 +141,10 @@ impl NodeControl for InprocControl {
 
     fn captured(self: Arc<Self>) -> Boxed<Capture> {
         Box::pin(ready(self.tap().map(|tap| tap.captured()).unwrap_or_default()))
+    }
+
+    fn runtime(&self) -> Option<regatta::Runtime> {
+        self.with(|running| running.node.agent.node.runtime().clone())
     }
 
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {

@@ -12,6 +12,7 @@
 
 mod agent;
 mod backend;
+mod busy;
 mod clock;
 mod cluster;
 mod command;
@@ -21,6 +22,7 @@ mod identities;
 mod inproc;
 mod pin;
 mod process;
+mod pulse;
 mod sim;
 mod support;
 mod tasks;
@@ -29,12 +31,14 @@ mod view;
 mod view_parts;
 
 pub(crate) use backend::{Backend, NodeHandle};
+pub(crate) use busy::Busy;
 pub(crate) use cluster::{Cluster, index_of};
 pub(crate) use command::{NodeCommand, SendCommand};
 pub(crate) use context::{RunContext, RunSettings};
 pub(crate) use error::{Cause, NodeError};
 pub(crate) use inproc::InprocBackend;
 pub(crate) use process::{ProcessBackend, run_node_if_asked};
+pub(crate) use pulse::Pulse;
 pub(crate) use sim::{Sim, SimBackend, SimClock};
 pub use support::unsupported;
 pub(crate) use tasks::Task;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
@@ -17,6 +18,7 @@ use crate::behaviour::RegistryEntries;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
 use crate::world::backend::{Boxed, Capture, NodeControl};
+use crate::world::busy::Busy;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
 use crate::world::error::NodeError;
@@ -29,7 +31,9 @@ const HOLD_WITHIN: Duration = Duration::from_secs(5);
 /// many times more work than cores has taken more than 5 s.
 const EXIT_WITHIN: Duration = Duration::from_secs(30);
 /// How long a node may take to return its last datagrams.
-const CAPTURED_WITHIN: Duration = Duration::from_secs(2);
+const CAPTURED_WITHIN: Duration = Duration::from_secs(10);
+/// How long a node may take to sample its processes.
+const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes of a node's log that are kept.
 const LOG_BYTES_MAX: usize = 4 << 20;
 
@@ -203,6 +207,15 @@ impl ChildProcess {
         pending
     }
 
+    /// Asks for something that a report can do without. It is empty if the node is paused or does not reply in time.
+    async fn fetch<T: DeserializeOwned + Default>(&self, within: Duration, line: impl FnOnce(u64) -> ToNode) -> T {
+        if self.state.lock().paused {
+            return T::default();
+        }
+        let reply = timeout(within, self.request(line)).await.ok().and_then(Result::ok);
+        reply.and_then(|reply| serde_json::from_value(reply.ok()?).ok()).unwrap_or_default()
+    }
+
     /// The reply with this number.
     pub(super) fn expect(&self, number: u64) -> Pending {
         let (reply, pending) = oneshot::channel();
@@ -275,11 +288,11 @@ impl NodeControl for ChildProcess {
     }
 
     fn captured(self: Arc<Self>) -> Boxed<Capture> {
-        Box::pin(async move {
-            let captured = self.request(|number| ToNode::Captured { number });
-            let captured = timeout(CAPTURED_WITHIN, captured).await.ok().and_then(Result::ok);
-            captured.and_then(|reply| serde_json::from_value(reply.ok()?).ok()).unwrap_or_default()
-        })
+        Box::pin(async move { self.fetch(CAPTURED_WITHIN, |number| ToNode::Captured { number }).await })
+    }
+
+    fn busy(self: Arc<Self>) -> Boxed<Vec<Busy>> {
+        Box::pin(async move { self.fetch(SAMPLED_WITHIN, |number| ToNode::Busy { number }).await })
     }
 
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {

@@ -9,7 +9,8 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
-use regatta::{Identity, SystemClock};
+use parking_lot::Mutex;
+use regatta::{Identity, Runtime, SystemClock};
 use regatta_scenario::load_str;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
@@ -18,12 +19,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::monotonic::instant_at;
-use super::protocol::{FromNode, LineWriter, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode};
+use super::protocol::{FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode};
 use crate::behaviour::{Behaviours, SharedState, StateUpdate};
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
 use crate::fault::socket::Tap;
 use crate::history::{Recorder, subscriber};
+use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
 use crate::world::context::RunContext;
 use crate::world::error::{NodeError, StartError};
@@ -57,11 +59,14 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
     let spec: NodeSpec = serde_json::from_str(&first).ok()?;
     let (lines, received) = unbounded_channel();
     let (resume, resumed) = channel();
+    let probe = Arc::new(Probe::default());
+    let shared_probe = probe.clone();
     let read = move || {
         for line in stdin.lines().map_while(Result::ok) {
             match serde_json::from_str::<ToNode>(&line) {
                 // A node that holds reads no other lines.
                 Ok(ToNode::Continue) => drop(resume.send(())),
+                Ok(ToNode::Busy { number }) => shared_probe.answer(number),
                 Ok(line) => drop(lines.send(line)),
                 Err(error) => tracing::error!(%error, line, "the harness wrote an unknown line"),
             }
@@ -70,11 +75,24 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
         std::process::exit(0);
     };
     thread::Builder::new().name("stdin".to_owned()).spawn(read).ok()?;
-    if let Err(error) = start(behaviours, spec, received, &resumed, &output) {
+    if let Err(error) = start(behaviours, spec, received, &resumed, &output, &probe) {
         output.write(&FromNode::Reply { number: STARTED, reply: Err(NodeError::new(error)) });
     }
+    probe.0.lock().take();
     output.finish();
     Some(())
+}
+
+/// Samples the node's processes from the thread that reads the stdin, which no process can block. Empty while no node runs.
+#[derive(Default)]
+struct Probe(Mutex<Option<((String, Runtime), Lines)>>);
+
+impl Probe {
+    fn answer(&self, number: u64) {
+        if let Some((node, output)) = &*self.0.lock() {
+            output.write(&FromNode::Reply { number, reply: reply(busy::sample(std::slice::from_ref(node))) });
+        }
+    }
 }
 
 /// Reserves the stdout for the protocol: what behaviours print goes to the log.
@@ -91,6 +109,7 @@ fn start(
     lines: UnboundedReceiver<ToNode>,
     resumed: &Receiver<()>,
     output: &LineWriter,
+    probe: &Probe,
 ) -> Result<(), StartError> {
     let cells = load_str(&spec.file, &spec.source, &behaviours.vocabulary());
     let cells = cells.map_err(|problems| format!("the scenario cannot be read again: {problems}"))?;
@@ -113,6 +132,7 @@ fn start(
         keys: Arc::default(),
         // The harness keeps the stderr.
         logs: None,
+        pulse: Arc::default(),
     });
     let identity = Identity::load(&spec.identity)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
@@ -120,6 +140,8 @@ fn start(
         if let Some(tap) = &node.tap {
             tap.network(spec.network);
         }
+        let name = context.scenario.nodes[spec.launch.index].name.clone();
+        *probe.0.lock() = Some(((name, node.agent.node.runtime().clone()), output.share()));
         Ok(serve(&context, node, lines, resumed, output).await?)
     })
 }
@@ -158,7 +180,7 @@ async fn serve(
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();
                 }
-                ToNode::Continue => {}
+                ToNode::Continue | ToNode::Busy { .. } => {}
             },
             Some((number, reply)) = replied.recv() => reporter.reply(number, reply),
             _ = changes.changed() => {

@@ -57,6 +57,8 @@ pub(super) enum ToNode {
     Tally { label: String, counts: TallyCounts },
     /// Reply the last datagrams, a [`Capture`](crate::world::backend::Capture).
     Captured { number: u64 },
+    /// Reply the processes that keep the node busy, a `Vec<Busy>`, even if one of them blocks its thread.
+    Busy { number: u64 },
     /// Report everything, reply `null`, and do nothing until the next [`Continue`](Self::Continue).
     Hold { number: u64 },
     /// End a [`Hold`](Self::Hold).
@@ -89,8 +91,20 @@ pub(super) struct Report {
 
 /// Writes lines from a thread, so that a reader that is slow or stopped does not block the writer.
 pub(super) struct LineWriter {
-    lines: Sender<String>,
+    lines: Lines,
     thread: JoinHandle<()>,
+}
+
+/// The queue of a [`LineWriter`].
+#[derive(Clone)]
+pub(super) struct Lines(Sender<String>);
+
+impl Lines {
+    pub(super) fn write(&self, line: &impl Serialize) {
+        if let Ok(line) = serde_json::to_string(line) {
+            let _gone = self.0.send(line + "\n");
+        }
+    }
 }
 
 impl LineWriter {
@@ -103,13 +117,16 @@ impl LineWriter {
             let _gone = to_write.iter().try_for_each(|line| out.write_all(line.as_bytes()));
         };
         let thread = thread::Builder::new().name("lines".to_owned()).spawn(write)?;
-        Ok(Self { lines, thread })
+        Ok(Self { lines: Lines(lines), thread })
     }
 
     pub(super) fn write(&self, line: &impl Serialize) {
-        if let Ok(line) = serde_json::to_string(line) {
-            let _gone = self.lines.send(line + "\n");
-        }
+        self.lines.write(line);
+    }
+
+    /// A way to write from another thread. [`finish`](Self::finish) waits until it is dropped.
+    pub(super) fn share(&self) -> Lines {
+        self.lines.clone()
     }
 
     /// Waits until all lines are written.

@@ -190,6 +190,10 @@ impl NodeControl for SimControl {
         Arc::new(self.agent().map(|agent| NodeView::membership(&agent.node)).unwrap_or_default())
     }
 
+    fn runtime(&self) -> Option<Runtime> {
+        self.agent().map(|agent| agent.node.runtime().clone())
+    }
+
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {
         self.platform.sim.executor.pause(self.platform.owner, paused);
         Box::pin(ready(()))

@@ -6,6 +6,7 @@
 //! received one batch of datagrams leave together, as on a real runtime.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -47,6 +48,7 @@ pub(super) struct Executor {
     state: Mutex<State>,
     ready: Arc<Ready>,
     pub(super) between_tasks: OnceLock<Hook>,
+    is_halted: AtomicBool,
 }
 
 struct State {
@@ -98,7 +100,7 @@ impl Executor {
     pub(super) fn new(random: Random) -> Self {
         let owners = BTreeMap::from([(OwnerId::HARNESS, Owner::default())]);
         let state = State { owners, tasks: BTreeMap::new(), next_task: 0, random };
-        Self { state: Mutex::new(state), ready: Arc::default(), between_tasks: OnceLock::new() }
+        Self { state: Mutex::new(state), ready: Arc::default(), between_tasks: OnceLock::new(), is_halted: AtomicBool::new(false) }
     }
 
     /// Adds an owner for a node.
@@ -162,10 +164,20 @@ impl Executor {
         self.ready.tasks.lock().extend(parked);
     }
 
+    /// Runs no turn after the current one. Any thread may call this.
+    pub(super) fn halt(&self) {
+        self.is_halted.store(true, Relaxed);
+        self.ready.any.notify_one();
+    }
+
+    pub(super) fn is_halted(&self) -> bool {
+        self.is_halted.load(Relaxed)
+    }
+
     /// Runs one turn. Returns whether any task ran.
     pub(super) fn turn(&self) -> bool {
         let ready = std::mem::take(&mut *self.ready.tasks.lock());
-        if ready.is_empty() {
+        if ready.is_empty() || self.is_halted() {
             return false;
         }
         let tasks = self.state.lock().order(ready);
@@ -216,9 +228,9 @@ impl Executor {
         !self.ready.tasks.lock().is_empty()
     }
 
-    /// Waits until a task is ready.
+    /// Waits until a task is ready, or the executor is halted.
     pub(super) async fn until_ready(&self) {
-        while !self.is_ready() {
+        while !self.is_ready() && !self.is_halted() {
             self.ready.any.notified().await;
         }
     }

@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use super::network::InFlight;
 
-/// How much time passes with each turn of the executor: no process can run forever at one moment.
+/// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
 const TURN_NS: u64 = 1_000;
 
 /// What happens at a moment.

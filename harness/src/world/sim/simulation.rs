@@ -21,6 +21,7 @@ use super::network::{Network, SocketId};
 use super::queue::{EventKey, EventQueue, SimEvent};
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
+use crate::world::pulse::Pulse;
 
 /// The resolution of tokio's clock.
 const TICK_NS: u64 = 1_000_000;
@@ -55,7 +56,13 @@ impl Sim {
         self.network.lock().digest.0
     }
 
-    /// Runs the simulation until `root`, a task of the harness, has ended.
+    /// Makes [`run`](Self::run) return as soon as the task that it polls yields. Any thread may call this.
+    pub(crate) fn halt(&self) {
+        self.executor.halt();
+    }
+
+    /// Runs the simulation until `root`, a task of the harness, has ended; `None` if it was halted before. `pulse` beats
+    /// with each event and each tick of the clock.
     ///
     /// # Errors
     /// The error of the operating system if it provides no tokio runtime.
@@ -65,7 +72,8 @@ impl Sim {
     pub(crate) fn run<T: Send + 'static>(
         self: &Arc<Self>,
         root: impl Future<Output = T> + Send + 'static,
-    ) -> io::Result<T> {
+        pulse: &Pulse,
+    ) -> io::Result<Option<T>> {
         let _crypto = SeededCrypto::new(self.seed);
         let tokio = Builder::new_current_thread().enable_time().start_paused(true).build()?;
         let (done, mut result) = oneshot::channel();
@@ -77,14 +85,19 @@ impl Sim {
         let result = tokio.block_on(unconstrained(async {
             let begun = tokio::time::Instant::now();
             let tick_ns = || u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
-            loop {
+            let mut last_tick_ns = 0;
+            while !self.executor.is_halted() {
+                let now_tick_ns = tick_ns();
+                if std::mem::replace(&mut last_tick_ns, now_tick_ns) != now_tick_ns {
+                    pulse.beat();
+                }
                 // A task that a tokio timer has woken runs at the time of that timer.
-                self.queue.lock().advance_to(tick_ns());
+                self.queue.lock().advance_to(now_tick_ns);
                 while self.executor.turn() {
                     self.queue.lock().advance_turn();
                 }
                 if let Ok(result) = result.try_recv() {
-                    return result;
+                    return Some(result);
                 }
                 // Tasks that processes have given to tokio run now, at the same moment.
                 if Handle::current().metrics().num_alive_tasks() > 0 {
@@ -96,7 +109,10 @@ impl Sim {
                 let next_ns = self.queue.lock().next_ns();
                 match next_ns {
                     // Tokio timers of a tick fire before the events within it.
-                    Some(next_ns) if next_ns / TICK_NS <= tick_ns() / TICK_NS => self.next_event(),
+                    Some(next_ns) if next_ns / TICK_NS <= tick_ns() / TICK_NS => {
+                        pulse.beat();
+                        self.next_event();
+                    }
                     Some(next_ns) => {
                         let tick = begun + Duration::from_nanos(next_ns / TICK_NS * TICK_NS);
                         tokio::select! {
@@ -109,6 +125,7 @@ impl Sim {
                     None => self.executor.until_ready().await,
                 }
             }
+            None
         }));
         let _inside = tokio.enter();
         self.executor.clear();

@@ -1,0 +1,86 @@
+//! Watches a run from outside, and notices when it stands still.
+//!
+//! The timeout of a run is a timer on the run's own thread and clock. It cannot fire while code blocks that thread, nor in
+//! a simulation while processes keep each other busy, because virtual time passes only when none is ready. So a run gets
+//! its own thread, and the calling thread watches its [`Pulse`]. Watching only reads, and leaves a simulation as it is.
+
+use std::io;
+use std::panic::resume_unwind;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, setpriority_process};
+use rustix::thread::gettid;
+
+use crate::load::allocation::uncounted;
+use crate::world::Pulse;
+
+/// How often the pulse is read within the time that a run may stand still.
+const LOOKS: u32 = 10;
+/// As much as the main thread has.
+const STACK_BYTES: usize = 8 << 20;
+/// The lowest priority of a thread.
+const NICEST: i32 = 19;
+
+/// Does `work` on a new thread. Returns `None` if `pulse` has not beaten for `patience`; the thread is left running then.
+///
+/// # Errors
+/// The operating system provides no thread.
+///
+/// # Panics
+/// If `work` does.
+pub(super) fn watch<T: Send + 'static>(
+    pulse: &Pulse,
+    patience: Duration,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<Option<T>> {
+    // The watcher's allocations are no cost of a load.
+    uncounted(|| {
+        // The channel carries the id of the thread, and closes when the work is done.
+        let (alive, signs) = channel();
+        let worker = thread::Builder::new().name("run".to_owned()).stack_size(STACK_BYTES).spawn(move || {
+            let _received = alive.send(gettid());
+            work()
+        })?;
+        let id = signs.recv().map_err(io::Error::other)?;
+
+        let every = patience / LOOKS;
+        let mut last = Look::now(pulse, id);
+        let mut still = Duration::ZERO;
+        while signs.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
+            let look = Look::now(pulse, id);
+            if look.beats != last.beats {
+                still = Duration::ZERO;
+            } else if !pulse.is_resting() {
+                // Neither a busy machine nor a suspended program is the run's fault.
+                let passed = (look.at - last.at).min(every.saturating_mul(2));
+                still += passed.saturating_sub(look.waited.saturating_sub(last.waited));
+            }
+            if still >= patience {
+                // A thread cannot be ended from outside. This one may spin for ever, and should leave its core to others.
+                let _refused = setpriority_process(Some(id), NICEST);
+                return Ok(None);
+            }
+            last = look;
+        }
+        Ok(Some(worker.join().unwrap_or_else(|panic| resume_unwind(panic))))
+    })
+}
+
+/// One look at a run.
+struct Look {
+    at: Instant,
+    beats: u64,
+    /// How long its thread has waited for a processor so far; zero where the system does not tell.
+    waited: Duration,
+}
+
+impl Look {
+    fn now(pulse: &Pulse, thread: Pid) -> Self {
+        let path = format!("/proc/self/task/{}/schedstat", thread.as_raw_nonzero());
+        let statistics = std::fs::read_to_string(path).unwrap_or_default();
+        let waited_ns = statistics.split(' ').nth(1).and_then(|field| field.parse().ok());
+        Self { at: Instant::now(), beats: pulse.beats(), waited: Duration::from_nanos(waited_ns.unwrap_or(0)) }
+    }
+}

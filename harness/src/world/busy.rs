@@ -1,0 +1,64 @@
+//! Finds the processes that keep nodes busy, by sampling from another thread which ones are being polled.
+//!
+//! This needs no help from a node's own threads, so it also finds a process that never yields.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use regatta::Runtime;
+use regatta::actor::{ProcessInfo, ProcessStatus};
+use serde::{Deserialize, Serialize};
+
+/// The time between two samples.
+const SAMPLE_EVERY: Duration = Duration::from_micros(500);
+/// Sampling ends after this many samples that found a process, or after this time.
+const HITS_WANTED: u32 = 200;
+const SAMPLE_FOR_MAX: Duration = Duration::from_secs(2);
+
+/// A process that was found running.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Busy {
+    pub(crate) node: String,
+    /// Its label; without one, a name or the type of its body. Processes that share this count as one.
+    pub(crate) process: String,
+    /// The samples in which it ran.
+    pub(crate) hits: u32,
+    /// All samples.
+    pub(crate) samples: u32,
+}
+
+impl Busy {
+    /// Whether it ran in every sample, as a process does that never yields.
+    pub(crate) const fn is_blocking(&self) -> bool {
+        self.hits >= self.samples
+    }
+}
+
+/// Samples the processes of these nodes, and blocks the thread for that long. The busiest process comes first.
+pub(super) fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
+    let begun = Instant::now();
+    let mut hits: BTreeMap<(&str, String), u32> = BTreeMap::new();
+    let mut samples = 0;
+    while !nodes.is_empty() && hits.values().sum::<u32>() < HITS_WANTED && begun.elapsed() < SAMPLE_FOR_MAX {
+        for (node, runtime) in nodes {
+            let processes = runtime.process_infos(0, usize::MAX);
+            for running in processes.iter().filter(|process| process.status == ProcessStatus::Running) {
+                *hits.entry((node, name(running))).or_default() += 1;
+            }
+        }
+        samples += 1;
+        thread::sleep(SAMPLE_EVERY);
+    }
+
+    let busy = hits.into_iter().map(|((node, process), hits)| Busy { node: node.to_owned(), process, hits, samples });
+    let mut busy: Vec<Busy> = busy.collect();
+    busy.sort_by_key(|busy| Reverse(busy.hits));
+    busy
+}
+
+fn name(process: &ProcessInfo) -> String {
+    let name = process.names.first().map(regatta::Name::as_str);
+    process.label.as_deref().or(name).unwrap_or(process.initial_call).to_owned()
+}

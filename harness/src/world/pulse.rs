@@ -1,0 +1,35 @@
+//! The signs of life of a run's thread, for the thread that watches it.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+/// The signs of life of one run.
+#[derive(Debug, Default)]
+pub(crate) struct Pulse {
+    beats: AtomicU64,
+    is_resting: AtomicBool,
+}
+
+impl Pulse {
+    /// The run has advanced: time has passed, or it has started a step or a node.
+    pub(crate) fn beat(&self) {
+        // Only the run's thread writes, so this needs no locked instruction.
+        self.beats.store(self.beats() + 1, Relaxed);
+    }
+
+    /// How often the run has advanced.
+    pub(crate) fn beats(&self) -> u64 {
+        self.beats.load(Relaxed)
+    }
+
+    /// Waits for another program, which may take any time.
+    pub(crate) fn rest(&self, wait: impl FnOnce()) {
+        self.is_resting.store(true, Relaxed);
+        wait();
+        self.is_resting.store(false, Relaxed);
+    }
+
+    /// Whether the run waits for another program.
+    pub(crate) fn is_resting(&self) -> bool {
+        self.is_resting.load(Relaxed)
+    }
+}

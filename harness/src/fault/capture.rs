@@ -1,6 +1,11 @@
-//! The last datagrams that a node sent, kept for a report.
+//! The last datagrams that a node sent, kept for a report, and the older ones that are needed to decrypt them.
+//!
+//! A reader such as Wireshark needs a connection's handshake to find its keys, and its first packets to learn its further
+//! connection ids. It also has to follow the packet numbers: a packet may carry only the last byte of its number, which is
+//! completed from the highest number so far (RFC 9000, section 17.1). So when datagrams become too old, a thin trail of them
+//! stays.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -24,7 +29,12 @@ pub(crate) struct Captured {
 }
 
 fn to_hex<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&data.iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+    let mut text = String::with_capacity(2 * data.len());
+    for byte in data {
+        text.push(char::from(HEX_DIGITS[usize::from(byte >> 4)]));
+        text.push(char::from(HEX_DIGITS[usize::from(byte & 15)]));
+    }
+    serializer.serialize_str(&text)
 }
 
 fn from_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<[u8]>, D::Error> {
@@ -37,6 +47,7 @@ fn from_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<[u8]>, D::
 #[derive(Debug)]
 pub(crate) struct Capture {
     kept: VecDeque<Captured>,
+    trail: Trail,
     bytes: usize,
     bytes_max: usize,
     /// How many datagrams it has dropped.
@@ -44,9 +55,9 @@ pub(crate) struct Capture {
 }
 
 impl Capture {
-    /// A store for about `bytes_max` bytes.
-    pub(crate) const fn new(bytes_max: usize) -> Self {
-        Self { kept: VecDeque::new(), bytes: 0, bytes_max, forgotten: 0 }
+    /// A store for about `bytes_max` bytes of the last datagrams, and twice as many of older ones.
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self { kept: VecDeque::new(), trail: Trail::default(), bytes: 0, bytes_max, forgotten: 0 }
     }
 
     /// Keeps a datagram that is sent now, with the fault that drops it.
@@ -64,32 +75,90 @@ impl Capture {
             && let Some(oldest) = self.kept.pop_front()
         {
             self.bytes -= oldest.data.len() + OVERHEAD_BYTES;
-            self.forgotten += 1;
+            if !self.trail.offer(oldest, 2 * self.bytes_max) {
+                self.forgotten += 1;
+            }
         }
     }
 
     /// Takes the datagrams, oldest first. Returns them and the number of older ones that were dropped.
     pub(crate) fn take(&mut self) -> (Vec<Captured>, u64) {
         self.bytes = 0;
-        (self.kept.drain(..).collect(), self.forgotten)
+        let mut all = std::mem::take(&mut self.trail).kept;
+        all.extend(std::mem::take(&mut self.kept));
+        (all, std::mem::take(&mut self.forgotten))
+    }
+}
+
+/// The old datagrams that stay.
+#[derive(Debug, Default)]
+struct Trail {
+    kept: Vec<Captured>,
+    bytes: usize,
+    /// How many datagrams each flow has offered. Each has one in `kept`, which bounds this too.
+    offered: HashMap<Flow, u64>,
+}
+
+/// One direction of a connection: its sender, its receiver, and the start of its destination connection id.
+type Flow = (SocketAddr, SocketAddr, Option<[u8; 4]>);
+
+impl Trail {
+    /// Keeps a datagram if a reader needs it and there is room. Returns whether it is kept.
+    fn offer(&mut self, datagram: Captured, bytes_max: usize) -> bool {
+        if self.bytes >= bytes_max {
+            return false;
+        }
+
+        let is_handshake = datagram.data.first().is_some_and(|first| first & LONG_HEADER != 0);
+        let is_needed = is_handshake || {
+            let id = datagram.data.get(1..).and_then(|rest| rest.first_chunk().copied());
+            let offered = self.offered.entry((datagram.from, datagram.to, id)).or_default();
+            *offered += 1;
+            *offered <= TRAIL_FIRST || offered.is_multiple_of(TRAIL_EVERY)
+        };
+        if is_needed {
+            self.bytes += datagram.data.len() + OVERHEAD_BYTES;
+            self.kept.push(datagram);
+        }
+        is_needed
     }
 }
 
 /// About the memory of an entry beside its data.
 const OVERHEAD_BYTES: usize = 96;
+/// The bit of the first byte that marks the packets of a handshake.
+const LONG_HEADER: u8 = 0x80;
+/// How many of the first datagrams of a flow stay.
+const TRAIL_FIRST: u64 = 4;
+/// Of the others, one in so many stays. A reader completes a packet number that is up to 128 ahead.
+const TRAIL_EVERY: u64 = 100;
+const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_oldest_datagrams_give_way_and_are_counted() {
+    /// The times of the datagrams that a store for ten keeps of these, and how many it drops.
+    fn kept(first_bytes: impl Iterator<Item = u8>) -> (Vec<u64>, u64) {
         let addr = SocketAddr::from(([127, 0, 0, 1], 1));
-        let mut capture = Capture::new(10 * (OVERHEAD_BYTES + 4));
-        for at_ns in 0..25 {
-            capture.keep(at_ns, addr, addr, &[0; 4], None);
+        let mut capture = Capture::new(10 * (OVERHEAD_BYTES + 5));
+        for (first, at_ns) in first_bytes.zip(0..) {
+            capture.keep(at_ns, addr, addr, &[first, 1, 2, 3, 4], None);
         }
         let (kept, forgotten) = capture.take();
-        assert_eq!((kept.len(), kept[0].at_ns, forgotten), (10, 15, 15));
+        (kept.iter().map(|datagram| datagram.at_ns).collect(), forgotten)
+    }
+
+    #[test]
+    fn the_oldest_datagrams_give_way_and_are_counted_but_for_handshakes_and_a_trail() {
+        let (kept, forgotten) = kept((0..300).map(|at| if at == 250 { LONG_HEADER } else { 0 }));
+        assert_eq!(kept, [0, 1, 2, 3, 99, 199, 250].into_iter().chain(290..300).collect::<Vec<_>>());
+        assert_eq!(forgotten, 283);
+    }
+
+    #[test]
+    fn handshakes_are_bounded_too() {
+        let (kept, forgotten) = kept(std::iter::repeat_n(LONG_HEADER, 1_000));
+        assert_eq!((kept.len(), forgotten), (30, 970));
     }
 }

@@ -53,15 +53,27 @@ pub(super) fn seconds(at_ns: u64) -> String {
     format!("{:.3} s", at_ns as f64 / 1e9)
 }
 
-/// The first of these problems as an error, one a line; `Ok` if there is none.
-pub(super) fn report(mut problems: Vec<String>) -> Result<(), String> {
-    if problems.is_empty() {
-        return Ok(());
+/// What a checker has found. Only the first problems are put into words; the others are counted.
+#[derive(Default)]
+pub(super) struct Problems {
+    first: Vec<String>,
+    more: usize,
+}
+
+impl Problems {
+    pub(super) fn add(&mut self, describe: impl FnOnce() -> String) {
+        if self.first.len() < PROBLEMS_MAX {
+            self.first.push(describe());
+        } else {
+            self.more += 1;
+        }
     }
-    let more = problems.len().saturating_sub(PROBLEMS_MAX);
-    problems.truncate(PROBLEMS_MAX);
-    if more > 0 {
-        problems.push(format!("… and {more} more"));
+
+    /// The problems as an error, one a line; `Ok` if there is none.
+    pub(super) fn report(mut self) -> Result<(), String> {
+        if self.more > 0 {
+            self.first.push(format!("… and {} more", self.more));
+        }
+        if self.first.is_empty() { Ok(()) } else { Err(self.first.join("\n")) }
     }
-    Err(problems.join("\n"))
 }

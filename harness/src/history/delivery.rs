@@ -1,40 +1,40 @@
 //! Each message that arrives was sent, and arrives once and unchanged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::checker::{History, report, seconds};
+use super::checker::{History, Problems, seconds};
 use super::event::EventKind;
 
 pub(super) fn check(history: &History) -> Result<(), String> {
     // In the world `process`, a message may be recorded as sent shortly after it was recorded as received:
     // all sends are collected first. Receivers are not compared, because a name can move while a message is
     // in flight. A sender numbers its messages to each receiver separately, so a number may have several sizes.
-    let mut sent: BTreeMap<_, Vec<u64>> = BTreeMap::new();
+    let mut sent = BTreeSet::new();
     for event in &history.events {
         if let EventKind::Sent(message) = &event.kind {
-            sent.entry((message.from, &message.kind, message.number)).or_default().push(message.bytes);
+            sent.insert(((message.from, &message.kind, message.number), message.bytes));
         }
     }
     let mut arrived = BTreeSet::new();
-    let mut problems = Vec::new();
+    let mut problems = Problems::default();
     let received =
         history.select(|event| if let EventKind::Received(message) = event { Some(message) } else { None });
     for (at_ns, message) in received {
         let key = (message.from, &message.kind, message.number);
-        let problem = match sent.get(&key) {
+        let problem = match sent.range((key, 0)..=(key, u64::MAX)).next() {
             _ if !arrived.insert((key, message.to)) => "twice".to_owned(),
             None => "which nobody sent".to_owned(),
-            Some(sizes) if !sizes.contains(&message.bytes) => {
-                format!("with {} bytes instead of {}", message.bytes, sizes[0])
+            Some((_, bytes)) if !sent.contains(&(key, message.bytes)) => {
+                format!("with {} bytes instead of {bytes}", message.bytes)
             }
             Some(_) => continue,
         };
         let (to, from) = (history.label(message.to), history.label(message.from));
         let (kind, number) = (&message.kind, message.number);
         problems
-            .push(format!("`{to}` received {kind} {number} of `{from}` {problem}, at {}", seconds(at_ns)));
+            .add(|| format!("`{to}` received {kind} {number} of `{from}` {problem}, at {}", seconds(at_ns)));
     }
-    report(problems)
+    problems.report()
 }
 
 #[cfg(test)]

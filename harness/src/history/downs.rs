@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regatta::Pid;
 
-use super::checker::{History, report, seconds};
+use super::checker::{History, Problems, seconds};
 use super::event::EventKind;
 
 pub(super) fn check(history: &History) -> Result<(), String> {
     let mut fired: BTreeMap<(Pid, u64), u64> = BTreeMap::new();
     let mut ended: BTreeSet<Pid> = BTreeSet::new();
-    let mut problems = Vec::new();
+    let mut problems = Problems::default();
     let notices = history.select(|event| match event {
         EventKind::Notified { watcher, process, reason, monitor, kind } if kind != "name" => {
             Some((watcher, process, reason, monitor))
@@ -23,13 +23,15 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         }
         let Some(monitor) = monitor else { continue };
         if let Some(before) = fired.insert((*watcher, *monitor), at_ns) {
-            problems.push(format!(
-                "the monitor of `{}` on `{}` fired twice: at {} and at {}",
-                history.label(*watcher),
-                history.label(*process),
-                seconds(before),
-                seconds(at_ns),
-            ));
+            problems.add(|| {
+                format!(
+                    "the monitor of `{}` on `{}` fired twice: at {} and at {}",
+                    history.label(*watcher),
+                    history.label(*process),
+                    seconds(before),
+                    seconds(at_ns),
+                )
+            });
         }
     }
     let monitors = history.select(|event| match event {
@@ -39,15 +41,17 @@ pub(super) fn check(history: &History) -> Result<(), String> {
     for (at_ns, (watcher, process, monitor)) in monitors {
         let over = ended.contains(process) || !history.node_runs(*process);
         if over && history.node_runs(*watcher) && !fired.contains_key(&(*watcher, *monitor)) {
-            problems.push(format!(
-                "`{}` monitors `{}` since {} and was never told of its end",
-                history.label(*watcher),
-                history.label(*process),
-                seconds(at_ns),
-            ));
+            problems.add(|| {
+                format!(
+                    "`{}` monitors `{}` since {} and was never told of its end",
+                    history.label(*watcher),
+                    history.label(*process),
+                    seconds(at_ns),
+                )
+            });
         }
     }
-    report(problems)
+    problems.report()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! that was invoked before the first response among those left, apply it, go on with the rest. Configurations
 //! that were visited before are skipped, as Lowe proposes ("Testing for linearizability", 2017).
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 /// One operation on the register. Times are positions in the history.
 #[derive(Debug, Clone, Copy)]
@@ -52,7 +52,7 @@ struct Configuration {
 
 /// Whether operations on a register that starts as 0 are linearizable.
 pub(super) fn is_linearizable(operations: &[Operation]) -> bool {
-    let mut sorted = operations.to_vec();
+    let mut sorted = with_deadlines(operations);
     sorted.sort_by_key(|operation| operation.invoked);
     let (complete, pending): (Vec<_>, Vec<_>) =
         sorted.into_iter().partition(|operation| operation.responded.is_some());
@@ -65,8 +65,9 @@ pub(super) fn is_linearizable(operations: &[Operation]) -> bool {
         let (candidates, first_response) = at.candidates(&complete);
         // Complete operations are pushed last and tried first: most histories are explained without the
         // others.
-        let late = (0..pending.len())
-            .filter(|index| pending[*index].invoked < first_response && !at.pending.contains(index));
+        let late = (0..pending.len()).filter(|index| {
+            pending[*index].invoked < first_response && at.pending.binary_search(index).is_err()
+        });
         let late = late.filter_map(|index| {
             let mut next = Configuration { value: pending[index].call.apply(at.value)?, ..at.clone() };
             insert(&mut next.pending, index);
@@ -90,6 +91,32 @@ pub(super) fn is_linearizable(operations: &[Operation]) -> bool {
     false
 }
 
+/// The same operations, in which a write without a response has the first response that shows its value, if no other
+/// write explains that. The search would otherwise carry each such write along to the end of the history.
+fn with_deadlines(operations: &[Operation]) -> Vec<Operation> {
+    // The register starts as if 0 had been written.
+    let mut writes = HashMap::from([(0, 1_usize)]);
+    let mut first_read: HashMap<u64, usize> = HashMap::new();
+    for operation in operations {
+        match (operation.call, operation.responded) {
+            (Call::Write(value), _) => *writes.entry(value).or_default() += 1,
+            (Call::Read(value), Some(at)) => {
+                first_read.entry(value).and_modify(|first| *first = at.min(*first)).or_insert(at);
+            }
+            (Call::Read(_), None) => {}
+        }
+    }
+
+    let with_deadline = |operation: &Operation| match (operation.call, operation.responded) {
+        (Call::Write(value), None) if writes[&value] == 1 => {
+            let responded = first_read.get(&value).copied().filter(|at| *at > operation.invoked);
+            Operation { responded, ..*operation }
+        }
+        _ => *operation,
+    };
+    operations.iter().map(with_deadline).collect()
+}
+
 impl Configuration {
     /// The complete operations that may take effect next, and the first response among all that are left.
     fn candidates(&self, complete: &[Operation]) -> (Vec<usize>, usize) {
@@ -98,7 +125,7 @@ impl Configuration {
             if operation.invoked > first_response {
                 break;
             }
-            if !self.ahead.contains(&index) {
+            if self.ahead.binary_search(&index).is_err() {
                 first_response = first_response.min(operation.responded.unwrap_or(usize::MAX));
                 candidates.push(index);
             }
@@ -148,6 +175,25 @@ mod tests {
         fn the_search_agrees_with_brute_force(operations in proptest::collection::vec(operation(), 0..7)) {
             prop_assert_eq!(is_linearizable(&operations), by_brute_force(&operations, 0));
         }
+    }
+
+    #[test]
+    fn writes_that_were_read_are_not_carried_along_for_lack_of_a_response() {
+        let pair = |number: usize| {
+            let value = number as u64 + 1;
+            let write = Operation { invoked: 3 * number, responded: None, call: Call::Write(value) };
+            [
+                write,
+                Operation {
+                    invoked: 3 * number + 1,
+                    responded: Some(3 * number + 2),
+                    call: Call::Read(value),
+                },
+            ]
+        };
+        let operations: Vec<_> = (0..10_000).flat_map(pair).collect();
+        assert!(with_deadlines(&operations).iter().all(|operation| operation.responded.is_some()));
+        assert!(is_linearizable(&operations));
     }
 
     #[test]

@@ -20,7 +20,7 @@ mod order;
 mod recorder;
 mod register;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 
 pub(crate) use built_in::built_in;
 pub use checker::{Checker, History};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::checker::{History, report};
+use super::checker::{History, Problems};
 use super::event::EventKind;
 
 /// What a running node knew last.
@@ -37,25 +37,30 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         }
     }
     let names: BTreeSet<&str> = nodes.values().flat_map(|node| node.owners.keys()).copied().collect();
-    let mut problems = Vec::new();
+    let mut problems = Problems::default();
     for name in names {
+        // Most names need no comparison of all pairs of nodes.
+        let is_disputed =
+            nodes.values().map(|known| known.owners.get(name)).collect::<BTreeSet<_>>().len() > 1;
         for (node, known) in &nodes {
             let owner = known.owners.get(name).copied();
-            for (peer, of_peer) in known.peers.iter().filter_map(|peer| nodes.get_key_value(peer)) {
+            let peers = known.peers.iter().take_while(|_| is_disputed);
+            for (peer, of_peer) in peers.filter_map(|peer| nodes.get_key_value(peer)) {
                 let other = of_peer.owners.get(name).copied();
                 if owner != other && node < peer {
                     let (owner, other) = (owner.unwrap_or("nobody"), other.unwrap_or("nobody"));
-                    problems.push(format!(
+                    problems.add(|| format!(
                         "`{name}` is {owner}'s for `{node}` and {other}'s for `{peer}`, which are connected"
                     ));
                 }
             }
             if let Some(owner) = owner.filter(|owner| !nodes.contains_key(owner)) {
-                problems.push(format!("`{name}` is owned by {owner} for `{node}`, but {owner} does not run"));
+                problems
+                    .add(|| format!("`{name}` is owned by {owner} for `{node}`, but {owner} does not run"));
             }
         }
     }
-    report(problems)
+    problems.report()
 }
 
 #[cfg(test)]

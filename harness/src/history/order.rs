@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use super::checker::{History, report, seconds};
+use super::checker::{History, Problems, seconds};
 use super::event::EventKind;
 
 pub(super) fn check(history: &History) -> Result<(), String> {
     let mut last = BTreeMap::new();
-    let mut problems = Vec::new();
+    let mut problems = Problems::default();
     let received = history.select(|event| match event {
         EventKind::Received(message) if message.kind == "data" => Some(message),
         _ => None,
@@ -16,16 +16,18 @@ pub(super) fn check(history: &History) -> Result<(), String> {
     for (at_ns, message) in received {
         let before = last.insert((message.from, message.to), message.number);
         if let Some(before) = before.filter(|before| *before >= message.number) {
-            problems.push(format!(
-                "`{}` received number {} of `{}` after number {before}, at {}",
-                history.label(message.to),
-                message.number,
-                history.label(message.from),
-                seconds(at_ns),
-            ));
+            problems.add(|| {
+                format!(
+                    "`{}` received number {} of `{}` after number {before}, at {}",
+                    history.label(message.to),
+                    message.number,
+                    history.label(message.from),
+                    seconds(at_ns),
+                )
+            });
         }
     }
-    report(problems)
+    problems.report()
 }
 
 #[cfg(test)]

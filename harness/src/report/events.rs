@@ -3,7 +3,7 @@
 use regatta::Pid;
 use regatta_scenario::Scenario;
 
-use crate::history::EventKind;
+use crate::history::{Event, EventKind, MessageEvent};
 use crate::run::Artifacts;
 
 /// Something that happened to a node.
@@ -39,6 +39,20 @@ impl<'a> NodeEvent<'a> {
 /// The label of a process, or else its pid.
 pub(super) fn label(artifacts: &Artifacts, pid: Pid) -> String {
     artifacts.labels.get(&pid).cloned().unwrap_or_else(|| pid.to_string())
+}
+
+/// A message with its sender and receiver.
+pub(super) fn message_name(artifacts: &Artifacts, message: &MessageEvent) -> String {
+    let [from, to] = [message.from, message.to].map(|pid| label(artifacts, pid));
+    format!("{} {} {from} → {to}", message.kind, message.number)
+}
+
+/// The message that an event is about.
+pub(super) const fn message_of(event: &Event) -> Option<&MessageEvent> {
+    match &event.kind {
+        EventKind::Sent(message) | EventKind::Received(message) => Some(message),
+        _ => None,
+    }
 }
 
 /// A step's verb and id.

@@ -5,13 +5,13 @@ use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use regatta_scenario::files;
+use regatta_text::{files, name_text};
 use tempfile::Builder;
 
+use super::exports;
 pub(crate) use super::manifest::MANIFEST;
 use super::manifest::{self, Manifest};
 use super::terminal::Reporter;
-use super::{log, pcap, perfetto, sequence, tables};
 use crate::history::Digest;
 use crate::run::RunReport;
 
@@ -59,7 +59,7 @@ fn place(root: &Path, report: &RunReport) -> PathBuf {
 pub(crate) fn explain(root: &Path, report: &mut RunReport) -> Result<(), String> {
     let written = write(root, report);
     report.folder = written.map_err(|error| {
-        format!("no folder explains this run: `{}` cannot be written: {error}", root.display())
+        format!("no folder explains this run: `{}` cannot be written: {error}", name_text(root))
     })?;
     Ok(())
 }
@@ -77,30 +77,8 @@ pub(crate) fn write(root: &Path, report: &RunReport) -> io::Result<Option<PathBu
     let file = |name: &str, content: &[u8]| fs::write(draft.path().join(name), content);
     file(SCENARIO, scenario.source.as_bytes())?;
     file("report.txt", Reporter::text(report).as_bytes())?;
-    let mut lines = Vec::new();
-    if artifacts.forgotten > 0 {
-        lines.extend(format!("{{\"forgotten\":{}}}\n", artifacts.forgotten).bytes());
-    }
-    for event in &artifacts.events {
-        serde_json::to_writer(&mut lines, event)?;
-        lines.push(b'\n');
-    }
-    file("events.jsonl", &lines)?;
-    file("sequence.svg", sequence::svg(scenario, artifacts).as_bytes())?;
-    file("trace.json", perfetto::trace(scenario, artifacts).as_bytes())?;
-    if !artifacts.captured.is_empty() {
-        let fault = |key| {
-            let found = artifacts.faults.iter().find(|(of, ..)| *of == key);
-            found.map_or_else(|| "[network]".to_owned(), |(_, record, _)| record.describe())
-        };
-        let keys = artifacts.keys.join("\n") + "\n";
-        file("packets.pcapng", &pcap::file(&artifacts.captured, &keys, fault))?;
-        file("keys.log", keys.as_bytes())?;
-    }
-    file("log.txt", log::merged(artifacts).as_bytes())?;
-    if let Some(views) = tables::differing_names(artifacts) {
-        file("views.txt", views.as_bytes())?;
-    }
+    exports::write(draft.path(), scenario, artifacts)?;
+
     let folder = place(root, report);
     file(MANIFEST, &serde_json::to_vec_pretty(&Manifest::new(report, &folder))?)?;
     // The folder of an earlier run with the same seed.

@@ -1,7 +1,9 @@
 //! What users see of runs: the report on a terminal, the JSON document, and a folder for each run that did not pass.
 
+mod arrows;
 pub(crate) mod commands;
 mod events;
+mod exports;
 pub(crate) mod folder;
 pub(crate) mod json;
 pub(crate) mod kept;

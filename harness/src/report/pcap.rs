@@ -2,6 +2,7 @@
 //!
 //! Wireshark opens it and decrypts QUIC. It contains dropped datagrams too, with a comment that names the fault.
 
+use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 
 use crate::fault::capture::Captured;
@@ -15,35 +16,46 @@ const LINKTYPE_RAW: u16 = 101;
 /// `TLSK`.
 const TLS_KEY_LOG: u32 = 0x544c_534b;
 
-/// The bytes of the file. `keys` is a TLS key log; `fault` describes a fault by its key.
-pub(super) fn file(captured: &[Captured], keys: &str, fault: impl Fn(u32) -> String) -> Vec<u8> {
-    let mut out = Vec::new();
+/// Writes the file. `forgotten` datagrams are missing in it; `keys` is a TLS key log; `fault` describes a fault by its key.
+pub(super) fn write(
+    out: &mut impl Write,
+    captured: &[Captured],
+    forgotten: u64,
+    keys: &str,
+    fault: impl Fn(u32) -> String,
+) -> io::Result<()> {
     let (version, length_unknown) = ([1, 0, 0, 0], [0xff; 8]);
-    block(&mut out, SECTION_HEADER, &[&0x1a2b_3c4d_u32.to_le_bytes(), &version, &length_unknown]);
+    let missing = comment((forgotten > 0).then(|| format!("{forgotten} older datagrams are left out")));
+    block(out, SECTION_HEADER, &[&0x1a2b_3c4d_u32.to_le_bytes(), &version, &length_unknown, &missing])?;
     let in_nanoseconds = option(9, &[9]);
-    block(&mut out, INTERFACE, &[&LINKTYPE_RAW.to_le_bytes(), &[0; 6], &in_nanoseconds, &option(0, &[])]);
+    block(out, INTERFACE, &[&LINKTYPE_RAW.to_le_bytes(), &[0; 6], &in_nanoseconds, &option(0, &[])])?;
     if !keys.trim().is_empty() {
         let length = (keys.len() as u32).to_le_bytes();
-        block(&mut out, SECRETS, &[&TLS_KEY_LOG.to_le_bytes(), &length, keys.as_bytes()]);
+        block(out, SECRETS, &[&TLS_KEY_LOG.to_le_bytes(), &length, keys.as_bytes()])?;
     }
+
     for datagram in captured {
         let bytes = packet(datagram.from, datagram.to, &datagram.data);
         let (high, low) = ((datagram.at_ns >> 32) as u32, datagram.at_ns as u32);
         let length = (bytes.len() as u32).to_le_bytes();
         let padding = &[0; 3][..bytes.len().next_multiple_of(4) - bytes.len()];
-        let comment = datagram.dropped.map(|key| option(1, format!("dropped by {}", fault(key)).as_bytes()));
-        let comment = comment.map_or_else(Vec::new, |comment| [comment, option(0, &[])].concat());
+        let comment = comment(datagram.dropped.map(|key| format!("dropped by {}", fault(key))));
         let interface = [0; 4];
         let (high, low) = (high.to_le_bytes(), low.to_le_bytes());
-        block(&mut out, PACKET, &[&interface, &high, &low, &length, &length, &bytes, padding, &comment]);
+        block(out, PACKET, &[&interface, &high, &low, &length, &length, &bytes, padding, &comment])?;
     }
-    out
+    Ok(())
 }
 
-fn block(out: &mut Vec<u8>, kind: u32, body: &[&[u8]]) {
+fn block(out: &mut impl Write, kind: u32, body: &[&[u8]]) -> io::Result<()> {
     let body = padded(body.concat());
     let length = (body.len() as u32 + 12).to_le_bytes();
-    out.extend([&kind.to_le_bytes(), &length, &*body, &length].concat());
+    [&kind.to_le_bytes(), &length, &*body, &length].into_iter().try_for_each(|part| out.write_all(part))
+}
+
+/// The options of a block that may have a comment.
+fn comment(text: Option<String>) -> Vec<u8> {
+    text.map_or_else(Vec::new, |text| [option(1, text.as_bytes()), option(0, &[])].concat())
 }
 
 fn option(code: u16, value: &[u8]) -> Vec<u8> {
@@ -107,11 +119,13 @@ mod tests {
     #[test]
     fn a_file_has_its_secrets_before_its_packets_and_says_what_was_dropped() {
         let keys = "CLIENT_RANDOM aa bb\n";
-        let file = file(&[captured(None), captured(Some(7))], keys, |key| format!("`f{key}`"));
+        let mut file = Vec::new();
+        write(&mut file, &[captured(None), captured(Some(7))], 5, keys, |key| format!("`f{key}`")).unwrap();
         let blocks = blocks(&file);
         let kinds: Vec<u32> = blocks.iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds, [SECTION_HEADER, INTERFACE, SECRETS, PACKET, PACKET]);
         let has = |body: &[u8], text: &str| body.windows(text.len()).any(|part| part == text.as_bytes());
+        assert!(has(&blocks[0].1, "5 older datagrams are left out"));
         assert!(has(&blocks[2].1, "CLIENT_RANDOM aa bb\n"));
         assert!(!has(&blocks[3].1, "dropped") && has(&blocks[4].1, "dropped by `f7`"));
     }

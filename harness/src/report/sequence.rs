@@ -4,11 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use regatta::Pid;
-use regatta_scenario::{Scenario, printable};
+use regatta_scenario::Scenario;
+use regatta_text::xml::escaped;
 
-use super::events::{NodeEvent, label, step_name};
+use super::arrows::{Arrow, arrows};
+use super::events::{NodeEvent, message_name, message_of, step_name};
 use super::scale::{ROW, Scale};
-use crate::history::{Event, EventKind, MessageEvent};
+use crate::history::{Event, EventKind};
 use crate::run::{Artifacts, FAILED};
 
 /// Moments at which something happens that are drawn, counted back from the end.
@@ -25,18 +27,18 @@ const COLUMN: f64 = 150.0;
 /// The diagram.
 pub(super) fn svg(scenario: &Scenario, artifacts: &Artifacts) -> String {
     let end_ns = moment_of_failure(artifacts);
-    let until: Vec<&Event> = artifacts.events.iter().filter(|event| event.at_ns <= end_ns).collect();
-    let columns = columns(scenario, artifacts, &until);
+    let until = &artifacts.events[..artifacts.events.partition_point(|event| event.at_ns <= end_ns)];
+    let columns = columns(scenario, artifacts, until);
     let mut picture = Picture { scenario, artifacts, columns, scale: Scale::default(), out: String::new() };
-    let mut moments = picture.moments(&until);
+    let mut moments = picture.moments(until);
     let earlier = moments.len().saturating_sub(MOMENTS_MAX + 1);
     let start_ns = moments.keys().nth(earlier).copied().unwrap_or(end_ns);
     moments.retain(|at, _| *at >= start_ns);
     picture.scale = Scale::new(&moments);
-    let events: Vec<&Event> = until.into_iter().filter(|event| event.at_ns >= start_ns).collect();
+    let events = &until[until.partition_point(|event| event.at_ns < start_ns)..];
     let window =
         if earlier > 0 { format!(" — the last {}", time(end_ns - start_ns)) } else { String::new() };
-    picture.draw(&format!("{}{window}", scenario.title()), start_ns, end_ns, &events);
+    picture.draw(&format!("{}{window}", scenario.title()), start_ns, end_ns, events);
     picture.out
 }
 
@@ -48,7 +50,7 @@ fn moment_of_failure(artifacts: &Artifacts) -> u64 {
 }
 
 /// The nodes that are drawn, with their columns.
-fn columns<'a>(scenario: &'a Scenario, artifacts: &Artifacts, events: &[&Event]) -> BTreeMap<&'a str, usize> {
+fn columns<'a>(scenario: &'a Scenario, artifacts: &Artifacts, events: &[Event]) -> BTreeMap<&'a str, usize> {
     let mut concerned = BTreeSet::new();
     for event in events {
         match &event.kind {
@@ -73,7 +75,7 @@ struct Picture<'a> {
     out: String,
 }
 
-impl<'a> Picture<'a> {
+impl Picture<'_> {
     /// The middle of a column.
     fn x(column: usize) -> f64 {
         LEFT + COLUMN * (column as f64 + 0.5)
@@ -93,7 +95,7 @@ impl<'a> Picture<'a> {
     }
 
     /// The moments at which something is drawn, each with the most labels that stand in one place.
-    fn moments(&self, events: &[&Event]) -> BTreeMap<u64, usize> {
+    fn moments(&self, events: &[Event]) -> BTreeMap<u64, usize> {
         let mut labels: BTreeMap<u64, BTreeMap<Option<usize>, usize>> = BTreeMap::new();
         for event in events {
             if let Some(mark) = self.mark(event) {
@@ -106,19 +108,19 @@ impl<'a> Picture<'a> {
     }
 
     fn text(&mut self, class: &str, x: f64, y: f64, text: &str) {
-        let text = escape(text);
+        let text = escaped(text);
         self.out.push_str(&format!("<text class=\"{class}\" x=\"{x}\" y=\"{y}\">{text}</text>\n"));
     }
 
     /// Draws a line with a title, which shows when the pointer is on it.
     fn line(&mut self, class: &str, [x1, y1, x2, y2]: [f64; 4], title: &str) {
-        let title = escape(title);
+        let title = escaped(title);
         self.out.push_str(&format!(
             "<line class=\"{class}\" x1=\"{x1}\" y1=\"{y1}\" x2=\"{x2}\" y2=\"{y2}\"><title>{title}</title></line>\n"
         ));
     }
 
-    fn draw(&mut self, title: &str, start_ns: u64, end_ns: u64, events: &[&'a Event]) {
+    fn draw(&mut self, title: &str, start_ns: u64, end_ns: u64, events: &[Event]) {
         let width = LEFT + COLUMN * self.columns.len().max(1) as f64 + 40.0;
         let (bottom, height) = (self.bottom(), self.bottom() + 40.0);
         self.out = format!(
@@ -174,33 +176,23 @@ impl<'a> Picture<'a> {
     }
 
     /// Draws messages as arrows. Those that did not arrive end in a cross.
-    fn messages(&mut self, events: &[&'a Event]) {
-        let mut sent: BTreeMap<(Pid, &str, u64), (u64, &MessageEvent)> = BTreeMap::new();
-        let mut arrows: Vec<(u64, Option<u64>, &MessageEvent)> = Vec::new();
-        for event in events {
-            let (EventKind::Sent(message) | EventKind::Received(message)) = &event.kind else { continue };
-            let key = (message.from, message.kind.as_str(), message.number);
-            if let EventKind::Sent(_) = event.kind {
-                let lost = sent.insert(key, (event.at_ns, message));
-                arrows.extend(lost.map(|(at, lost)| (at, None, lost)));
-            } else {
-                let left = sent.remove(&key).map_or(event.at_ns, |(at, _)| at);
-                arrows.push((left, Some(event.at_ns), message));
-            }
-        }
-        arrows.extend(sent.into_values().map(|(at, message)| (at, None, message)));
-        arrows.sort_by_key(|(at, ..)| *at);
+    fn messages(&mut self, events: &[Event]) {
+        let arrows = arrows(events);
         let skipped = arrows.len().saturating_sub(ARROWS_MAX);
         if skipped > 0 {
             let text = format!("{skipped} earlier messages are not drawn");
             self.text("time left", LEFT, self.bottom() + 20.0, &text);
         }
-        for (left, arrived, message) in arrows.into_iter().skip(skipped) {
+        for Arrow { sent, received } in arrows.into_iter().skip(skipped) {
+            let (Some(first), Some(last)) = (sent.or(received), received.or(sent)) else { continue };
+            // The receiver knows itself; the sender may know only an alias.
+            let Some(message) = message_of(&events[last]) else { continue };
             let (Some(from), Some(to)) = (self.column(message.from), self.column(message.to)) else {
                 continue;
             };
-            let [sender, receiver] = [message.from, message.to].map(|pid| label(self.artifacts, pid));
-            let title = format!("{} {} {sender} → {receiver}", message.kind, message.number);
+            let title = message_name(self.artifacts, message);
+            let left = events[first].at_ns.min(events[last].at_ns);
+            let arrived = received.map(|received| events[received].at_ns);
             let (x1, y1, x2) = (Self::x(from), self.y(left), Self::x(to));
             match arrived {
                 Some(_) if from == to => self.line("local", [x1, y1, x1, y1], &title),
@@ -215,7 +207,7 @@ impl<'a> Picture<'a> {
     }
 
     /// Draws steps at the left, and what happens to nodes beside their lines.
-    fn marks(&mut self, events: &[&Event]) {
+    fn marks(&mut self, events: &[Event]) {
         let mut rows: BTreeMap<Option<usize>, f64> = BTreeMap::new();
         for event in events {
             let Some(Mark { column, class, text }) = self.mark(event) else { continue };
@@ -265,10 +257,6 @@ fn time(ns: u64) -> String {
         1..1_000_000_000 => format!("{} ms", trimmed(format!("{:.2}", ns as f64 / 1e6))),
         _ => format!("{} s", trimmed(format!("{:.3}", ns as f64 / 1e9))),
     }
-}
-
-fn escape(text: &str) -> String {
-    printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 /// The style, with colours written out: some viewers do not support variables.

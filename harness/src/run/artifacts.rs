@@ -51,14 +51,6 @@ impl Artifacts {
         step_at(&self.steps, at)
     }
 
-    /// Adds the datagrams of nodes that were paused, and could hand them over only when they were stopped.
-    pub(super) async fn add_late_datagrams(&mut self, session: &Session) {
-        let (late, _) = session.cluster.captured().await;
-        let ended_ns = self.ended.as_nanos();
-        self.captured.extend(late.into_iter().filter(|datagram| u128::from(datagram.at_ns) < ended_ns));
-        self.captured.sort_by_key(|datagram| datagram.at_ns);
-    }
-
     /// Collects everything but keys and logs. Nodes that have ended show no global names.
     pub(super) async fn collect(session: &Session) -> Self {
         let Session { cluster, faults, points, shared, .. } = session;

@@ -1,6 +1,6 @@
 //! The faults of a run, and what they did. A run in which a fault had no effect proves nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -15,11 +15,29 @@ use crate::fault::network::{Key, OWN};
 /// All faults of a run so far.
 #[derive(Debug, Default)]
 pub(super) struct FaultLog {
-    all: Mutex<BTreeMap<Key, FaultRecord>>,
+    faults: Mutex<Faults>,
     /// When each nemesis started, since the run's start.
     pub(super) nemeses: Mutex<BTreeMap<usize, Duration>>,
     /// Whether the run was changed at the prompt.
     pub(super) by_hand: AtomicBool,
+}
+
+/// The faults, with indices: each observation asks for some of them.
+#[derive(Debug, Default)]
+struct Faults {
+    all: BTreeMap<Key, FaultRecord>,
+    active: BTreeSet<Key>,
+    by_id: BTreeMap<String, Vec<Key>>,
+}
+
+impl Faults {
+    fn active(&self) -> impl Iterator<Item = &FaultRecord> {
+        self.active.iter().map(|key| &self.all[key])
+    }
+
+    fn with_id(&self, id: &str) -> &[Key] {
+        self.by_id.get(id).map_or(&[], Vec::as_slice)
+    }
 }
 
 /// One fault that was started.
@@ -51,49 +69,55 @@ pub(crate) enum FaultOrigin {
 impl FaultLog {
     /// All faults so far, in the order of their start.
     pub(super) fn records(&self) -> BTreeMap<Key, FaultRecord> {
-        self.all.lock().clone()
+        self.faults.lock().all.clone()
     }
 
     /// The name of each active fault, and the nodes that it was applied to.
     pub(super) fn active(&self) -> Vec<(String, Vec<String>)> {
-        let all = self.all.lock();
-        all.values()
-            .filter(|record| record.is_active())
-            .map(|record| (record.name().to_owned(), record.nodes.clone()))
-            .collect()
+        self.faults.lock().active().map(|record| (record.name().to_owned(), record.nodes.clone())).collect()
     }
 
-    /// The keys of the faults that `pick` selects.
-    pub(super) fn keys(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
-        self.all.lock().iter().filter(|(_, record)| pick(record)).map(|(key, _)| *key).collect()
+    /// The keys of the active faults that `pick` selects.
+    pub(super) fn active_keys(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
+        let faults = self.faults.lock();
+        faults.active.iter().copied().filter(|key| pick(&faults.all[key])).collect()
+    }
+
+    /// Whether a fault with this id has started.
+    pub(super) fn has_started(&self, id: &str) -> bool {
+        self.faults.lock().by_id.contains_key(id)
     }
 
     /// Adds a fault that starts now.
     pub(super) fn start(&self, fault: Fault, origin: FaultOrigin, now: Duration) -> Key {
-        let mut all = self.all.lock();
+        let Faults { all, active, by_id } = &mut *self.faults.lock();
         let key = all.keys().last().map_or(OWN + 1, |last| last + 1);
+        active.insert(key);
+        if let Some(id) = &fault.id {
+            by_id.entry(id.clone()).or_default().push(key);
+        }
         all.insert(key, FaultRecord { fault, origin, started: now, ended: None, nodes: Vec::new() });
         key
     }
 
     /// A fault was applied to a node.
     pub(super) fn hit(&self, key: Key, node: &str) {
-        if let Some(record) = self.all.lock().get_mut(&key) {
+        if let Some(record) = self.faults.lock().all.get_mut(&key) {
             record.nodes.push(node.to_owned());
         }
     }
 
     /// Ends a fault. Returns it unless it has ended before.
     pub(super) fn end(&self, key: Key, now: Duration) -> Option<FaultRecord> {
-        let mut all = self.all.lock();
-        let record = all.get_mut(&key).filter(|record| record.is_active())?;
+        let Faults { all, active, .. } = &mut *self.faults.lock();
+        let record = all.get_mut(&active.take(&key)?)?;
         record.ended = Some(now);
         Some(record.clone())
     }
 
     /// Whether an active fault can make nodes regard others as down.
     pub(super) fn separate_nodes(&self) -> bool {
-        self.all.lock().values().any(|record| record.is_active() && record.fault.kind.keeps_apart())
+        self.faults.lock().active().any(|record| record.fault.kind.keeps_apart())
     }
 
     /// The variable `faults`: each of these ids, with what its faults have done.
@@ -103,10 +127,11 @@ impl FaultLog {
         counts: &BTreeMap<Key, Counts>,
         now: Duration,
     ) -> Value {
-        let all = self.all.lock();
+        let faults = self.faults.lock();
         let shown = ids.map(|id| {
             let (mut sum, mut active, mut lasted) = (Counts::default(), false, Duration::ZERO);
-            for (key, record) in all.iter().filter(|(_, record)| record.fault.id.as_deref() == Some(id)) {
+            for key in faults.with_id(id) {
+                let record = &faults.all[key];
                 sum.add(&counts.get(key).copied().unwrap_or_default());
                 sum.hits += record.nodes.len() as u64;
                 active |= record.is_active();
@@ -129,7 +154,7 @@ impl FaultLog {
         let mut found = Vec::new();
         // A nemesis may miss now and then. It has to hit once.
         let mut nemeses = vec![0; scenario.nemeses.len()];
-        for (key, record) in self.all.lock().iter() {
+        for (key, record) in &self.faults.lock().all {
             let hits = record.nodes.len() as u64 + counts.get(key).map_or(0, |counts| counts.hits);
             match record.origin {
                 FaultOrigin::Nemesis(index) => nemeses[index] += hits,

@@ -135,11 +135,10 @@ impl FaultInjector {
         self.over.send_replace(true);
         // A nemesis may be about to strike. After this lock none does.
         let _none = self.striking.lock().await;
-        for key in self.session.faults.keys(|record| record.is_active()) {
+        for key in self.session.faults.active_keys(|_| true) {
             self.end(key).await?;
         }
-        let left = self.session.faults.keys(|record| record.is_active()).len()
-            + self.session.cluster.fault_rules().len();
+        let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
     }
 
@@ -149,11 +148,10 @@ impl FaultInjector {
     /// If one of them has not started, or cannot be ended.
     pub(super) async fn heal(&self, ids: &[String]) -> Result<(), StepError> {
         for id in ids {
-            let keys = self.session.faults.keys(|record| record.fault.id.as_ref() == Some(id));
-            if keys.is_empty() {
+            if !self.session.faults.has_started(id) {
                 return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
             }
-            for key in keys {
+            for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
                 self.end(key).await?;
             }
         }

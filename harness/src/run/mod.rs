@@ -8,6 +8,7 @@ mod artifacts;
 mod attach;
 mod changes;
 mod detection;
+mod entries;
 mod error;
 mod faults;
 mod inject;

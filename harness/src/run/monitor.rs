@@ -10,7 +10,7 @@ use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::{self, Condition, Observation};
 use regatta_scenario::document::{Detection, Finding, ProcessWait};
 use regatta_scenario::judge::{Verdict, Window};
-use regatta_scenario::model::{Expectation, Point, Rule, View};
+use regatta_scenario::model::{Action, Expectation, Point, Rule, View};
 use regatta_scenario::{Scenario, World};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::changes::record_changes;
 use super::detection::DetectionMonitor;
+use super::entries;
 use super::live::LastFrame;
 use super::observe::{Observer, Views, view_text};
 use super::session::Session;
@@ -41,6 +42,8 @@ pub(super) struct Monitor {
     session: Arc<Session>,
     /// The variables that the scenario's conditions use.
     variables: BTreeSet<&'static str>,
+    /// The ids of all faults that the scenario may start.
+    fault_ids: BTreeSet<String>,
     collect_for: Duration,
     state: Mutex<State>,
     latest: watch::Sender<Arc<Observation>>,
@@ -78,6 +81,7 @@ impl Monitor {
             taken: vec![false; scenario.snapshots.len()],
         };
         Arc::new(Self {
+            fault_ids: scenario.fault_ids().into_iter().map(str::to_owned).collect(),
             variables,
             collect_for: COLLECT_FOR * (nodes.saturating_mul(nodes) / PAIRS).max(1),
             state: Mutex::new(state),
@@ -124,7 +128,7 @@ impl Monitor {
             frame.advance(&self.session, views, verdicts);
             let mut due = Vec::new();
             for (snapshot, taken) in self.scenario().snapshots.iter().zip(&mut state.taken) {
-                if !*taken && self.session.points.when(self.scenario(), &snapshot.after).is_some() {
+                if !*taken && self.session.points.when(&snapshot.after).is_some() {
                     *taken = true;
                     due.push(snapshot);
                 }
@@ -161,10 +165,7 @@ impl Monitor {
                 "received" => json!(shared.tallies.total()),
                 "steps" => self.steps(),
                 "downs" => shared.downs(),
-                "faults" => {
-                    let ids = self.scenario().fault_ids();
-                    faults.json(ids.into_iter(), &cluster.counts(), self.session.points.now())
-                }
+                "faults" => self.faults(),
                 "loads" => self.loads(),
                 _ => return None,
             };
@@ -177,7 +178,7 @@ impl Monitor {
         let points = &self.session.points;
         let now = points.now();
         for (index, expectation) in self.scenario().expectations.iter().enumerate() {
-            let closed = expectation.until.as_ref().and_then(|id| points.when(self.scenario(), id)).is_some();
+            let closed = expectation.until.as_ref().and_then(|id| points.when(id)).is_some();
             let window = Window { since: self.since(expectation), closed };
             let verdict = &mut state.verdicts[index];
             let had_failed = verdict.failed.is_some();
@@ -191,14 +192,54 @@ impl Monitor {
         }
     }
 
-    /// The variable `steps`.
-    fn steps(&self) -> Value {
-        let results = self.session.results.lock();
-        let all = self.scenario().steps.iter().zip(&results.steps).filter_map(|(step, of)| {
-            let shown = json!({ "outcome": of.outcome, "reply": of.reply, "error": of.error });
-            Some((step.id.clone()?, shown))
+    /// The keys of a variable that the expectations and the current step read; `None` if they may read any.
+    fn keys_read(&self, variable: &str) -> Option<BTreeSet<&str>> {
+        if self.session.options.breakpoint.is_some() {
+            return None;
+        }
+        let started = self.session.results.lock().step_starts.len();
+        let awaited = self.scenario().steps[..started].last().and_then(|step| match &step.action {
+            Action::Await { condition, .. } => Some(condition),
+            _ => None,
         });
-        Value::Object(all.collect())
+        let expected = self.scenario().expectations.iter().filter_map(|it| it.rule.condition());
+
+        let mut keys = BTreeSet::new();
+        for condition in expected.chain(awaited) {
+            keys.extend(entries::keys(condition.source(), variable)?);
+        }
+        Some(keys)
+    }
+
+    /// The variable `steps`, as far as it is read.
+    fn steps(&self) -> Value {
+        let steps = &self.scenario().steps;
+        let step = |id| match self.session.points.point(id) {
+            Some(Point::Step(index)) => Some(index),
+            _ => None,
+        };
+        let indices: Vec<usize> = match self.keys_read("steps") {
+            Some(ids) => ids.into_iter().filter_map(step).collect(),
+            None => (0..steps.len()).collect(),
+        };
+
+        let results = self.session.results.lock();
+        let shown = indices.into_iter().filter_map(|index| {
+            let id = steps[index].id.clone()?;
+            let of = &results.steps[index];
+            Some((id, json!({ "outcome": of.outcome, "reply": of.reply, "error": of.error })))
+        });
+        Value::Object(shown.collect())
+    }
+
+    /// The variable `faults`, as far as it is read.
+    fn faults(&self) -> Value {
+        let Session { faults, cluster, points, .. } = &*self.session;
+        let ids = match self.keys_read("faults") {
+            Some(ids) => ids.into_iter().filter(|id| self.fault_ids.contains(*id)).collect(),
+            None => self.fault_ids.iter().map(String::as_str).collect::<Vec<_>>(),
+        };
+        faults.json(ids.into_iter(), &cluster.counts(), points.now())
     }
 
     /// The variable `loads`.
@@ -253,7 +294,7 @@ impl Monitor {
             _ => None,
         };
         match after.or(expectation.since.as_ref()) {
-            Some(id) => self.session.points.when(self.scenario(), id),
+            Some(id) => self.session.points.when(id),
             None => self.session.points.first_step(),
         }
     }

@@ -21,12 +21,12 @@ impl FaultInjector {
         tokio::select! {
             biased;
             _ = over.wait_for(|over| *over) => return,
-            () = points.wait(&session.scenario, nemesis.from.as_deref()) => {}
+            () = points.wait(nemesis.from.as_deref()) => {}
         }
         let ends = async {
             let until = async {
                 match &nemesis.until {
-                    Some(until) => points.wait(&session.scenario, Some(until)).await,
+                    Some(until) => points.wait(Some(until)).await,
                     None => std::future::pending().await,
                 }
             };
@@ -37,7 +37,7 @@ impl FaultInjector {
             }
         };
         self.strike(index, nemesis, ends).await;
-        for key in self.session.faults.keys(|record| record.origin == FaultOrigin::Nemesis(index)) {
+        for key in self.session.faults.active_keys(|record| record.origin == FaultOrigin::Nemesis(index)) {
             self.end_or_report(key, "nemesis").await;
         }
     }

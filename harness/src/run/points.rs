@@ -13,13 +13,22 @@ use crate::history::Recorder;
 /// The points that were reached, with their times since the run's start.
 pub(super) struct Points {
     time: Arc<Recorder>,
+    /// [`Scenario::point`] as a table: each observation looks points up.
+    by_id: HashMap<String, Point>,
     /// `None` is the start of the first step.
     reached: watch::Sender<HashMap<Option<Point>, Duration>>,
 }
 
 impl Points {
-    pub(super) fn new(time: Arc<Recorder>) -> Self {
-        Self { time, reached: watch::Sender::default() }
+    pub(super) fn new(scenario: &Scenario, time: Arc<Recorder>) -> Self {
+        let steps = scenario.steps.iter().enumerate();
+        let steps = steps.filter_map(|(index, step)| Some((step.id.clone()?, Point::Step(index))));
+        let expectations = scenario.expectations.iter().enumerate();
+        let expectations = expectations.map(|(index, it)| (it.id.clone(), Point::Expectation(index)));
+        let loads = scenario.loads.iter().enumerate().map(|(index, it)| (it.id.clone(), Point::Load(index)));
+        // Of equal ids, the first counts.
+        let by_id = steps.chain(expectations).chain(loads).rev().collect();
+        Self { time, by_id, reached: watch::Sender::default() }
     }
 
     /// The time since the run's start.
@@ -40,15 +49,20 @@ impl Points {
         self.reached.borrow().get(&None).copied()
     }
 
+    /// The point with this id.
+    pub(super) fn point(&self, id: &str) -> Option<Point> {
+        self.by_id.get(id).copied()
+    }
+
     /// When the point with this id was reached.
-    pub(super) fn when(&self, scenario: &Scenario, id: &str) -> Option<Duration> {
-        let point = scenario.point(id)?;
+    pub(super) fn when(&self, id: &str) -> Option<Duration> {
+        let point = self.point(id)?;
         self.reached.borrow().get(&Some(point)).copied()
     }
 
     /// Waits for the point with this id, or without one for the first step.
-    pub(super) async fn wait(&self, scenario: &Scenario, id: Option<&str>) {
-        let point = id.and_then(|id| scenario.point(id));
+    pub(super) async fn wait(&self, id: Option<&str>) {
+        let point = id.and_then(|id| self.point(id));
         let mut reached = self.reached.subscribe();
         drop(reached.wait_for(|reached| reached.contains_key(&point)).await);
     }

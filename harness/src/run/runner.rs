@@ -23,7 +23,7 @@ use super::session::{Session, finding};
 use super::standstill::blame;
 use super::timeline::{self, timeline};
 use crate::history::EventKind;
-use crate::world::{Cluster, NodeCommand, NodeHandle, Task};
+use crate::world::{NodeCommand, NodeHandle, Task};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
@@ -127,12 +127,8 @@ impl ScenarioRunner {
         }
         blocked.iter().for_each(|node| cluster.abandon_node(node));
         self.shut_down(passed).await;
-        match &mut report.artifacts {
-            Some(artifacts) => artifacts.add_late_datagrams(&self.session).await,
-            None if self.session.has_findings() => {
-                report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
-            }
-            None => {}
+        if report.artifacts.is_none() && self.session.has_findings() {
+            report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }
 
         (report.exits, report.exits_left_out) = self.session.exits();
@@ -151,9 +147,11 @@ impl ScenarioRunner {
 
     /// Stops all nodes. What they leave is a finding if the run has `passed` so far.
     async fn shut_down(&self, passed: bool) {
+        let cluster = &self.session.cluster;
         match timeout(STOP_WITHIN, self.stop_nodes()).await {
             Ok(left) if passed => {
-                left.into_iter().for_each(|left| self.session.find(finding(Outcome::Fail, NOTHING_LEFT, left)));
+                left.into_iter()
+                    .for_each(|left| self.session.find(finding(Outcome::Fail, NOTHING_LEFT, left)));
             }
             Ok(_) => {}
             Err(_) => {
@@ -162,7 +160,7 @@ impl ScenarioRunner {
                 let found = if self.session.world == World::Sim {
                     finding(Outcome::Fail, NOTHING_LEFT, message)
                 } else {
-                    blame(NOTHING_LEFT, &message, &Cluster::busy(&self.session.cluster.with_threads()).await)
+                    blame(NOTHING_LEFT, &message, &cluster.busy(&cluster.with_threads()).await)
                 };
                 self.session.find(found);
             }
@@ -206,7 +204,7 @@ impl ScenarioRunner {
             let (step, count) = (&scenario.steps[index], scenario.steps.len());
             return (Some(step.line), format!("in step {} of {count}, `{}`", index + 1, step.verb));
         }
-        let reached = |id: &str| points.when(scenario, id).is_some();
+        let reached = |id: &str| points.when(id).is_some();
         let open = || {
             scenario.loads.iter().filter(|load| !results.loads.contains_key(&load.id) && !reached(&load.id))
         };
@@ -237,7 +235,7 @@ impl ScenarioRunner {
             if let Some(after) = load.after.clone() {
                 let runner = self.clone();
                 loads.push(self.session.cluster.spawn(async move {
-                    runner.session.points.wait(&runner.session.scenario, Some(&after)).await;
+                    runner.session.points.wait(Some(&after)).await;
                     runner.load(index).await;
                 }));
             }

@@ -69,7 +69,7 @@ impl Session {
         let results = Results { steps: vec![pending; scenario.steps.len()], ..Results::default() };
         Arc::new(Self {
             random: Mutex::new(Random::new(options.seed)),
-            points: Points::new(shared.recorder.clone()),
+            points: Points::new(&scenario, shared.recorder.clone()),
             scenario,
             options,
             world,

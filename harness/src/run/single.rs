@@ -17,8 +17,8 @@ use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Logs, Recorder};
 use crate::world::{
-    self, Backend, CAPTURE_BYTES, Cluster, InprocBackend, ProcessBackend, Pulse, RunContext, RunSettings, Sim,
-    SimBackend, SimClock, ViewParts,
+    self, Backend, CAPTURE_BYTES, Cluster, InprocBackend, ProcessBackend, Pulse, RunContext, RunSettings,
+    Sim, SimBackend, SimClock, ViewParts,
 };
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.

@@ -4,16 +4,17 @@ use std::io;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
-use regatta_scenario::{World, name_text};
+use regatta_text::name_text;
 use tokio::time::{sleep, timeout};
 
 use super::artifacts::Artifacts;
 use super::report::RunReport;
 use super::runner::{ScenarioRunner, Stage};
 use super::session::{Session, finding};
-use crate::world::{Busy, Cluster, NodeCommand, NodeHandle};
+use crate::world::{Busy, NodeCommand, NodeHandle};
 
 /// The finding of a run that stood still.
 pub(crate) const STANDSTILL: &str = "always on: no standstill";
@@ -61,7 +62,7 @@ impl ScenarioRunner {
         });
         let silent: Vec<NodeHandle> = join_all(silent).await.into_iter().flatten().collect();
 
-        let busy = Cluster::busy(&silent).await;
+        let busy = self.session.cluster.busy(&silent).await;
         let mut blocked = Vec::new();
         for node in silent {
             let Some(process) = busy.iter().find(|busy| busy.node == node.name && busy.is_blocking()) else {
@@ -94,7 +95,11 @@ impl ScenarioRunner {
             "the run was given up {position}: {what} for {seconds} s of real time; a longer `timeout` allows more"
         );
         let found = if runs_processes {
-            blame(STANDSTILL, &message, &tokio.block_on(Cluster::busy(&session.cluster.with_threads())))
+            blame(
+                STANDSTILL,
+                &message,
+                &tokio.block_on(session.cluster.busy(&session.cluster.with_threads())),
+            )
         } else {
             finding(Outcome::Fail, STANDSTILL, message)
         };

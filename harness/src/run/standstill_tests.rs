@@ -123,7 +123,10 @@ fn two_processes_that_keep_each_other_busy_are_both_named() {
 fn a_process_that_never_yields_is_named_in_virtual_and_in_real_time() {
     for world in [World::Sim, World::Inproc] {
         let text = standstill(&run_in(world, "blocker", "[[step]]\nsleep = \"1s\"\n", &options()));
-        assert!(text.contains("the busiest process is `blocker` on n, which does not yield"), "{world}: {text}");
+        assert!(
+            text.contains("the busiest process is `blocker` on n, which does not yield"),
+            "{world}: {text}"
+        );
     }
 }
 

@@ -39,10 +39,11 @@ pub(super) fn watch<T: Send + 'static>(
     uncounted(|| {
         // The channel carries the id of the thread, and closes when the work is done.
         let (alive, signs) = channel();
-        let worker = thread::Builder::new().name("run".to_owned()).stack_size(STACK_BYTES).spawn(move || {
-            let _received = alive.send(gettid());
-            work()
-        })?;
+        let worker =
+            thread::Builder::new().name("run".to_owned()).stack_size(STACK_BYTES).spawn(move || {
+                let _received = alive.send(gettid());
+                work()
+            })?;
         let id = signs.recv().map_err(io::Error::other)?;
 
         let every = patience / LOOKS;
@@ -81,6 +82,10 @@ impl Look {
         let path = format!("/proc/self/task/{}/schedstat", thread.as_raw_nonzero());
         let statistics = std::fs::read_to_string(path).unwrap_or_default();
         let waited_ns = statistics.split(' ').nth(1).and_then(|field| field.parse().ok());
-        Self { at: Instant::now(), beats: pulse.beats(), waited: Duration::from_nanos(waited_ns.unwrap_or(0)) }
+        Self {
+            at: Instant::now(),
+            beats: pulse.beats(),
+            waited: Duration::from_nanos(waited_ns.unwrap_or(0)),
+        }
     }
 }

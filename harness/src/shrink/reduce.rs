@@ -102,6 +102,7 @@ pub fn shrink(
         runs_max,
         runs: 1,
         tried: HashSet::new(),
+        warnings_max: None,
         wanted,
         controlled: false,
         best: whole.clone(),

@@ -75,6 +75,8 @@ pub(super) struct Search<'a> {
     pub(super) runs: usize,
     /// The texts that were tried.
     pub(super) tried: HashSet<String>,
+    /// The number of warnings about the first text that was tried.
+    pub(super) warnings_max: Option<usize>,
     /// The failures of the first run. A candidate must have the first of them, and no other failure than these.
     pub(super) wanted: Vec<Same>,
     /// Whether a candidate must pass without its faults.
@@ -160,9 +162,14 @@ impl Search<'_> {
         if self.is_over() || self.tried.contains(&text) {
             return None;
         }
-        let loaded = regatta_scenario::load_str(self.file, &text, &self.options.behaviours.vocabulary());
+        let loaded = regatta_scenario::load_stored(self.file, &text, &self.options.behaviours.vocabulary());
         self.tried.insert(text);
-        let scenario = Arc::new(loaded.ok()?.swap_remove(0));
+        let mut loaded = loaded.ok()?;
+        // A stored run may have conditions that `check` refuses today. A smaller file must not get more of them.
+        if loaded.warnings.len() > *self.warnings_max.get_or_insert(loaded.warnings.len()) {
+            return None;
+        }
+        let scenario = Arc::new(loaded.cells.swap_remove(0));
         let report = run::run(scenario, World::Sim, self.options);
         self.runs += 1;
         let best = Size::of(&self.best);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use regatta::{Identity, Pid, Runtime};
@@ -95,8 +96,8 @@ pub(crate) trait NodeControl: Send + Sync {
         BTreeMap::new()
     }
 
-    /// The last datagrams that the node sent.
-    fn captured(self: Arc<Self>) -> Boxed<Capture> {
+    /// The last datagrams that the node sent; none if it takes longer than `within` to hand them over.
+    fn captured(self: Arc<Self>, _within: Duration) -> Boxed<Capture> {
         Box::pin(ready(Capture::default()))
     }
 

@@ -52,7 +52,12 @@ pub(super) fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
         thread::sleep(SAMPLE_EVERY);
     }
 
-    let busy = hits.into_iter().map(|((node, process), hits)| Busy { node: node.to_owned(), process, hits, samples });
+    let busy = hits.into_iter().map(|((node, process), hits)| Busy {
+        node: node.to_owned(),
+        process,
+        hits,
+        samples,
+    });
     let mut busy: Vec<Busy> = busy.collect();
     busy.sort_by_key(|busy| Reverse(busy.hits));
     busy

@@ -24,6 +24,11 @@ use super::view::NodeView;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network, NodeIndex, OWN, Rule, own_rules};
 
+/// How long a node may take to hand over its last datagrams for a report.
+const CAPTURED_WITHIN: Duration = Duration::from_secs(60);
+/// The same when it is stopped or killed, which a step waits for.
+const CAPTURED_AT_END_WITHIN: Duration = Duration::from_secs(2);
+
 /// The nodes of a run.
 pub(crate) struct Cluster {
     context: Arc<RunContext>,
@@ -269,10 +274,10 @@ impl Cluster {
     }
 
     /// The processes that keep these nodes busy, the busiest first. Blocks the thread for up to two seconds.
-    pub(crate) async fn busy(nodes: &[NodeHandle]) -> Vec<Busy> {
+    pub(crate) async fn busy(&self, nodes: &[NodeHandle]) -> Vec<Busy> {
         let elsewhere = join_all(nodes.iter().map(|node| node.control.clone().busy())).await;
         let here = nodes.iter().filter_map(|node| Some((node.name.clone(), node.control.runtime()?)));
-        let mut all = busy::sample(&here.collect::<Vec<_>>());
+        let mut all = self.context.pulse.rest(|| busy::sample(&here.collect::<Vec<_>>()));
         all.extend(elsewhere.into_iter().flatten());
         all.sort_by_key(|busy| Reverse(busy.hits));
         all
@@ -423,7 +428,7 @@ impl Cluster {
         let mut parts = std::mem::take(&mut self.state.lock().past_captured);
         parts.push(self.backend.captured());
         for node in self.nodes() {
-            parts.push(node.control.captured().await);
+            parts.push(node.control.captured(CAPTURED_WITHIN).await);
         }
         let dropped = parts.iter().map(|(_, dropped)| dropped).sum();
         let mut all: Vec<_> = parts.into_iter().flat_map(|(kept, _)| kept).collect();
@@ -449,7 +454,8 @@ impl Cluster {
     }
 
     async fn keep_counts(&self, node: &NodeHandle) {
-        let (counts, captured) = (node.control.counts(), node.control.clone().captured().await);
+        let counts = node.control.counts();
+        let captured = node.control.clone().captured(CAPTURED_AT_END_WITHIN).await;
         let mut state = self.state.lock();
         add_counts(&mut state.past_counts, counts);
         state.past_captured.push(captured);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
 
 use futures_util::future::ready;
 use parking_lot::Mutex;
@@ -139,7 +140,7 @@ impl NodeControl for InprocControl {
         self.tap().map(|tap| tap.counts()).unwrap_or_default()
     }
 
-    fn captured(self: Arc<Self>) -> Boxed<Capture> {
+    fn captured(self: Arc<Self>, _within: Duration) -> Boxed<Capture> {
         Box::pin(ready(self.tap().map(|tap| tap.captured()).unwrap_or_default()))
     }
 

@@ -21,14 +21,15 @@ impl Pulse {
         self.beats.load(Relaxed)
     }
 
-    /// Waits for another program, which may take any time.
-    pub(crate) fn rest(&self, wait: impl FnOnce()) {
+    /// Does something that does not count as standing still, such as waiting for another program.
+    pub(crate) fn rest<T>(&self, wait: impl FnOnce() -> T) -> T {
         self.is_resting.store(true, Relaxed);
-        wait();
+        let result = wait();
         self.is_resting.store(false, Relaxed);
+        result
     }
 
-    /// Whether the run waits for another program.
+    /// Whether the run [rests](Self::rest).
     pub(crate) fn is_resting(&self) -> bool {
         self.is_resting.load(Relaxed)
     }

@@ -11,7 +11,6 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
 
 fn supports(world: World, need: Capability) -> bool {
     match (need.0, need.1) {
-        ("key", "role") => false,
         // Both need real threads.
         ("fault kind", "cpu-hog") | ("model", "open") => world != World::Sim,
         _ => true,

@@ -7,6 +7,7 @@ mod check;
 mod conditions;
 mod console;
 mod docs;
+mod exports;
 mod files;
 mod folder;
 mod process;

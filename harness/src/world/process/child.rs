@@ -30,8 +30,6 @@ const HOLD_WITHIN: Duration = Duration::from_secs(5);
 /// How long a process may take to exit after its node has stopped. A process that hangs never does; one on a machine with
 /// many times more work than cores has taken more than 5 s.
 const EXIT_WITHIN: Duration = Duration::from_secs(30);
-/// How long a node may take to return its last datagrams.
-const CAPTURED_WITHIN: Duration = Duration::from_secs(10);
 /// How long a node may take to sample its processes.
 const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes of a node's log that are kept.
@@ -207,12 +205,20 @@ impl ChildProcess {
         pending
     }
 
-    /// Asks for something that a report can do without. It is empty if the node is paused or does not reply in time.
-    async fn fetch<T: DeserializeOwned + Default>(&self, within: Duration, line: impl FnOnce(u64) -> ToNode) -> T {
+    /// Asks for something that a report can do without. It is empty if the node does not reply in time.
+    async fn fetch<T: DeserializeOwned + Default>(
+        &self,
+        within: Duration,
+        line: impl FnOnce(u64) -> ToNode,
+    ) -> T {
+        // The node of a paused process stays held: another thread replies.
         if self.state.lock().paused {
-            return T::default();
+            self.signal(Signal::CONT);
         }
         let reply = timeout(within, self.request(line)).await.ok().and_then(Result::ok);
+        if self.state.lock().paused {
+            self.signal(Signal::STOP);
+        }
         reply.and_then(|reply| serde_json::from_value(reply.ok()?).ok()).unwrap_or_default()
     }
 
@@ -287,8 +293,8 @@ impl NodeControl for ChildProcess {
         self.state.lock().counts.clone()
     }
 
-    fn captured(self: Arc<Self>) -> Boxed<Capture> {
-        Box::pin(async move { self.fetch(CAPTURED_WITHIN, |number| ToNode::Captured { number }).await })
+    fn captured(self: Arc<Self>, within: Duration) -> Boxed<Capture> {
+        Box::pin(async move { self.fetch(within, |number| ToNode::Captured { number }).await })
     }
 
     fn busy(self: Arc<Self>) -> Boxed<Vec<Busy>> {

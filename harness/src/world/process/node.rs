@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::{Identity, Runtime, SystemClock};
-use regatta_scenario::load_str;
+use regatta_scenario::load_stored;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
@@ -19,7 +19,9 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use super::monotonic::instant_at;
-use super::protocol::{FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode};
+use super::protocol::{
+    FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode,
+};
 use crate::behaviour::{Behaviours, SharedState, StateUpdate};
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
@@ -59,14 +61,19 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
     let spec: NodeSpec = serde_json::from_str(&first).ok()?;
     let (lines, received) = unbounded_channel();
     let (resume, resumed) = channel();
-    let probe = Arc::new(Probe::default());
+    let probe = Arc::new(Mutex::new(None::<Probe>));
     let shared_probe = probe.clone();
     let read = move || {
         for line in stdin.lines().map_while(Result::ok) {
             match serde_json::from_str::<ToNode>(&line) {
                 // A node that holds reads no other lines.
                 Ok(ToNode::Continue) => drop(resume.send(())),
-                Ok(ToNode::Busy { number }) => shared_probe.answer(number),
+                Ok(ToNode::Busy { number }) => {
+                    shared_probe.lock().iter().for_each(|probe| probe.busy(number))
+                }
+                Ok(ToNode::Captured { number }) => {
+                    shared_probe.lock().iter().for_each(|probe| probe.captured(number))
+                }
                 Ok(line) => drop(lines.send(line)),
                 Err(error) => tracing::error!(%error, line, "the harness wrote an unknown line"),
             }
@@ -78,20 +85,27 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
     if let Err(error) = start(behaviours, spec, received, &resumed, &output, &probe) {
         output.write(&FromNode::Reply { number: STARTED, reply: Err(NodeError::new(error)) });
     }
-    probe.0.lock().take();
+    probe.lock().take();
     output.finish();
     Some(())
 }
 
-/// Samples the node's processes from the thread that reads the stdin, which no process can block. Empty while no node runs.
-#[derive(Default)]
-struct Probe(Mutex<Option<((String, Runtime), Lines)>>);
+/// What the thread that reads the stdin needs to answer by itself, because no process can block it.
+struct Probe {
+    node: (String, Runtime),
+    tap: Option<Arc<Tap>>,
+    output: Lines,
+}
 
 impl Probe {
-    fn answer(&self, number: u64) {
-        if let Some((node, output)) = &*self.0.lock() {
-            output.write(&FromNode::Reply { number, reply: reply(busy::sample(std::slice::from_ref(node))) });
-        }
+    fn busy(&self, number: u64) {
+        let busy = busy::sample(std::slice::from_ref(&self.node));
+        self.output.write(&FromNode::Reply { number, reply: reply(busy) });
+    }
+
+    fn captured(&self, number: u64) {
+        let captured = self.tap.as_ref().map(|tap| tap.captured()).unwrap_or_default();
+        self.output.write(&FromNode::Reply { number, reply: reply(captured) });
     }
 }
 
@@ -109,10 +123,10 @@ fn start(
     lines: UnboundedReceiver<ToNode>,
     resumed: &Receiver<()>,
     output: &LineWriter,
-    probe: &Probe,
+    probe: &Mutex<Option<Probe>>,
 ) -> Result<(), StartError> {
-    let cells = load_str(&spec.file, &spec.source, &behaviours.vocabulary());
-    let cells = cells.map_err(|problems| format!("the scenario cannot be read again: {problems}"))?;
+    let loaded = load_stored(&spec.file, &spec.source, &behaviours.vocabulary());
+    let cells = loaded.map_err(|problems| format!("the scenario cannot be read again: {problems}"))?.cells;
     let scenario = cells.into_iter().nth(spec.cell).ok_or("the scenario has fewer cells than before")?;
     if scenario.nodes[spec.launch.index].pin {
         let pinned = pin::to_core_of(spec.launch.index);
@@ -141,7 +155,8 @@ fn start(
             tap.network(spec.network);
         }
         let name = context.scenario.nodes[spec.launch.index].name.clone();
-        *probe.0.lock() = Some(((name, node.agent.node.runtime().clone()), output.share()));
+        let runtime = node.agent.node.runtime().clone();
+        *probe.lock() = Some(Probe { node: (name, runtime), tap: node.tap.clone(), output: output.share() });
         Ok(serve(&context, node, lines, resumed, output).await?)
     })
 }
@@ -174,13 +189,12 @@ async fn serve(
                 }
                 ToNode::Registry(entries) => context.shared.registry.import(&entries),
                 ToNode::Tally { label, counts } => context.shared.tallies.mirror(&label, counts),
-                ToNode::Captured { number } => reporter.reply(number, captured(node.tap.as_ref())),
                 ToNode::Hold { number } => {
                     reporter.reply(number, reply(()));
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();
                 }
-                ToNode::Continue | ToNode::Busy { .. } => {}
+                ToNode::Continue | ToNode::Busy { .. } | ToNode::Captured { .. } => {}
             },
             Some((number, reply)) = replied.recv() => reporter.reply(number, reply),
             _ = changes.changed() => {
@@ -193,22 +207,13 @@ async fn serve(
     let stopped = node.agent.clone().perform(NodeCommand::Stop).await;
     let mut left: Vec<String> = serde_json::from_value(stopped.unwrap_or_default()).unwrap_or_default();
     reporter.report();
-    let UdpNode { agent, tap, .. } = node;
-    drop(agent);
+    drop(node);
     let metrics = tokio::runtime::Handle::current().metrics();
     left.extend(leftover_tasks(|| metrics.num_alive_tasks()).await);
     output.write(&FromNode::Reply { number: STOPPED, reply: reply(left) });
     // The harness may still ask for datagrams. It ends the process by closing its stdin.
-    while let Some(line) = lines.recv().await {
-        if let ToNode::Captured { number } = line {
-            output.write(&FromNode::Reply { number, reply: captured(tap.as_ref()) });
-        }
-    }
+    while lines.recv().await.is_some() {}
     Ok(())
-}
-
-fn captured(tap: Option<&Arc<Tap>>) -> NodeReply {
-    reply(tap.map(|tap| tap.captured()).unwrap_or_default())
 }
 
 /// Reports to the harness what has changed since the last report.

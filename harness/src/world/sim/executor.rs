@@ -100,7 +100,12 @@ impl Executor {
     pub(super) fn new(random: Random) -> Self {
         let owners = BTreeMap::from([(OwnerId::HARNESS, Owner::default())]);
         let state = State { owners, tasks: BTreeMap::new(), next_task: 0, random };
-        Self { state: Mutex::new(state), ready: Arc::default(), between_tasks: OnceLock::new(), is_halted: AtomicBool::new(false) }
+        Self {
+            state: Mutex::new(state),
+            ready: Arc::default(),
+            between_tasks: OnceLock::new(),
+            is_halted: AtomicBool::new(false),
+        }
     }
 
     /// Adds an owner for a node.

@@ -1,0 +1,176 @@
+//! A suite as `cargo test` and nextest call it. The tests start this program again, and it is the suite then.
+
+use std::fs;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use libtest_mimic::{Arguments, Trial};
+use regatta_harness::behaviour::Behaviours;
+
+/// The environment variable that makes this program a suite.
+const AS_SUITE: &str = "REGATTA_TEST_AS_SUITE";
+
+macro_rules! trials {
+    ($($test:ident),+ $(,)?) => {
+        vec![$(Trial::test(stringify!($test), || {
+            $test();
+            Ok(())
+        })),+]
+    };
+}
+
+fn main() -> ExitCode {
+    if std::env::var_os(AS_SUITE).is_some() {
+        return regatta_harness::suite("scenarios", behaviours());
+    }
+    let trials = trials![
+        a_suite_takes_the_arguments_that_libtest_takes,
+        a_verb_that_suites_no_longer_have_works_or_says_what_to_use,
+        files_that_would_give_the_same_name_are_named_by_their_paths,
+        long_scenarios_are_ignored_by_cargo_test_and_left_to_the_profiles_of_nextest,
+        a_test_whose_simulation_stands_still_fails_and_leaves_a_folder_that_replays,
+        a_process_that_blocks_a_node_in_another_os_process_is_named,
+        a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
+    ];
+    libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+fn behaviours() -> Behaviours {
+    let mut behaviours = Behaviours::default();
+    behaviours.add("spinner", |inbox, _| async move {
+        loop {
+            inbox.context.yield_now().await;
+        }
+    });
+    behaviours.add("blocker", |_, _| async {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        loop {
+            std::thread::park();
+        }
+    });
+    behaviours.add("litterer", |_, _| async {
+        tokio::spawn(std::future::pending::<()>());
+    });
+    behaviours
+}
+
+/// A user's project with scenario files.
+struct Project(tempfile::TempDir);
+
+impl Project {
+    /// Each file has one node that sleeps for a second, and begins with the given keys.
+    fn with(files: &[(&str, &str)]) -> Self {
+        let project = Self(tempfile::tempdir().expect("a folder"));
+        for (name, keys) in files {
+            let path = project.0.path().join(format!("scenarios/{name}.toml"));
+            let text =
+                format!("about = 'x'\n{keys}\nnode = [{{ name = 'n' }}]\nstep = [{{ sleep = '1s' }}]\n");
+            fs::create_dir_all(path.parent().expect("a folder above")).expect("the folder is created");
+            fs::write(path, text).expect("the file is written");
+        }
+        project
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(std::env::current_exe().expect("this program"));
+        command.args(arguments.split_whitespace()).current_dir(self.0.path());
+        command.env(AS_SUITE, "1").env("REGATTA_TIME_FACTOR", "1");
+        command.env_remove("NEXTEST").env_remove("REGATTA_RESULTS");
+        command
+    }
+
+    /// Runs the suite, which must end with this code. Returns its output.
+    #[track_caller]
+    fn suite(&self, arguments: &str, code: i32) -> String {
+        ended(&mut self.command(arguments), code)
+    }
+
+    /// The names of the tests that these arguments choose.
+    #[track_caller]
+    fn list(&self, arguments: &str) -> Vec<String> {
+        let listed = self.suite(&format!("--list --format terse {arguments}"), 0);
+        listed.lines().filter_map(|line| Some(line.split_once('@')?.0.to_owned())).collect()
+    }
+
+    fn has(&self, file: &str) -> bool {
+        self.0.path().join(file).is_file()
+    }
+}
+
+#[track_caller]
+fn ended(command: &mut Command, code: i32) -> String {
+    let output = command.output().expect("the suite starts");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{command:?}\n{text}");
+    text
+}
+
+const SIM: &str = "worlds = ['sim']";
+
+fn a_suite_takes_the_arguments_that_libtest_takes() {
+    let project = Project::with(&[("a/one", SIM), ("a/two", SIM), ("b/three", SIM)]);
+    let flags =
+        "--no-capture --nocapture --show-output --exclude-should-panic --include-ignored --test --bench";
+    for arguments in [flags, "-q --format pretty --color never --test-threads 2"] {
+        assert!(project.suite(arguments, 0).contains("3 passed"), "{arguments}");
+    }
+
+    assert_eq!(project.list("one three"), ["a/one", "b/three"]);
+    assert_eq!(project.list("a/ --skip two b/"), ["a/one", "b/three"]);
+    assert!(project.list("--exact one three").is_empty());
+    let text = project.suite("one none two", 0);
+    assert!(text.contains("2 passed") && text.contains("1 filtered out"), "{text}");
+    assert!(project.suite("--no-such-flag", 2).contains("--no-such-flag"));
+}
+
+fn a_verb_that_suites_no_longer_have_works_or_says_what_to_use() {
+    let project = Project::with(&[]);
+    assert_eq!(project.suite("regatta schema scenario", 0), project.suite("regatta check --schema", 0));
+    assert!(project.suite("regatta gate", 64).contains("run `regatta gate` in the folder of the project"));
+}
+
+fn files_that_would_give_the_same_name_are_named_by_their_paths() {
+    let project =
+        Project::with(&[("bank/smoke/start", SIM), ("shop/smoke/start", SIM), ("shop/smoke/stop", SIM)]);
+    assert_eq!(project.list(""), ["bank/smoke/start", "shop/smoke/start", "smoke/stop"]);
+    assert!(project.suite("bank/", 0).contains("1 passed"));
+}
+
+fn long_scenarios_are_ignored_by_cargo_test_and_left_to_the_profiles_of_nextest() {
+    let [long, heavy] = ["long", "heavy"].map(|tag| format!("{SIM}\ntags = ['{tag}']"));
+    let project = Project::with(&[("a/heavy", &heavy), ("a/long", &long), ("a/short", SIM)]);
+    assert!(project.suite("", 0).contains("1 passed; 0 failed; 2 ignored"));
+    assert_eq!(project.list("--ignored"), ["a/heavy", "a/long"]);
+    assert!(project.suite("--include-ignored", 0).contains("3 passed"));
+
+    let listed = |arguments| ended(project.command(arguments).env("NEXTEST", "1"), 0);
+    assert!(listed("--list --format terse").contains("a/long@sim w=1 long"));
+    assert!(!listed("--list --format terse --ignored").contains("a/"));
+}
+
+fn a_test_whose_simulation_stands_still_fails_and_leaves_a_folder_that_replays() {
+    let keys = format!("{SIM}\ntimeout = '2s'\nprocess = [{{ on = 'n', behaviour = 'spinner' }}]");
+    let project = Project::with(&[("a/spins", &keys), ("a/waits", SIM)]);
+    let named = "the busiest process is `spinner` on n";
+
+    let text = project.suite("", 101);
+    assert!(text.contains(named) && text.contains("1 passed; 1 failed"), "{text}");
+    assert!(project.has("target/regatta/a-spins@sim-1/events.jsonl"), "{text}");
+    let text = project.suite("regatta replay", 1);
+    assert!(text.contains(named), "{text}");
+}
+
+fn a_process_that_blocks_a_node_in_another_os_process_is_named() {
+    let keys = "worlds = ['process']\ntimeout = '8s'\nprocess = [{ on = 'n', behaviour = 'blocker' }]";
+    let project = Project::with(&[("a/blocks", keys)]);
+    let text = project.suite("regatta run", 1);
+    assert!(text.contains("the busiest process is `blocker` on n, which does not yield"), "{text}");
+    assert!(project.has("target/regatta/a-blocks@process-1/run.json"), "{text}");
+}
+
+fn a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder() {
+    let project = Project::with(&[("a/litters", "process = [{ on = 'n', behaviour = 'litterer' }]")]);
+    let text = project.suite("regatta run", 1);
+    assert!(text.contains("always on: nothing is left"), "{text}");
+    assert!(project.has("target/regatta/a-litters@inproc-1/run.json"), "{text}");
+}

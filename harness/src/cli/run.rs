@@ -10,10 +10,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
-use regatta_scenario::{Scenario, World, exit, files, name_text};
+use regatta_scenario::{Scenario, World};
+use regatta_text::seeds::{self, SEED_MAX};
+use regatta_text::{exit, files, name_text, plural};
 
 use super::stdout;
-use super::terminal::{Failure, Terminal, plural};
+use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
@@ -21,8 +23,6 @@ use crate::run::{self, Breakpoint, Job, Progress, RunOptions, RunReport, run_all
 
 /// The most runs of one command: all reports are kept until the end.
 const RUNS_MAX: usize = 1_000_000;
-/// The greatest seed: TOML has no larger integers.
-const SEED_MAX: u64 = i64::MAX as u64;
 /// How many failures of a scenario that runs many times are explained.
 const FAILURES_MAX: usize = 3;
 
@@ -57,7 +57,7 @@ pub struct Run {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..=SEED_MAX), help_heading = "Repetition")]
     seed: Option<u64>,
     /// Run each scenario with every seed from A up to B, without B.
-    #[arg(long, value_name = "A..B", value_parser = seeds, conflicts_with = "seed", help_heading = "Repetition")]
+    #[arg(long, value_name = "A..B", value_parser = seeds::range, conflicts_with = "seed", help_heading = "Repetition")]
     seeds: Option<Range<u64>>,
     /// Run each scenario N times.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..), help_heading = "Repetition")]
@@ -65,6 +65,9 @@ pub struct Run {
     /// In `sim`, run each passing seed again and check that both runs are the same.
     #[arg(long, help_heading = "Repetition")]
     twice: bool,
+    /// Also show tables of loads and of failure detection, abnormal exits in runs that pass, and each scenario that is left out.
+    #[arg(long, short, help_heading = "Reports")]
+    verbose: bool,
     /// Write the results as JSON; `-` is the standard output.
     #[arg(long, value_name = "FILE", help_heading = "Reports")]
     json: Option<PathBuf>,
@@ -244,7 +247,7 @@ impl Run {
         terminal: &mut Terminal<'_>,
     ) -> Vec<RunReport> {
         let names = jobs.iter().map(|job| job.scenario.full_title().chars().count());
-        let width = names.chain(deselected.iter().map(|left| left.name.chars().count())).max().unwrap_or(0);
+        let width = names.max().unwrap_or(0);
         // A document on the standard output moves the report to the standard error.
         let to_err = self.prints_json() || self.live;
         let _reserved = to_err.then(stdout::Reserved::new);
@@ -253,15 +256,18 @@ impl Run {
         out.live &= options.breakpoint.is_none();
         let repeats = self.times() > 1;
         let mut reporter = Reporter::new(out, width, jobs.len(), repeats);
+        reporter.is_verbose = self.verbose;
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let places = self.jobs.map_or(cores, NonZeroUsize::get);
         let mut reports: BTreeMap<usize, RunReport> = BTreeMap::new();
-        let mut failures: BTreeMap<String, usize> = BTreeMap::new();
+        let mut failures: BTreeMap<(PathBuf, usize), usize> = BTreeMap::new();
         run_all(jobs, places, options, |progress| {
             match progress {
                 Progress::Started(index) => reporter.begin(&jobs[index]),
                 Progress::Ended(index, mut report) => {
-                    let count = failures.entry(report.scenario.full_title()).or_default();
+                    let count = failures
+                        .entry((report.scenario.file.clone(), report.scenario.cell_index))
+                        .or_default();
                     *count += usize::from(report.outcome != Outcome::Pass);
                     // Of many failures of a scenario, the first ones are enough. The others can be run again.
                     let is_shown = !repeats || (report.outcome != Outcome::Pass && *count <= FAILURES_MAX);
@@ -311,28 +317,5 @@ impl Run {
             None => {}
         }
         Ok(())
-    }
-}
-
-/// Reads `0..1000`.
-fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let number = |text: &str| text.trim().parse().ok().filter(|seed| *seed <= SEED_MAX);
-    let seeds = text.split_once("..").and_then(|(from, to)| Some(number(from)?..number(to)?));
-    let wanted = || format!("write A..B, for example 0..1000, with A below B and B at most {SEED_MAX}");
-    seeds.filter(|seeds| !seeds.is_empty()).ok_or_else(wanted)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_range_of_seeds_has_its_first_and_not_its_last() {
-        assert_eq!(seeds("0..1000"), Ok(0..1000));
-        assert_eq!(seeds("7..8"), Ok(7..8));
-        assert!(seeds("9223372036854775807..9223372036854775809").is_err());
-        for wrong in ["", "7", "7..", "..7", "8..8", "9..8", "a..b", "0..=3"] {
-            assert!(seeds(wrong).is_err(), "{wrong:?}");
-        }
     }
 }

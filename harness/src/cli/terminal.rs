@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use regatta_scenario::diagnostic::Diagnostics;
-use regatta_scenario::{exit, files, name_text};
+pub(super) use regatta_text::plural;
+use regatta_text::{exit, files, name_text};
 
 use super::interruption::interruption;
 use crate::behaviour::Behaviours;
@@ -81,14 +82,5 @@ impl Failure {
 impl From<KeptError> for Failure {
     fn from(error: KeptError) -> Self {
         Self::new(error.exit_code(), error)
-    }
-}
-
-/// The number and the noun, in the plural if it has to be.
-pub(super) fn plural(count: usize, noun: &str) -> String {
-    match (count, noun.ends_with('s')) {
-        (1, _) => format!("1 {noun}"),
-        (_, false) => format!("{count} {noun}s"),
-        (_, true) => format!("{count} {noun}es"),
     }
 }

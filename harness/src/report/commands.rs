@@ -1,6 +1,8 @@
 //! Command lines that repeat a run, as reports show them.
 
-use regatta_scenario::shell::quoted;
+use std::path::Path;
+
+use regatta_text::shell::quoted;
 
 use crate::run::RunReport;
 
@@ -9,20 +11,28 @@ pub(crate) fn run(report: &RunReport) -> String {
     let RunReport { command, scenario, world, .. } = report;
     let long = if scenario.is_long(*world) { " --long" } else { "" };
     let factor = report.time_factor.map_or(String::new(), |factor| format!(" --time-factor {factor}"));
-    let (file, choice) = (quoted(&scenario.file), choice(report));
+    let (file, choice) = (argument(&scenario.file), choice(report));
     format!("{command} run {file}{long} --world {world}{factor}{choice}")
 }
 
 /// The command that reduces a failure.
 pub(super) fn shrink(report: &RunReport) -> String {
-    format!("{} shrink {}{}", report.command, quoted(&report.scenario.file), choice(report))
+    format!("{} shrink {}{}", report.command, argument(&report.scenario.file), choice(report))
+}
+
+/// A file as an argument that cannot be taken for an option.
+pub(crate) fn argument(file: &Path) -> String {
+    let is_like_option = file.as_os_str().as_encoded_bytes().starts_with(b"-");
+    if is_like_option { quoted(Path::new(".").join(file)) } else { quoted(file) }
 }
 
 /// The options for seed, cell and planted bug.
 fn choice(report: &RunReport) -> String {
     let mut choice = format!(" --seed {}", report.seed);
     if !report.scenario.cell.is_empty() {
-        choice.push_str(&format!(" --filter {}", quoted(report.scenario.title())));
+        let title = report.scenario.title();
+        let separator = if title.starts_with('-') { '=' } else { ' ' };
+        choice.push_str(&format!(" --filter{separator}{}", quoted(title)));
     }
     if let Some(bug) = report.planted {
         choice.push_str(&format!(" --plant {bug}"));

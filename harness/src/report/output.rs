@@ -1,14 +1,12 @@
 //! Where people read: a terminal, a file, or a pipe.
 
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 
 use owo_colors::{OwoColorize, Style};
-use regatta_scenario::printable;
-
-/// Stands for the escape character in painted text, so that any other one can be told from it. Unicode reserves it for use
-/// within a program.
-const ESCAPE: &str = "\u{fdd0}";
+use regatta_text::printable;
 
 /// An output for people. `write!` and `writeln!` return nothing: after an error, text is discarded. They show control
 /// characters as signs, so that no service's text can control a terminal.
@@ -20,6 +18,10 @@ pub struct Output<'a> {
     pub colour: bool,
     /// Whether a line can be overwritten.
     pub live: bool,
+    /// The width of a terminal, in characters.
+    pub(crate) columns: Option<usize>,
+    /// Stands for the escape character in painted text. It is random, so that no other text has it.
+    escape: String,
     /// Why nothing can be written any more.
     error: Option<io::Error>,
 }
@@ -27,22 +29,25 @@ pub struct Output<'a> {
 impl<'a> Output<'a> {
     /// An output without colours, such as a file.
     pub fn plain(stream: impl Write + 'a) -> Self {
-        Self { stream: Box::new(stream), colour: false, live: false, error: None }
+        let escape = format!("\u{fdd0}{:016x}", RandomState::new().hash_one(()));
+        Self { stream: Box::new(stream), colour: false, live: false, columns: None, escape, error: None }
     }
 
     /// The standard output or the standard error.
-    pub(crate) fn standard(stream: impl Write + IsTerminal + 'a) -> Self {
+    pub(crate) fn standard(stream: impl Write + IsTerminal + AsFd + 'a) -> Self {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let live = stream.is_terminal() && !is_dumb;
-        Self { live, colour: live && !no_colour, ..Self::plain(stream) }
+        let size = rustix::termios::tcgetwinsize(&stream).ok();
+        let columns = size.map(|size| usize::from(size.ws_col)).filter(|columns| *columns > 0);
+        Self { live, colour: live && !no_colour, columns, ..Self::plain(stream) }
     }
 
     /// Writes text, for `write!` and `writeln!`.
     pub fn write_fmt(&mut self, text: fmt::Arguments<'_>) {
         let text = text.to_string();
         let text = printable(&text);
-        if self.colour { self.write_raw(&text.replace(ESCAPE, "\x1b")) } else { self.write_raw(&text) }
+        if self.colour { self.write_raw(&text.replace(&self.escape, "\x1b")) } else { self.write_raw(&text) }
     }
 
     /// Writes text as it is: a document, or text that has its colours.
@@ -70,7 +75,7 @@ impl<'a> Output<'a> {
     /// The text in this style, if the output shows colours. For `write!` and `writeln!` of this output.
     pub(crate) fn paint(&self, text: &str, style: Style) -> String {
         if self.colour {
-            printable(text).style(style).to_string().replace('\x1b', ESCAPE)
+            printable(text).style(style).to_string().replace('\x1b', &self.escape)
         } else {
             text.to_owned()
         }
@@ -123,6 +128,13 @@ mod tests {
             drop(output);
             assert_eq!(String::from_utf8(written).unwrap(), format!("{painted} ␛]0;title␇\u{fffd}31m\n"));
         }
+    }
+
+    #[test]
+    fn no_character_of_a_text_becomes_an_escape() {
+        let mut written = Vec::new();
+        writeln!(Output { colour: true, ..Output::plain(&mut written) }, "\u{fdd0}[2J");
+        assert!(!written.contains(&0x1b), "{written:?}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The processes of a run that ended abnormally or waited for others, one a line.
 
 use regatta_scenario::document::{ProcessExit, ProcessWait};
+use regatta_text::name_text;
 
 use crate::run::RunReport;
 
@@ -9,7 +10,8 @@ const LINES_MAX: usize = 20;
 
 /// A process that ended abnormally, without its step.
 pub(super) fn exit(exit: &ProcessExit) -> String {
-    format!("`{}` on {} at {:.3} s: {}", exit.process, exit.node, exit.at_s, exit.reason.replace('\n', " "))
+    let process = name_text(&exit.process);
+    format!("`{process}` on {} at {:.3} s: {}", exit.node, exit.at_s, exit.reason.replace('\n', " "))
 }
 
 /// The processes that ended abnormally, each with the step.
@@ -22,6 +24,7 @@ pub(super) fn exits(report: &RunReport) -> String {
 pub(super) fn waits(report: &RunReport) -> String {
     let line = |wait: &ProcessWait| {
         let ProcessWait { process, node, waits_for, waits_for_node, since_s, .. } = wait;
+        let [process, waits_for] = [process, waits_for].map(name_text);
         let until = wait.until_s.map_or_else(String::new, |until| format!(" until {until:.3} s"));
         let deadlock = if wait.is_deadlock { ", a deadlock" } else { "" };
         format!(

@@ -1,12 +1,13 @@
-//! Tables of what runs measured: loads, failure-detector quality, and global names on which nodes differ.
+//! What runs measured, as tables and in one line: loads, failure-detector quality, and global names on which nodes differ.
 
 use std::collections::BTreeMap;
 use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::columns::align;
 use regatta_scenario::document::{Detection, Figures, Machine};
+use regatta_text::columns::align;
+use regatta_text::{name_text, plural};
 
 use crate::run::{Artifacts, RunReport};
 
@@ -16,13 +17,42 @@ pub(super) type Line = Vec<(String, Style)>;
 /// A row of a table: its cells, and a note with its style.
 type Row = (Vec<String>, String, Style);
 
+/// The result of a load in a few words. Response times are shown only for latency: under saturation they are those of queues.
+pub(super) fn load_summary(load: &Figures, world: World) -> String {
+    let knee = load.knee.and_then(|index| load.steps.get(index));
+    let shown = knee.unwrap_or(load);
+    let what = if load.model == "flood" { "messages" } else { "replies" };
+    let rate = format!("{} {what}/s", grouped(shown.rate.round() as u64));
+
+    let mut summary = match load.rate_margin {
+        _ if world == World::Sim => {
+            format!(
+                "{} {what}, {:.2} datagrams per message",
+                grouped(load.replies),
+                load.datagrams_per_message
+            )
+        }
+        Some(margin) => format!("{rate} ± {:.1} %", margin * 100.0),
+        None if knee.is_some() => format!("{rate} at the knee"),
+        None if shown.is_latency() => {
+            format!("median {} µs, p99 {} µs at {rate}", micros(shown.p50_us), micros(shown.p99_us))
+        }
+        None if load.model == "flood" => format!("{rate}, one way"),
+        None => format!("{rate} with {} in flight", grouped(shown.in_flight)),
+    };
+    if load.errors > 0 {
+        summary.push_str(&format!(", {}", plural(load.errors, "error")));
+    }
+    summary
+}
+
 /// Loads, latency before throughput. Empty without loads in real time: in `sim`, loads are counted and not timed.
 pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
     let (mut latency, mut throughput) = (Vec::new(), Vec::new());
     for report in reports.iter().filter(|report| report.world != World::Sim) {
         for (id, load) in &report.figures {
             let scenario = &report.scenario;
-            let id = if scenario.name == *id { String::new() } else { format!(" {id}") };
+            let id = if scenario.name == *id { String::new() } else { format!(" {}", name_text(id)) };
             let name = format!("{}{id}{}", scenario.area_and_name(), scenario.cell);
             let rows = if load.is_latency() { &mut latency } else { &mut throughput };
             rows.extend(steps(load).into_iter().map(|step| match mark(load, step) {
@@ -31,12 +61,12 @@ pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
             }));
         }
     }
-    let head = ["", "load", "rate/s", "p50", "p90", "p99", "p99.9", "max", "count"];
+    let head = ["", "offered", "per second", "p50 µs", "p90 µs", "p99 µs", "p99.9 µs", "max µs", "samples"];
     let mut lines = table(
-        &head,
+        &[&head],
         vec![
-            ("Latency", "round trips, one in flight or at a given rate; µs", latency),
-            ("Throughput", "round trips with many in flight, one-way floods; µs", throughput),
+            ("Latency", "response times with one request in flight, or at a given rate", latency),
+            ("Throughput", "many requests in flight, and one-way floods", throughput),
         ],
     );
     if !lines.is_empty() {
@@ -48,12 +78,10 @@ pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
 /// Failure-detector quality: a row for each scenario in which a node was lost or suspected, and one for all others.
 pub(super) fn detection(reports: &[RunReport]) -> Vec<Line> {
     let mut all: Vec<(String, Detection)> = Vec::new();
-    for report in reports {
-        let title = report.scenario.title_in(report.world);
-        match all.iter_mut().find(|(other, _)| *other == title) {
-            Some((_, detection)) => detection.add(&report.detection),
-            None => all.push((title, report.detection.clone())),
-        }
+    for runs in reports.chunk_by(RunReport::is_like) {
+        let mut sum = Detection::default();
+        runs.iter().for_each(|run| sum.add(&run.detection));
+        all.push((runs[0].scenario.title_in(runs[0].world), sum));
     }
     let (mut all, quiet): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|(_, detection)| !detection.is_empty());
@@ -67,9 +95,10 @@ pub(super) fn detection(reports: &[RunReport]) -> Vec<Line> {
     }
     let rows =
         all.iter().map(|(title, detection)| (detection_cells(title, detection), String::new(), Style::new()));
-    let head = ["", "lost", "p50", "p99", "max", "h", "wrong", "/h", "mean"];
-    let about = "of lost nodes, s; hours watched, and mistakes in them, s";
-    table(&head, vec![("Detection", about, rows.collect())])
+    let upper = ["", "crashes", "median", "p99", "longest", "hours", "false", "alarms", "mean"];
+    let lower = ["", "noticed", "delay", "delay", "delay", "watched", "alarms", "per hour", "alarm"];
+    let about = "how soon each node noticed a crash, and how often it took a running node for lost";
+    table(&[&upper, &lower], vec![("Failure detection", about, rows.collect())])
 }
 
 /// The global names that nodes know differently, with the owner that each node knows; `None` if all agree.
@@ -85,24 +114,34 @@ pub(super) fn differing_names(artifacts: &Artifacts) -> Option<String> {
     let head = ("name", registries.iter().map(|(node, _)| node.as_str()).collect());
     let rows: Vec<Vec<String>> = once(head)
         .chain(owners)
-        .map(|(name, cells)| once(name).chain(cells).map(str::to_owned).collect())
+        .map(|(name, cells)| once(name).chain(cells).map(name_text).collect())
         .collect();
     (rows.len() > 1).then(|| align(rows.iter().map(Vec::as_slice), usize::MAX).join("\n") + "\n")
 }
 
-/// A table with a caption above each group of rows: its title, and what its numbers are. Empty without rows.
-fn table(head: &[&str], groups: Vec<(&str, &str, Vec<Row>)>) -> Vec<Line> {
-    let head: Vec<String> = head.iter().map(|cell| (*cell).to_owned()).collect();
-    let rows = groups.iter().flat_map(|(.., rows)| rows);
-    let mut texts = align(once(&head[..]).chain(rows.map(|(cells, ..)| &cells[..])), 1).into_iter();
+/// A table with a caption and the lines of `head` above each group of rows. A caption is a title, and what the numbers are.
+/// Empty without rows.
+fn table(head: &[&[&str]], groups: Vec<(&str, &str, Vec<Row>)>) -> Vec<Line> {
+    let head: Vec<Vec<String>> =
+        head.iter().map(|line| line.iter().map(|cell| (*cell).to_owned()).collect()).collect();
     let dimmed = Style::new().dimmed();
-    let mut lines = vec![vec![(format!("  {}", texts.next().unwrap_or_default()), dimmed)]];
+    let mut lines = Vec::new();
     for (title, about, rows) in groups.into_iter().filter(|(.., rows)| !rows.is_empty()) {
-        lines.push(vec![(title.to_owned(), Style::new().bold()), (format!("  {about}"), dimmed)]);
-        let rows = rows.into_iter().zip(texts.by_ref());
-        lines.extend(rows.map(|((_, note, style), text)| vec![(format!("  {text}{note}"), style)]));
+        if !lines.is_empty() {
+            lines.push(Vec::new());
+        }
+        lines.push(vec![(title.to_owned(), Style::new().bold()), (format!(": {about}"), dimmed)]);
+
+        let cells = head.iter().chain(rows.iter().map(|(cells, ..)| cells));
+        let mut texts = align(cells.map(Vec::as_slice), 1).into_iter();
+        lines.extend(texts.by_ref().take(head.len()).map(|text| vec![(format!("  {text}"), dimmed)]));
+        lines.extend(
+            rows.into_iter()
+                .zip(texts)
+                .map(|((_, note, style), text)| vec![(format!("  {text}{note}"), style)]),
+        );
     }
-    if lines.len() > 1 { lines } else { Vec::new() }
+    lines
 }
 
 fn cells(name: &str, step: &Figures) -> Vec<String> {
@@ -113,7 +152,7 @@ fn cells(name: &str, step: &Figures) -> Vec<String> {
     };
     let offered = match step.offered_rate {
         _ if is_one_way => "-".to_owned(),
-        0.0 => step.in_flight.to_string(),
+        0.0 => format!("{} in flight", step.in_flight),
         rate => format!("{}/s", grouped(rate.round() as u64)),
     };
     let count = grouped(if is_one_way { step.replies } else { step.count });
@@ -150,7 +189,7 @@ fn precision(load: &Figures) -> String {
 fn detection_cells(title: &str, detection: &Detection) -> Vec<String> {
     let mut detected = detection.detected_ms.clone();
     detected.sort_by(f64::total_cmp);
-    let seconds = |ms: Option<&f64>| ms.map_or("-".to_owned(), |ms| format!("{:.2}", ms / 1e3));
+    let seconds = |ms: Option<&f64>| ms.map_or("-".to_owned(), |ms| format!("{:.2} s", ms / 1e3));
     let at = |share: f64| detected.get(((detected.len() as f64 * share).ceil() as usize).saturating_sub(1));
     let mistakes = detection.mistakes_ms.len();
     let mean = detection.mistakes_ms.iter().sum::<f64>() / mistakes.max(1) as f64;
@@ -188,6 +227,31 @@ mod tests {
     #[test]
     fn numbers_are_grouped_by_three() {
         assert_eq!([0, 999, 1_000, 1_024_000].map(grouped), ["0", "999", "1 000", "1 024 000"]);
+    }
+
+    #[test]
+    fn a_load_is_summed_up_by_its_latency_or_its_throughput() {
+        let load = |model: &str, in_flight| Figures {
+            model: model.to_owned(),
+            in_flight,
+            rate: 12_345.0,
+            replies: 2_000,
+            p50_us: 54.0,
+            p99_us: 1_099.0,
+            datagrams_per_message: 0.5,
+            ..Figures::default()
+        };
+        let summary = |load: Figures| load_summary(&load, World::Inproc);
+        assert_eq!(summary(load("closed", 1)), "median 54.0 µs, p99 1099 µs at 12 345 replies/s");
+        assert_eq!(summary(load("closed", 64)), "12 345 replies/s with 64 in flight");
+        assert_eq!(summary(Figures { errors: 1, ..load("flood", 0) }), "12 345 messages/s, one way, 1 error");
+        assert_eq!(
+            summary(Figures { rate_margin: Some(0.043), ..load("search", 0) }),
+            "12 345 replies/s ± 4.3 %"
+        );
+        let steps = vec![Figures { rate: 7.0, ..Figures::default() }];
+        assert_eq!(summary(Figures { knee: Some(0), steps, ..load("curve", 0) }), "7 replies/s at the knee");
+        assert_eq!(load_summary(&load("closed", 1), World::Sim), "2 000 replies, 0.50 datagrams per message");
     }
 
     #[test]

@@ -1,19 +1,23 @@
-//! The report on a terminal: a line for each run as it ends, what went wrong, and tables of what was measured.
+//! The report on a terminal: a line for each run as it ends, a line for each load, and what went wrong. A verbose report
+//! adds tables of all that was measured.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use owo_colors::Style;
-use regatta_scenario::document::{Deselected, Outcome};
-use regatta_scenario::{World, name_text};
+use regatta_scenario::World;
+use regatta_scenario::document::{Deselected, Figures, Outcome};
+use regatta_text::{name_text, plural};
 
 use super::output::Output;
 use super::{commands, log, processes, tables};
 use crate::run::{Job, RunReport};
 
-/// From this number of runs on, progress is a bar instead of names.
-const BAR_FROM: usize = 64;
-const BAR_WIDTH: usize = 30;
-/// Lines about the progress of many runs, where no line can be overwritten.
+/// The width of the bar that shows the progress of several runs.
+const BAR_WIDTH: usize = 11;
+/// The width of a run's line without its title.
+const VERDICT_WIDTH: usize = 24;
+/// Lines about the progress of many runs in a verbose report, where no line can be overwritten.
 const PROGRESS_LINES: usize = 10;
 /// How many seeds are listed.
 const SEEDS_SHOWN_MAX: usize = 50;
@@ -29,6 +33,8 @@ pub(crate) struct Reporter<'a, 'o> {
     count: usize,
     /// Whether each scenario runs many times.
     repeats: bool,
+    /// Whether to show the details of runs that pass.
+    pub(crate) is_verbose: bool,
     started: Instant,
     /// The titles of the current runs.
     running: Vec<String>,
@@ -39,11 +45,13 @@ pub(crate) struct Reporter<'a, 'o> {
 impl<'a, 'o> Reporter<'a, 'o> {
     /// A reporter for `count` runs with titles of up to `width` characters.
     pub(crate) fn new(out: &'a mut Output<'o>, width: usize, count: usize, repeats: bool) -> Self {
+        let room = out.columns.map_or(usize::MAX, |columns| columns.saturating_sub(VERDICT_WIDTH));
         Self {
             out,
-            width: width.clamp(24, 72),
+            width: width.clamp(24, 72).min(room),
             count,
             repeats,
+            is_verbose: false,
             started: Instant::now(),
             running: Vec::new(),
             ended: 0,
@@ -57,7 +65,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         let mut out = Output::plain(&mut text);
         let mut reporter = Reporter::new(&mut out, 0, 1, false);
         reporter.end(report, true);
-        reporter.table(&tables::detection(std::slice::from_ref(report)));
+        if !report.detection.is_empty() {
+            reporter.table(&tables::detection(std::slice::from_ref(report)));
+        }
         drop(out);
         String::from_utf8_lossy(&text).into_owned()
     }
@@ -68,7 +78,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
 
     /// Writes a line below that of a run: a label, and what it is about.
     fn labelled(&mut self, label: &str, text: &str) {
-        let label = self.out.paint(label, Style::new().bold());
+        let label = self.out.paint(&name_text(label), Style::new().bold());
         writeln!(self.out, "{INDENT}{label}  {text}");
     }
 
@@ -91,25 +101,30 @@ impl<'a, 'o> Reporter<'a, 'o> {
         self.draw();
     }
 
-    /// Writes the line that is overwritten: the current runs, or a bar.
+    /// Writes the line that is overwritten: how far the runs have come, and the current ones.
     fn draw(&mut self) {
         if !self.out.live || self.running.is_empty() {
             return;
         }
-        let (ended, count) = (self.ended, self.count);
-        let line = if count > BAR_FROM {
-            let full = BAR_WIDTH * ended / count;
-            let bar = format!("{}{}", "━".repeat(full), "╌".repeat(BAR_WIDTH - full));
-            let seconds = self.started.elapsed().as_secs_f64();
-            let left = if ended == 0 { 0.0 } else { seconds / ended as f64 * (count - ended) as f64 };
-            format!("   run  {bar}  {}  {left:.0} s left", self.progress())
+        let current = self.running.join(", ");
+        let line = if self.count == 1 {
+            format!("{:>BAR_WIDTH$}  {current}", "running")
         } else {
-            let current = self.running.join(", ");
-            let number = ended + self.running.len();
-            format!("   run  {current:<width$}  ({number} of {count})", width = self.width)
+            let full = BAR_WIDTH * self.ended / self.count;
+            let bar = format!("{}{}", "━".repeat(full), "╌".repeat(BAR_WIDTH - full));
+            format!("{bar}  {}{}  {current}", self.progress(), self.time_left())
         };
         let line = self.dim(&line);
         self.out.overwrite(&line);
+    }
+
+    /// An estimate, if the runs are alike.
+    fn time_left(&self) -> String {
+        if !self.repeats || self.ended == 0 {
+            return String::new();
+        }
+        let each_s = self.started.elapsed().as_secs_f64() / self.ended as f64;
+        format!(", {:.0} s left", each_s * (self.count - self.ended) as f64)
     }
 
     fn progress(&self) -> String {
@@ -132,7 +147,11 @@ impl<'a, 'o> Reporter<'a, 'o> {
             self.show(report);
         }
         let step = self.count.div_ceil(PROGRESS_LINES).max(1);
-        if self.repeats && !self.out.live && (self.ended.is_multiple_of(step) || self.ended == self.count) {
+        if self.is_verbose
+            && self.repeats
+            && !self.out.live
+            && (self.ended.is_multiple_of(step) || self.ended == self.count)
+        {
             writeln!(self.out, "{INDENT}{}", self.progress());
         }
         self.draw();
@@ -142,6 +161,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
     fn show(&mut self, report: &RunReport) {
         let RunReport { scenario, outcome, .. } = report;
         self.outcome(*outcome, &scenario.full_title(), &format!("{:>7.2} s", report.duration.as_secs_f64()));
+        for (id, load) in &report.figures {
+            self.load(id, load, report.world, "");
+        }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
             let place = self.dim(&format!("{}{line}", name_text(&scenario.file)));
@@ -166,15 +188,22 @@ impl<'a, 'o> Reporter<'a, 'o> {
             self.labelled("explained in", &format!("{}/", name_text(folder)));
         }
         for path in &report.accepted {
-            writeln!(self.out, "{INDENT}{} {path}", self.dim("accepted"));
+            writeln!(self.out, "{INDENT}{} {}", self.dim("accepted"), name_text(path));
         }
     }
 
-    /// Writes which processes ended abnormally, and which waited for others. For a run that passed, one line must do.
+    /// Writes the line of a load.
+    fn load(&mut self, id: &str, load: &Figures, world: World, note: &str) {
+        let id = self.dim(&name_text(id));
+        writeln!(self.out, "{INDENT}  {id}  {}{note}", tables::load_summary(load, world));
+    }
+
+    /// Writes which processes ended abnormally, and which waited for others. For a run that passed, one line must do,
+    /// in a verbose report.
     fn processes(&mut self, report: &RunReport) {
         let count = report.exits.len() as u64 + report.exits_left_out;
         if report.outcome == Outcome::Pass {
-            if let Some(first) = report.exits.first() {
+            if let Some(first) = report.exits.first().filter(|_| self.is_verbose) {
                 let more = if count > 1 { format!("; and {} more", count - 1) } else { String::new() };
                 let text = self.dim(&format!("{}{more}", processes::exit(first)));
                 self.labelled("ended abnormally", &text);
@@ -203,6 +232,21 @@ impl<'a, 'o> Reporter<'a, 'o> {
         let outcome = failed.first().map_or(Outcome::Pass, |run| run.outcome);
         let passed = format!("{} of {}", runs.len() - failed.len(), runs.len());
         self.outcome(outcome, &runs[0].scenario.title_in(runs[0].world), &passed);
+        for load in &runs[0].scenario.loads {
+            let figures = runs.iter().flat_map(|run| &run.figures).filter(|(id, _)| *id == load.id);
+            let mut figures: Vec<&Figures> = figures.map(|(_, figures)| figures).collect();
+            let rank = |load: &Figures| if load.is_latency() { load.p50_us } else { load.rate };
+            figures.sort_by(|one, other| rank(one).total_cmp(&rank(other)));
+            if let Some(median) = figures.get(figures.len() / 2) {
+                self.load(
+                    &load.id,
+                    median,
+                    runs[0].world,
+                    &format!(" (the median of {})", plural(figures.len(), "run")),
+                );
+            }
+        }
+
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();
         seeds.sort_unstable();
         seeds.dedup();
@@ -218,21 +262,20 @@ impl<'a, 'o> Reporter<'a, 'o> {
 
     /// Writes why something is missing that the outcome does not depend on.
     pub(crate) fn warn(&mut self, warning: &str) {
-        self.labelled("warning", warning);
+        self.labelled("warning", &name_text(warning));
     }
 
     /// All runs have ended: writes what was left out, what was measured, and the number of runs by outcome.
     pub(crate) fn close(&mut self, reports: &[RunReport], deselected: &[Deselected]) {
         if self.repeats {
-            let title = |run: &RunReport| run.scenario.title_in(run.world);
-            reports.chunk_by(|a, b| title(a) == title(b)).for_each(|runs| self.total(runs));
+            reports.chunk_by(RunReport::is_like).for_each(|runs| self.total(runs));
         }
-        for Deselected { name, reason } in deselected {
-            let (word, reason) = (self.dim(&format!("{:>11}", "deselected")), self.dim(reason));
-            writeln!(self.out, "{word}  {name:<width$}  {reason}", width = self.width);
+        self.deselected(deselected);
+        if self.is_verbose {
+            self.table(&tables::loads(reports));
+            self.table(&tables::detection(reports));
         }
-        self.table(&tables::loads(reports));
-        self.table(&tables::detection(reports));
+
         let mut parts = Vec::new();
         for (outcome, word) in [
             (Outcome::Pass, "passed"),
@@ -250,9 +293,39 @@ impl<'a, 'o> Reporter<'a, 'o> {
         if !deselected.is_empty() {
             parts.push(self.dim(&format!("{} deselected", deselected.len())));
         }
+        let crashed = reports
+            .iter()
+            .filter(|report| report.outcome == Outcome::Pass && !report.exits.is_empty())
+            .count();
+
         // Not the sum of all durations, since runs may overlap.
         let seconds = self.started.elapsed().as_secs_f64();
         writeln!(self.out, "\n{} in {seconds:.1} s", parts.join(", "));
+        if crashed > 0 && !self.is_verbose {
+            let note = format!(
+                "processes ended abnormally in {} that passed; see --verbose",
+                plural(crashed, "run")
+            );
+            writeln!(self.out, "{}", self.dim(&note));
+        }
+    }
+
+    /// Writes what was not run: a line for each reason, or in a verbose report for each scenario.
+    fn deselected(&mut self, deselected: &[Deselected]) {
+        let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for Deselected { name, reason } in deselected {
+            by_reason.entry(reason).or_default().push(name.clone());
+        }
+
+        let word = self.dim(&format!("{:>11}", "deselected"));
+        for (reason, mut names) in by_reason {
+            if names.len() > 1 && !self.is_verbose {
+                names = vec![plural(names.len(), "scenario")];
+            }
+            for name in names {
+                writeln!(self.out, "{word}  {name}  {}", self.dim(reason));
+            }
+        }
     }
 
     /// Writes a table after an empty line.

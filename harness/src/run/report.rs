@@ -88,6 +88,12 @@ impl RunReport {
         }
     }
 
+    /// Whether another run is one of the same cell of the same file, in the same world.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let what = |run: &'_ Self| (run.scenario.cell_index, run.world);
+        self.scenario.file == other.scenario.file && what(self) == what(other)
+    }
+
     /// Adds a finding.
     pub(crate) fn add(&mut self, outcome: Outcome, what: &str, message: String) {
         self.findings.push(finding(outcome, what, message));

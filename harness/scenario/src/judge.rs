@@ -88,9 +88,19 @@ impl Verdict {
         self.last = Some((observation.clone(), value.clone()));
         self.had_value |= value.is_ok();
         let holds = value == Ok(true);
-        let is_telling = if matches!(expectation.rule, Rule::Never(_)) { value != Ok(false) } else { !holds };
+        let is_never = matches!(expectation.rule, Rule::Never(_));
+        let is_telling = if is_never { value != Ok(false) } else { !holds };
         if is_telling {
             self.broken_by = Some(observation.clone());
+        }
+
+        // A mistake would let `never` pass, and what is too costly would be so again in each observation.
+        if let Err(error) = &value
+            && let Some(why) = error.mistake()
+            && (is_never || error.is_too_costly())
+        {
+            self.failed = Some(format!("cannot be evaluated {} s into the run ({why})", seconds(now)));
+            return false;
         }
 
         match &expectation.rule {
@@ -98,11 +108,6 @@ impl Verdict {
                 self.failed = Some(format!("did not hold {} s into the run", seconds(now)));
             }
             Rule::Never(_) if holds => self.failed = Some(format!("held {} s into the run", seconds(now))),
-            Rule::Never(_) => {
-                let mistake = value.as_ref().err().and_then(ConditionError::mistake);
-                self.failed =
-                    mistake.map(|why| format!("cannot be evaluated {} s into the run ({why})", seconds(now)));
-            }
             Rule::Sometimes(_) if holds => return !std::mem::replace(&mut self.met, true),
             Rule::Eventually { within, .. } => {
                 let in_time = |at: Duration| within.is_none_or(|within| at <= since + within);
@@ -283,6 +288,13 @@ mod tests {
         let misspelt = "steps.ask.outcome == 'ok' && steps.ask.reply.cuont > 3";
         let why = "was not fully judged: `steps.ask.reply.cuont` had a value in no observation";
         assert_eq!(never_fails(misspelt, &[json!({ "count": 9 })]).as_deref(), Some(why));
+    }
+
+    #[test]
+    fn a_condition_that_is_too_costly_is_not_tried_again() {
+        let doubled = format!("['a']{}.size() == 1", ".map(a, a + a)".repeat(40));
+        let failed = judged(Rule::Sometimes(condition(&doubled)), &[1, 2]).failed.expect("it has no value");
+        assert!(failed.starts_with("cannot be evaluated 0.00 s into the run (it takes more"), "{failed}");
     }
 
     #[test]

@@ -67,6 +67,16 @@ fn never_fails_when_its_condition_loses_its_value_by_a_mistake() {
 }
 
 #[test]
+fn a_step_does_not_wait_for_a_condition_that_is_too_costly() {
+    let folder = Folder::new();
+    let doubled = format!("['a']{}.size() == 1", ".map(a, a + a)".repeat(40));
+    folder.write("a.toml", scenario(&format!("[[step]]\nawait = \"{doubled}\"")));
+    let ended = folder.regatta(["run", "a.toml"]);
+    assert_eq!(ended.code, Some(1), "{}", ended.text);
+    assert!(ended.text.contains("cannot be evaluated: it takes more than"), "{}", ended.text);
+}
+
+#[test]
 fn older_fields_functions_and_literals_hold_in_a_run() {
     let conditions = [
         "nodes[0].links == ['n2'] && nodes[0].links_down == 0",

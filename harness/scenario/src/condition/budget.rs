@@ -1,13 +1,16 @@
 //! Bounds the time and the memory of one evaluation.
 //!
-//! A step is one operation, one element that is compared, or one byte that is read or made. Whatever allocates pays
-//! first, so the steps bound the memory too.
+//! A step is about the work of reading or making one byte. Whatever allocates pays for its bytes, so the steps bound
+//! the memory too.
 
 use super::datum::Datum;
 use super::no_value::NoValue;
 
 /// The most steps of one evaluation.
 pub(super) const STEPS_MAX: usize = 100_000_000;
+
+/// The steps for an operation, and for two values that are compared.
+pub(super) const OPERATION_STEPS: usize = 10;
 
 /// The steps for each element of a list that is made: its size in bytes.
 pub(super) const ELEMENT_STEPS: usize = 32;
@@ -27,9 +30,12 @@ impl Budget {
 
     /// Takes `steps` from the budget. If it has fewer, nothing is left afterwards.
     pub(super) fn spend(&mut self, steps: usize) -> Result<(), NoValue> {
-        let left = self.0.checked_sub(steps);
-        self.0 = left.unwrap_or(0);
-        left.map(drop).ok_or(NoValue::TooCostly)
+        if steps > self.0 {
+            self.0 = 0;
+            return Err(NoValue::TooCostly);
+        }
+        self.0 -= steps;
+        Ok(())
     }
 
     /// Adds an element to a list that is being made.

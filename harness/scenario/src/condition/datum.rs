@@ -232,13 +232,17 @@ impl Map {
         }
     }
 
+    /// The value whose key is this text.
+    pub(super) fn field(&self, name: &Arc<str>) -> Option<Datum> {
+        let Self::Observed(entries) = self else { return self.get(&Datum::Text(name.clone())) };
+        let at = entries.binary_search_by(|(key, _)| key.as_ref().cmp(name)).ok()?;
+        Some(Datum::from(&entries[at].1))
+    }
+
     /// The value whose key equals `key`.
     pub(super) fn get(&self, key: &Datum) -> Option<Datum> {
         match (self, key) {
-            (Self::Observed(entries), Datum::Text(key)) => {
-                let at = entries.binary_search_by(|(name, _)| name.as_ref().cmp(key)).ok()?;
-                Some(Datum::from(&entries[at].1))
-            }
+            (Self::Observed(_), Datum::Text(name)) => self.field(name),
             (Self::Observed(_), _) => None,
             (Self::Made { entries, .. }, _) => {
                 let at = entries.binary_search_by(|(other, _)| other.compare_key(key)).ok()?;

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use super::budget::{Budget, ELEMENT_STEPS};
+use super::budget::{Budget, ELEMENT_STEPS, OPERATION_STEPS};
 use super::datum::{Datum, List, Type};
-use super::expression::{Expression, Kind, Loop, Macro};
+use super::expression::{Expression, Function, Kind, Loop, Macro};
 use super::no_value::{BOOLEAN, LIST_OR_MAP, NoValue};
 use super::observation::Observation;
 use super::pattern::Patterns;
@@ -52,12 +52,18 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn evaluate(&mut self, expression: &'a Expression) -> Result<Datum, Failure> {
-        let mut result = self.compute(expression);
-        match &mut result {
-            Ok(_) => self.had_value.get_mut(expression.id).into_iter().for_each(|had| *had = true),
-            Err(failure) => _ = failure.part.get_or_insert_with(|| (expression.id, expression.span.clone())),
+        match self.compute(expression) {
+            Ok(value) => {
+                if expression.id < self.had_value.len() {
+                    self.had_value[expression.id] = true;
+                }
+                Ok(value)
+            }
+            Err(mut failure) => {
+                failure.part.get_or_insert_with(|| (expression.id, expression.span.clone()));
+                Err(failure)
+            }
         }
-        result
     }
 
     pub(super) fn boolean(&mut self, expression: &'a Expression) -> Result<bool, Failure> {
@@ -80,18 +86,16 @@ impl<'a> Scope<'a> {
     }
 
     fn compute(&mut self, expression: &'a Expression) -> Result<Datum, Failure> {
-        self.budget.spend(1)?;
+        self.budget.spend(OPERATION_STEPS)?;
         Ok(match &expression.kind {
             Kind::Literal(value) => value.clone(),
             Kind::Variable(name) => self.variable(name)?,
             Kind::List(elements) => operators::list(self.all(elements)?)?,
             Kind::Map(entries) => self.map(entries)?,
-            Kind::Field(operand, field) => {
-                operators::index(&self.evaluate(operand)?, &Datum::Text(field.name.clone()))?
-            }
+            Kind::Field(operand, field) => operators::field(&self.evaluate(operand)?, &field.name)?,
             Kind::Has(operand, field) => {
-                let key = Datum::Text(field.name.clone());
-                Datum::Bool(matches!(self.evaluate(operand)?, Datum::Map(map) if map.get(&key).is_some()))
+                let operand = self.evaluate(operand)?;
+                Datum::Bool(matches!(operand, Datum::Map(map) if map.field(&field.name).is_some()))
             }
             Kind::Index(operand, key) => {
                 let operand = self.evaluate(operand)?;
@@ -112,22 +116,28 @@ impl<'a> Scope<'a> {
                 let chosen = if self.boolean(condition)? { yes } else { no };
                 self.evaluate(chosen)?
             }
-            Kind::Call(function, arguments) => {
-                let arguments = arguments.iter().map(|argument| self.evaluate(argument));
-                let arguments = arguments.collect::<Result<Vec<_>, _>>()?;
-                functions::call(*function, &arguments, &mut self.patterns, &mut self.budget)?
-            }
+            Kind::Call(function, arguments) => self.call(*function, arguments)?,
             Kind::Macro(found) => self.over(found)?,
         })
     }
 
     fn variable(&self, name: &str) -> Result<Datum, NoValue> {
-        let local =
-            self.locals.iter().rev().find(|(local, _)| *local == name).map(|(_, value)| value.clone());
-        let found = local.or_else(|| self.observation.variable(name).map(Datum::from));
+        if let Some((_, value)) = self.locals.iter().rfind(|(local, _)| *local == name) {
+            return Ok(value.clone());
+        }
+        let found = self.observation.variable(name).map(Datum::from);
         found
             .or_else(|| Type::from_name(name).map(Datum::Type))
             .ok_or_else(|| NoValue::Missing(name.to_owned()))
+    }
+
+    fn call(&mut self, function: Function, arguments: &'a [Expression]) -> Result<Datum, Failure> {
+        let arguments: &[Datum] = match arguments {
+            // Most calls are `size()`, which then allocates nothing.
+            [only] => &[self.evaluate(only)?],
+            _ => &arguments.iter().map(|argument| self.evaluate(argument)).collect::<Result<Vec<_>, _>>()?,
+        };
+        Ok(functions::call(function, arguments, &mut self.patterns, &mut self.budget)?)
     }
 
     fn all(&mut self, expressions: &'a [Expression]) -> Result<Vec<Datum>, Failure> {

@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use super::budget::Budget;
 use super::datum::Datum;
 use super::evaluate::Scope;
 use super::expression::{Expression, Kind, Loop, Macro};
@@ -13,6 +14,9 @@ pub const LINES_MAX: usize = 40;
 
 /// The most elements of a list that are shown.
 const ELEMENTS_MAX: usize = 5;
+
+/// An explanation evaluates inner parts again. It may take the steps of so many evaluations.
+pub(super) const EVALUATIONS_MAX: usize = 5;
 
 /// The most records of a list whose names are shown.
 const NAMES_MAX: usize = 50;
@@ -36,7 +40,9 @@ impl fmt::Display for Explanation {
 /// Explains a condition whose text is `source`.
 pub(super) fn explain<'a>(source: &'a str, expression: &'a Expression, scope: Scope<'a>) -> Explanation {
     let explanation = Explanation { parts: Vec::new(), left_out: 0 };
-    let mut explainer = Explainer { source, scope, explanation };
+    let steps_each = scope.budget.left();
+    let mut explainer =
+        Explainer { source, scope, steps_each, steps_left: steps_each * EVALUATIONS_MAX, explanation };
     explainer.part(expression, 0);
     explainer.explanation
 }
@@ -44,6 +50,9 @@ pub(super) fn explain<'a>(source: &'a str, expression: &'a Expression, scope: Sc
 struct Explainer<'a> {
     source: &'a str,
     scope: Scope<'a>,
+    /// The steps that one evaluation may take, and those that are left for all.
+    steps_each: usize,
+    steps_left: usize,
     explanation: Explanation,
 }
 
@@ -56,8 +65,21 @@ impl<'a> Explainer<'a> {
         }
     }
 
+    /// Evaluates something with the steps of one evaluation, as far as they are left.
+    fn paid<T>(&mut self, evaluate: impl FnOnce(&mut Scope<'a>) -> T) -> T {
+        let steps = self.steps_each.min(self.steps_left);
+        self.scope.budget = Budget::new(steps);
+        let result = evaluate(&mut self.scope);
+        self.steps_left -= steps - self.scope.budget.left();
+        result
+    }
+
     fn part(&mut self, expression: &'a Expression, depth: usize) {
-        let value = self.scope.evaluate(expression);
+        let value = self.paid(|scope| scope.evaluate(expression));
+        if self.steps_left == 0 {
+            self.explanation.left_out += 1;
+            return;
+        }
         self.line(depth, |source| match &value {
             Ok(value) => format!("{} is {}", expression.text(source), value.show()),
             Err(failure) => format!("{} is unknown: {}", expression.text(source), failure.why),
@@ -91,7 +113,7 @@ impl<'a> Explainer<'a> {
     fn logical(&mut self, parts: &'a [Expression], decisive: bool, truth: Option<bool>, depth: usize) {
         let decided = truth == Some(decisive);
         for part in parts {
-            if !(decided && self.scope.boolean(part).is_ok_and(|holds| holds != decisive)) {
+            if !(decided && self.paid(|scope| scope.boolean(part)).is_ok_and(|holds| holds != decisive)) {
                 self.part(part, depth);
             }
         }
@@ -99,7 +121,7 @@ impl<'a> Explainer<'a> {
 
     /// An operand. Left out if its value is plain from the source.
     fn operand(&mut self, expression: &'a Expression, depth: usize) {
-        match (&expression.kind, self.scope.evaluate(expression)) {
+        match (&expression.kind, self.paid(|scope| scope.evaluate(expression))) {
             (Kind::Literal(_), _)
             | (Kind::Variable(_), Ok(Datum::List(_) | Datum::Map(_) | Datum::Type(_))) => {}
             (Kind::Macro(_), Ok(value @ (Datum::List(_) | Datum::Map(_)))) => {
@@ -116,13 +138,17 @@ impl<'a> Explainer<'a> {
             Macro::Exists | Macro::ExistsOne => truth.filter(|holds| *holds),
             Macro::Filter | Macro::Map => return,
         };
-        let Ok(elements) = self.scope.range(&found.range) else { return self.operand(&found.range, depth) };
+        let Ok(elements) = self.paid(|scope| scope.range(&found.range)) else {
+            return self.operand(&found.range, depth);
+        };
         if elements.len() == 0 {
             return self.line(depth, |source| format!("{} is empty", found.range.text(source)));
         }
         let (mut shown, mut left_out) = (0, 0);
         for element in elements.iter() {
-            let body = self.scope.with(&found.variable, element.clone(), |scope| scope.evaluate(&found.body));
+            let body = self.paid(|scope| {
+                scope.with(&found.variable, element.clone(), |scope| scope.evaluate(&found.body))
+            });
             // An element without a value is always shown.
             if let (Some(wanted), Ok(Datum::Bool(holds))) = (wanted, body)
                 && holds != wanted

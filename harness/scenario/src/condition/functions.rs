@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::budget::Budget;
+use super::budget::{Budget, OPERATION_STEPS};
 use super::datum::Datum;
 use super::expression::Function;
 use super::no_value::{LIST, NoValue, TEXT};
@@ -53,7 +53,7 @@ fn extreme(wanted: Ordering, arguments: &[Datum], budget: &mut Budget) -> Result
 
     let mut best = candidates.next().ok_or(NoValue::OutOfBounds(0))?;
     for candidate in candidates {
-        budget.spend(1)?;
+        budget.spend(OPERATION_STEPS)?;
         if order(&candidate, &best, budget)? == Some(wanted) {
             best = candidate;
         }

@@ -74,6 +74,12 @@ pub struct Condition {
 pub struct ConditionError(NoValue);
 
 impl ConditionError {
+    /// Whether the evaluation was given up at its limit of steps. A caller that waits should not try again.
+    #[must_use]
+    pub const fn is_too_costly(&self) -> bool {
+        matches!(self.0, NoValue::TooCostly)
+    }
+
     /// The mistake in the condition; `None` if it only reads something that is not there yet.
     pub(crate) fn mistake(&self) -> Option<&NoValue> {
         Some(&self.0).filter(|why| !why.is_absence())

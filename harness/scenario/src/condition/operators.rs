@@ -1,8 +1,9 @@
 //! What the operators of CEL compute. Unlike in CEL, numbers of different kinds mix in arithmetic too.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
 
-use super::budget::{Budget, ELEMENT_STEPS};
+use super::budget::{Budget, ELEMENT_STEPS, OPERATION_STEPS};
 use super::datum::{Datum, List, Map};
 use super::expression::Operator;
 use super::no_value::{BOOLEAN, LIST_OR_MAP, NUMBER, NoValue, TEXT, WHOLE};
@@ -62,15 +63,21 @@ pub(super) fn negate(operand: &Datum) -> Result<Datum, NoValue> {
     }
 }
 
-/// `operand[key]`, and `operand.key`.
+/// `operand.name`.
+pub(super) fn field(operand: &Datum, name: &Arc<str>) -> Result<Datum, NoValue> {
+    let found = match operand {
+        Datum::Map(map) => map.field(name),
+        Datum::Null => None,
+        other => return Err(NoValue::wrong("a map", other)),
+    };
+    found.ok_or_else(|| NoValue::Missing(name.to_string()))
+}
+
+/// `operand[key]`.
 pub(super) fn index(operand: &Datum, key: &Datum) -> Result<Datum, NoValue> {
     match (operand, key) {
-        (Datum::Map(map), Datum::Text(name)) => {
-            map.get(key).ok_or_else(|| NoValue::Missing(name.to_string()))
-        }
+        (_, Datum::Text(name)) => field(operand, name),
         (Datum::Map(map), _) => map.get(key).ok_or_else(|| NoValue::Missing(key.show())),
-        (Datum::Null, Datum::Text(name)) => Err(NoValue::Missing(name.to_string())),
-        (_, Datum::Text(_)) => Err(NoValue::wrong("a map", operand)),
         (Datum::List(list), _) => {
             let at =
                 key.as_f64().filter(|at| at.fract() == 0.0).ok_or_else(|| NoValue::wrong(WHOLE, key))? as i64;
@@ -97,7 +104,7 @@ pub(super) fn order(left: &Datum, right: &Datum, budget: &mut Budget) -> Result<
 
 /// Values of different types are not equal, except for numbers of the same value.
 fn equal(left: &Datum, right: &Datum, budget: &mut Budget) -> Result<bool, NoValue> {
-    budget.spend(1 + left.bytes().min(right.bytes()) / BYTES_PER_STEP)?;
+    budget.spend(OPERATION_STEPS + left.bytes().min(right.bytes()) / BYTES_PER_STEP)?;
     match (left, right) {
         (Datum::Null, Datum::Null) => Ok(true),
         (Datum::Type(one), Datum::Type(other)) => Ok(one == other),

@@ -89,6 +89,14 @@ fn the_reference_has_the_limits() {
     let depth = usize::from(operators::VALUE_DEPTH_MAX);
     assert_eq!(
         limits,
-        [parse::NESTED_MAX, parse::DEPTH_MAX, depth, pattern::PATTERN_BYTES_MAX, STEPS_MAX, check::FLAWS_MAX]
+        [
+            parse::NESTED_MAX,
+            parse::DEPTH_MAX,
+            depth,
+            pattern::PATTERN_BYTES_MAX,
+            STEPS_MAX,
+            explain::EVALUATIONS_MAX,
+            check::FLAWS_MAX
+        ]
     );
 }

@@ -49,6 +49,8 @@ def fields(file):
         for name, member in schema.get("properties", {}).items():
             yield f"{path}.{name}"
             yield from below(member, f"{path}.{name}", references)
+        # An earlier key is a pattern, `^key$`, so that editors do not offer it.
+        yield from (f"{path}.{pattern.strip('^$')}" for pattern in schema.get("patternProperties", {}))
         for member in [schema.get("items"), schema.get("additionalProperties"), *schema.get("prefixItems", [])]:
             yield from below(member, f"{path}[]", references)
         for member in [*schema.get("oneOf", []), *schema.get("anyOf", []), *schema.get("allOf", [])]:

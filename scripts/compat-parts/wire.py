@@ -11,4 +11,5 @@ def check(release, _quick):
 
     log = folder / "nodes.log"
     log.write_text(done.stderr + done.stdout)
-    return Result(f"see {log}", [tail(log.read_text())] if done.returncode else [])
+    exchanges = sum(line.startswith("  ok ") for line in done.stdout.splitlines())
+    return Result(f"{exchanges} exchanges, listed in {log}", [tail(log.read_text())] if done.returncode else [])

@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 use crate::folder::Folder;
 
 const RELEASES: [&str; 2] = ["d55e2d3", "9403cfb"];
-/// The machine that the fixtures are from.
-const MACHINE: &str = "8309fa16342d4ef6";
+/// The machines that the fixtures are from.
+const MACHINES: [&str; 2] = ["8309fa16342d4ef6", "387a4fd2ca13f3c4"];
 
 /// A short scenario with a load and an exact value.
 const SHORT: &str = r#"
@@ -63,13 +63,12 @@ fn project(release: &str) -> Folder {
     let project = Folder::new();
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released").join(release);
     let machine = Machine::this().id;
+    let here = |text: String| MACHINES.iter().fold(text, |text, other| text.replace(other, &machine));
+
     for file in files(&fixtures) {
         let name = file.strip_prefix(&fixtures).expect("below the folder").to_string_lossy();
         let text = fs::read_to_string(&file).expect("readable");
-        project.write(
-            name.replacen("stored/", "results/", 1).replace(MACHINE, &machine),
-            text.replace(MACHINE, &machine),
-        );
+        project.write(here(name.replacen("stored/", "results/", 1)), here(text));
     }
     project
 }
@@ -448,9 +447,10 @@ fn the_verbs_of_d55e2d3_work_and_are_in_no_help_text() {
 
     assert_eq!(ends(&project, "schema scenario", 0, "{"), ends(&project, "check --schema", 0, "{"));
     ends(&project, "schema --write schemas", 0, "schemas/self-test.schema.json");
-    ends(&project, "bench --stored before --json bench.json", 0, "");
-    let schema = json_of(&project.path().join("schemas/bench.schema.json"));
-    assert!(jsonschema::is_valid(&schema, &json_of(&project.path().join("bench.json"))));
+    for (kind, (_, document)) in ["run", "bench", "gate", "self-test"].iter().zip(documents(&project)) {
+        let schema = json_of(&project.path().join(format!("schemas/{kind}.schema.json")));
+        jsonschema::validate(&schema, &document).unwrap_or_else(|error| panic!("{kind}: {error}"));
+    }
 
     let help = ends(&project, "--help", 0, "gate") + &ends(&project, "gate --help", 0, "--paired");
     for old in ["accept", "compare", "schema", "history", "--scenario", "--equal", "--each", "--within"] {

@@ -74,6 +74,7 @@ pub struct Figures {
     pub normalized_rate_margin: Option<f64>,
     /// Response times by interval, in nanoseconds, as an HdrHistogram interval log. Results keep it in a separate file.
     #[serde(skip_serializing_if = "String::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(default))]
     pub log: String,
     /// Of a curve: the index in `steps` of the knee, which has the highest ratio of throughput to response time.
     pub knee: Option<usize>,

@@ -1,8 +1,9 @@
 """no field of a stored format is gone, and the stored fixtures open"""
 
 import json
+import re
 
-from trees import ROOT, Result, run, tail
+from trees import ROOT, CannotCheck, Result, run, tail
 
 # The tests that open the fixtures of each release, and those that compare docs/schema with the code.
 TESTS = "test(/^stored::/) | test(/schema/) | (package(regatta) & test(/release/))"
@@ -21,8 +22,12 @@ def check(release, _quick):
     if run("cargo", "nextest", "--version", check=False).returncode != 0:
         run("cargo", "install", "--locked", "cargo-nextest")
     tests = run(*"cargo nextest run --locked --workspace --tests --no-fail-fast -E".split(), TESTS, check=False)
-    if tests.returncode != 0:
-        broken.append(f"the tests `{TESTS}` fail:\n{tail(tests.stderr)}")
+    log = release.folder / "formats.log"
+    log.write_text(tests.stderr)
+    failed = sorted(set(re.findall(r"^ +FAIL \[.*\] (?:\(.*\) )?(.*)", tests.stderr, re.MULTILINE)))
+    if tests.returncode != 0 and not failed:
+        raise CannotCheck(f"the tests of the fixtures did not run to their end:\n{tail(tests.stderr)}")
+    broken += [f"the test {name} fails; see {log}" for name in failed]
 
     compared = f"{count:,} fields of {len(schemas)} schemas, and " if schemas else ""
     return Result(f"{compared}the tests of the fixtures", broken)

@@ -122,7 +122,8 @@ impl Fields<'_> {
 
     /// A behaviour that is built in or registered.
     pub(super) fn behaviour(&self, key: &'static str) -> Found<'_, String> {
-        let schema = json!({ "anyOf": [{ "enum": behaviours().collect::<Vec<_>>() }, { "type": "string" }] });
+        let schema =
+            &|| json!({ "anyOf": [{ "enum": behaviours().collect::<Vec<_>>() }, { "type": "string" }] });
         self.value(key, "echo", schema, |given| given.known("behaviour", self.behaviours()))
     }
 
@@ -130,7 +131,7 @@ impl Fields<'_> {
     pub(super) fn args(&self, behaviour: &str) -> Option<Json> {
         let is_registered = self.context.vocabulary.behaviours.contains(behaviour);
         let built_in = BEHAVIOURS.iter().find(|(name, _)| *name == behaviour && !is_registered);
-        let args = self.value("args", "", json!({ "type": "object" }), |given| {
+        let args = self.value("args", "", &|| json!({ "type": "object" }), |given| {
             if let Some((_, read)) = built_in {
                 given.table_called(&format!("`args` of `{behaviour}`"), read)?;
             }

@@ -57,9 +57,7 @@ impl Fields<'_> {
         let of_key = |entry: &Entry| choices.iter().find(|choice| choice.name == entry.key);
         let given: Vec<_> = self.table.entries.iter().filter_map(of_key).collect();
         if let [choice] = given[..] {
-            for other in choices {
-                self.ask(other.name, "", Json::Null);
-            }
+            self.allow(choices.iter().map(|choice| choice.name));
             return (choice.name, self.take(noun, choice, choices));
         }
         if let [first, second, ..] = given[..] {
@@ -79,7 +77,7 @@ impl Fields<'_> {
         let names = choices.iter().map(|choice| choice.name);
         let about = choices.iter().map(|choice| format!("`{}`: {}", choice.name, choice.about));
         let word = self
-            .value(key, choices[0].name, schema::words(names.clone()), |given| given.pick(names))
+            .value(key, choices[0].name, &|| schema::words(names.clone()), |given| given.pick(names.clone()))
             .about(&about.collect::<Vec<_>>().join("\n"));
         let chosen = word.value;
         word.required();
@@ -98,7 +96,11 @@ impl Fields<'_> {
         choices: impl Iterator<Item = &'static Choice<T>>,
     ) -> Vec<(&'static str, T)> {
         let read = |choice: &'static Choice<T>| {
-            self.describe_choice(choice);
+            if self.describing {
+                self.describe_choice(choice);
+            } else if !self.has(choice.name) {
+                self.allow([choice.name]);
+            }
             self.has(choice.name).then(|| (choice.name, choice.read(self)))
         };
         choices.filter_map(read).collect()
@@ -125,7 +127,7 @@ impl Fields<'_> {
         let required = description.keys.iter().filter(|key| key.required).map(|key| key.name);
         let rule = json!({ "required": required.chain([choice.name]).collect::<BTreeSet<_>>() });
         for key in description.keys {
-            self.ask(key.name, key.example, key.schema);
+            self.ask(key.name, key.example, &|| key.schema.clone());
         }
         self.describe_key(choice.name, choice.about);
         rule

@@ -25,7 +25,7 @@ const RULES: &[Choice<Rule>] = &[
     }),
     Choice::keys("history", "A checker that accepts the recorded history.", |f, key| {
         let known = CHECKERS.into_iter().chain(f.context.vocabulary.checkers.iter().map(String::as_str));
-        let checker = f.value(key, "order", schema::text(), |given| given.known("checker", known));
+        let checker = f.value(key, "order", &schema::text, |given| given.known("checker", known));
         Rule::History(checker.required())
     }),
 ];

@@ -107,7 +107,7 @@ impl Placeholder for Sides {
 fn partition(f: &Fields<'_>, key: &'static str) -> FaultKind {
     let shape = f.word("shape").or_default();
     let side = json!({ "type": "array", "minItems": 1, "items": schema::text() });
-    let schema = json!({ "anyOf": [schema::text(), { "type": "array", "minItems": 2, "items": side }] });
+    let schema = &|| json!({ "anyOf": [schema::text(), { "type": "array", "minItems": 2, "items": side }] });
     let sides = f.value(key, "[[\"n1\", \"n2\"], [\"rest\"]]", schema, |given| match given.node.as_text() {
         Some(word) => chosen_side(given, word, shape),
         None => named_sides(given),

@@ -56,7 +56,7 @@ pub(super) struct Fields<'a> {
     /// How many mistakes the file had before this table.
     mistakes_before: usize,
     /// Whether only the description is wanted: the table is empty then.
-    describing: bool,
+    pub(super) describing: bool,
     pub(super) description: RefCell<Description>,
     /// Keys that are taken, but not described.
     hidden: RefCell<Vec<&'static str>>,
@@ -65,6 +65,9 @@ pub(super) struct Fields<'a> {
     /// For keys that belong to an alternative that was not chosen.
     pub(super) misplaced: RefCell<Vec<Misplaced>>,
 }
+
+/// Gives the JSON schema of a value. It is called only for a table that is described, as it takes long.
+pub(super) type Schema<'s> = &'s dyn Fn() -> Json;
 
 /// Gives the message for a misplaced key.
 type Misplaced = Box<dyn Fn(&str) -> Option<String>>;
@@ -263,12 +266,29 @@ impl<'a> Fields<'a> {
     }
 
     /// Asks for a key. `schema` says what its value may be.
-    pub(super) fn ask(&self, name: &'static str, example: &'static str, schema: Json) -> Option<&'a Entry> {
+    pub(super) fn ask(
+        &self,
+        name: &'static str,
+        example: &'static str,
+        schema: Schema<'_>,
+    ) -> Option<&'a Entry> {
         let keys = &mut self.description.borrow_mut().keys;
         if keys.iter().all(|key| key.name != name) {
+            let schema = if self.describing { schema() } else { Json::Null };
             keys.push(Key { name, example, required: false, schema });
         }
         self.table.get(name)
+    }
+
+    /// Makes keys known that differ from each other, without reading them.
+    pub(super) fn allow(&self, names: impl IntoIterator<Item = &'static str>) {
+        let keys = &mut self.description.borrow_mut().keys;
+        let asked = keys.len();
+        for name in names {
+            if keys[..asked].iter().all(|key| key.name != name) {
+                keys.push(Key { name, example: "", required: false, schema: Json::Null });
+            }
+        }
     }
 
     fn change_key(&self, name: &str, change: impl FnOnce(&mut Key)) {
@@ -280,7 +300,9 @@ impl<'a> Fields<'a> {
 
     /// Sets the text that editors show for a key.
     pub(super) fn describe_key(&self, name: &str, about: &str) {
-        self.change_key(name, |key| key.schema["description"] = about.into());
+        if self.describing {
+            self.change_key(name, |key| key.schema["description"] = about.into());
+        }
     }
 
     /// The schema of the tables that `read` reads; null unless this table is only described, as it takes long.
@@ -298,7 +320,7 @@ impl<'a> Fields<'a> {
         &self,
         key: &'static str,
         example: &'static str,
-        schema: Json,
+        schema: Schema<'_>,
         read: impl FnOnce(Given<'a>) -> Option<T>,
     ) -> Found<'_, T> {
         let entry = self.ask(key, example, schema);
@@ -311,10 +333,10 @@ impl<'a> Fields<'a> {
         &self,
         key: &'static str,
         example: &'static str,
-        schema: Json,
+        schema: Schema<'_>,
         read: impl Fn(Given<'a>) -> Option<T>,
     ) -> Found<'_, Vec<T>> {
-        self.value(key, example, schema::one_or_many(schema), |given| match &given.node.value {
+        self.value(key, example, &|| schema::one_or_many(schema()), |given| match &given.node.value {
             Value::Array(_) => Some(given.elements("a list")?.filter_map(read).collect()),
             Value::Bad => None,
             _ => Some(read(given).into_iter().collect()),
@@ -323,7 +345,8 @@ impl<'a> Fields<'a> {
 
     /// Asks for a table, which `read` reads.
     pub(super) fn table<T>(&self, key: &'static str, read: impl Fn(&Fields<'_>) -> T) -> Found<'_, T> {
-        self.value(key, "", self.schema_of(&read), |given| given.table(&read))
+        let schema = self.schema_of(&read);
+        self.value(key, "", &|| schema.clone(), |given| given.table(&read))
     }
 
     /// Asks for a table or a list of tables, each of which `read` reads.
@@ -335,7 +358,7 @@ impl<'a> Fields<'a> {
     ) -> Found<'_, Vec<T>> {
         let schema = self.schema_of(&read);
         self.description.borrow_mut().definitions.insert(key.to_owned(), schema);
-        self.list(key, example, schema::reference(key), |given| given.table(&read))
+        self.list(key, example, &|| schema::reference(key), |given| given.table(&read))
     }
 
     /// Asks for the tables `[[key]]`, each of which `read` reads.
@@ -346,7 +369,7 @@ impl<'a> Fields<'a> {
         read: impl Fn(&Fields<'_>) -> T,
     ) -> Found<'_, Vec<T>> {
         let schema = json!({ "type": "array", "items": self.schema_of(&read) });
-        let tables = self.value(key, "", schema, |given| {
+        let tables = self.value(key, "", &|| schema.clone(), |given| {
             let what = format!("[[{key}]]");
             let tables = given.elements("a list of tables")?;
             Some(tables.filter_map(|table| table.table_called(&what, &read)).collect())
@@ -362,7 +385,7 @@ impl<'a> Fields<'a> {
         read: impl Fn(&Fields<'_>) -> T,
     ) -> Vec<(String, T)> {
         let schema = json!({ "type": "object", "additionalProperties": self.schema_of(&read) });
-        let entries = self.value(key, "", schema, |given| {
+        let entries = self.value(key, "", &|| schema.clone(), |given| {
             let Some(table) = given.node.as_table() else { return given.wrong_type("a table") };
             let entry = |Entry { key, node, .. }: &Entry| {
                 Some((key.clone(), Given { key, node, ..given }.table(&read)?))

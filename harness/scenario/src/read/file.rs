@@ -33,11 +33,11 @@ pub(super) struct Source {
 /// Reads and checks one cell of a file.
 pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
     // The version was checked before; the matrix was read, and its values put in.
-    f.ask("format", "1", json!({ "type": "integer", "minimum": 1, "maximum": FORMAT }));
+    f.ask("format", "1", &|| json!({ "type": "integer", "minimum": 1, "maximum": FORMAT }));
     f.describe_key("format", "The version of the format; 1 if absent.");
     let value = json!({ "type": ["integer", "number", "string", "boolean"] });
     let values = json!({ "type": "array", "minItems": 1, "items": value });
-    f.ask("matrix", "", json!({ "type": "object", "additionalProperties": values }));
+    f.ask("matrix", "", &|| json!({ "type": "object", "additionalProperties": values }));
     f.describe_key("matrix", "One run for each combination of values.");
     let scenario = Scenario {
         name: name_text(source.file.file_stem().unwrap_or_default()),

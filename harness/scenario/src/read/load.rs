@@ -175,7 +175,7 @@ fn paired(f: &Fields<'_>) -> GateRule {
 
 /// Reads a `[[gate]]` table.
 pub(super) fn gate(f: &Fields<'_>) -> Gate {
-    let schema = json!({ "type": "string", "pattern": "\\." });
+    let schema = &|| json!({ "type": "string", "pattern": "\\." });
     let metric = f.value("metric", "latency.p99_us", schema, |given| {
         let metric = &given.text()?.text;
         let (load, figure) = metric.split_once('.').unwrap_or((metric, ""));

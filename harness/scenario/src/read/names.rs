@@ -49,7 +49,7 @@ pub(super) fn receiver(f: &Fields<'_>) -> Address {
 impl Fields<'_> {
     /// One node.
     pub(super) fn node(&self, key: &'static str) -> Found<'_, String> {
-        self.value(key, "n1", schema::text(), Given::node)
+        self.value(key, "n1", &schema::text, Given::node)
     }
 
     /// Nodes, by their names and those of groups.
@@ -70,7 +70,7 @@ impl Fields<'_> {
         words: &[(&str, T)],
         nodes: impl FnOnce(Vec<String>) -> T,
     ) -> Found<'_, T> {
-        let schema = schema::reference(schema);
+        let schema = &|| schema::reference(schema);
         let word = self.table.only_text(key).and_then(|text| words.iter().find(|(word, _)| *word == text));
         match word {
             Some((_, value)) => self.value(key, "n1", schema, |_| Some(value.clone())),
@@ -80,7 +80,7 @@ impl Fields<'_> {
 
     /// Names of nodes and groups as they stand in the file.
     pub(super) fn groups(&self, key: &'static str) -> Found<'_, Vec<String>> {
-        self.list(key, "n1", schema::reference("nodes"), |given| {
+        self.list(key, "n1", &|| schema::reference("nodes"), |given| {
             given.nodes()?;
             given.node.as_text().map(str::to_owned)
         })
@@ -88,7 +88,7 @@ impl Fields<'_> {
 
     /// A process of the file, by its label.
     pub(super) fn process(&self, key: &'static str) -> Found<'_, String> {
-        self.value(key, "receiver", schema::text(), |given| {
+        self.value(key, "receiver", &schema::text, |given| {
             given.declared("process", &given.context.names.labels, Some("no process has this label"))
         })
     }
@@ -96,7 +96,7 @@ impl Fields<'_> {
     /// The id of a step, an expectation or a load.
     pub(super) fn point(&self, key: &'static str) -> Found<'_, String> {
         let label = Some("no step, expectation or load has this id");
-        self.value(key, "heal", schema::reference("point"), |given| {
+        self.value(key, "heal", &|| schema::reference("point"), |given| {
             given.declared("point", &given.context.names.points, label)
         })
     }
@@ -116,19 +116,19 @@ impl Fields<'_> {
             }
             given.unknown(what, id, around(known, id).into_iter().chain(all), None)
         };
-        self.list(key, "cut", schema::one_or_many(schema::text()), id).warn_if_empty()
+        self.list(key, "cut", &|| schema::one_or_many(schema::text()), id).warn_if_empty()
     }
 
     /// An entry of `[trust]`.
     pub(super) fn trust(&self, key: &'static str) -> Found<'_, String> {
-        self.value(key, "member", schema::text(), |given| {
+        self.value(key, "member", &schema::text, |given| {
             given.declared("trust", &given.context.names.trusts, Some("not in [trust]"))
         })
     }
 
     /// Who acts: a node, or a process by its label.
     pub(super) fn actor(&self, key: &'static str) -> Found<'_, Actor> {
-        self.value(key, "n1", schema::text(), |given| {
+        self.value(key, "n1", &schema::text, |given| {
             let Names { nodes, labels, .. } = &given.context.names;
             let name = &given.text()?.text;
             if nodes.contains_key(name) {
@@ -148,12 +148,12 @@ impl Fields<'_> {
 
     /// A process that something is sent to.
     pub(super) fn receiver(&self, key: &'static str) -> Found<'_, Address> {
-        self.value(key, "svc/echo", schema::reference("receiver"), Given::receiver)
+        self.value(key, "svc/echo", &|| schema::reference("receiver"), Given::receiver)
     }
 
     /// Processes that something is sent to.
     pub(super) fn receivers(&self, key: &'static str) -> Found<'_, Vec<Address>> {
-        let schema = schema::one_or_many(schema::reference("receiver"));
+        let schema = &|| schema::one_or_many(schema::reference("receiver"));
         self.list(key, "svc/echo", schema, Given::receiver)
     }
 }

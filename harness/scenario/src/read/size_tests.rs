@@ -118,13 +118,23 @@ fn reading_ends_after_a_hundred_mistakes_and_says_so() {
     for more in [
         format!("{}{}", sinks(50_000, ""), numbered(calls, 20_000)),
         numbered("key# = 1\n", 50_000),
-        numbered("= #\n", 50_000),
+        numbered("= #\n", 5_000),
         format!("[[step]]\nid = '{}'", numbered("${#}", 50_000)),
     ] {
         let mistakes = mistakes(1, &more);
         assert_eq!(mistakes.len(), MISTAKES_MAX + 1);
         assert!(mistakes[MISTAKES_MAX].starts_with("only the first 100 "));
     }
+}
+
+#[test]
+fn of_a_million_syntax_errors_the_first_is_reported_unless_the_format_is_later() {
+    let commas = format!("x = [{}]", ",".repeat(1_000_000));
+    assert!(matches!(&mistakes(1, &commas)[..], [only] if only.starts_with("not valid TOML")));
+
+    let later = load_str("f.toml", &format!("format = 2\n{commas}"), &Vocabulary::default())
+        .expect_err("it is later");
+    assert!(later.iter().all(|it| it.message.contains("has format 2")));
 }
 
 #[test]

@@ -4,9 +4,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use regatta_proto::id::Name;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 
-use super::fields::{Context, Fields, Found, Given, Placeholder};
+use super::fields::{Context, Fields, Found, Given, Placeholder, Schema};
 use super::limits::PAYLOAD_BYTES_MAX;
 use super::schema;
 use super::units::{self, BIT_RATE, DURATION, SIZE};
@@ -24,16 +24,16 @@ impl Placeholder for Condition {
 
 impl Fields<'_> {
     pub(super) fn text(&self, key: &'static str, example: &'static str) -> Found<'_, String> {
-        self.value(key, example, schema::text(), |given| Some(given.text()?.text.clone()))
+        self.value(key, example, &schema::text, |given| Some(given.text()?.text.clone()))
     }
 
     pub(super) fn texts(&self, key: &'static str, example: &'static str) -> Found<'_, Vec<String>> {
-        self.list(key, example, schema::text(), |given| Some(given.text()?.text.clone()))
+        self.list(key, example, &schema::text, |given| Some(given.text()?.text.clone()))
     }
 
     /// A name that a process can have.
     pub(super) fn name(&self, key: &'static str, example: &'static str) -> Found<'_, String> {
-        self.value(key, example, schema::text(), |given| {
+        self.value(key, example, &schema::text, |given| {
             let name = &given.text()?.text;
             if let Err(error) = Name::check(name) {
                 given.report(error.to_string(), None);
@@ -43,17 +43,17 @@ impl Fields<'_> {
     }
 
     pub(super) fn flag(&self, key: &'static str) -> Found<'_, bool> {
-        self.boolean(key, schema::or_cell(json!({ "type": "boolean" })))
+        self.boolean(key, &|| schema::or_cell(json!({ "type": "boolean" })))
     }
 
     /// A key whose only value is `true`.
     pub(super) fn only_true(&self, key: &'static str) {
-        if self.boolean(key, json!({ "const": true })).value == Some(false) {
+        if self.boolean(key, &|| json!({ "const": true })).value == Some(false) {
             self.report(key, format!("`{key}` must be true"), None);
         }
     }
 
-    fn boolean(&self, key: &'static str, schema: Json) -> Found<'_, bool> {
+    fn boolean(&self, key: &'static str, schema: Schema<'_>) -> Found<'_, bool> {
         self.value(key, "true", schema, |given| match given.node.value {
             Value::Boolean(flag) => Some(flag),
             _ => given.wrong_type("true or false"),
@@ -61,11 +61,11 @@ impl Fields<'_> {
     }
 
     pub(super) fn integer(&self, key: &'static str, range: RangeInclusive<u64>) -> Found<'_, u64> {
-        self.value(key, "10", schema::integer(&range), |given| given.integer(&range))
+        self.value(key, "10", &|| schema::integer(&range), |given| given.integer(&range))
     }
 
     pub(super) fn integers(&self, key: &'static str, range: RangeInclusive<u64>) -> Found<'_, Vec<u64>> {
-        self.list(key, "10", schema::integer(&range), |given| given.integer(&range))
+        self.list(key, "10", &|| schema::integer(&range), |given| given.integer(&range))
     }
 
     /// A share of a whole, from 0 to 1.
@@ -76,8 +76,8 @@ impl Fields<'_> {
     /// A number within `range`, where 1 is the whole, or a percentage.
     pub(super) fn fraction(&self, key: &'static str, range: RangeInclusive<f64>) -> Found<'_, f64> {
         let (start, end) = (range.start(), range.end());
-        let percentage = schema::reference(if *start < 0.0 { "signed percentage" } else { "percentage" });
-        let schema = json!({ "anyOf": [{ "type": "number", "minimum": start, "maximum": end }, percentage] });
+        let percentage = if *start < 0.0 { "signed percentage" } else { "percentage" };
+        let schema = &|| json!({ "anyOf": [{ "type": "number", "minimum": start, "maximum": end }, schema::reference(percentage)] });
 
         self.value(key, "0.02", schema, |given| {
             let value = given.fraction()?;
@@ -92,7 +92,7 @@ impl Fields<'_> {
 
     /// Messages a second.
     pub(super) fn rate(&self, key: &'static str) -> Found<'_, f64> {
-        let schema = schema::or_cell(json!({ "type": "number", "exclusiveMinimum": 0 }));
+        let schema = &|| schema::or_cell(json!({ "type": "number", "exclusiveMinimum": 0 }));
         self.above_zero(self.value(key, "1000", schema, |given| given.number("a number")))
     }
 
@@ -138,7 +138,7 @@ impl Fields<'_> {
         example: &'static str,
         read: impl Fn(&str) -> Result<T, String>,
     ) -> Found<'_, T> {
-        self.value(key, example, schema::reference(kind), |given| {
+        self.value(key, example, &|| schema::reference(kind), |given| {
             let Value::String(Text { text, .. }) = &given.node.value else {
                 return given.wrong_type(&format!("a {kind} in quotes"));
             };
@@ -158,15 +158,15 @@ impl Fields<'_> {
     }
 
     pub(super) fn word<T: Words>(&self, key: &'static str) -> Found<'_, T> {
-        self.value(key, T::ALL[0].name(), schema::word::<T>(), Given::word)
+        self.value(key, T::ALL[0].name(), &schema::word::<T>, Given::word)
     }
 
     pub(super) fn words<T: Words>(&self, key: &'static str) -> Found<'_, Vec<T>> {
-        self.list(key, T::ALL[0].name(), schema::word::<T>(), Given::word)
+        self.list(key, T::ALL[0].name(), &schema::word::<T>, Given::word)
     }
 
     pub(super) fn condition(&self, key: &'static str) -> Found<'_, Condition> {
-        self.value(key, "nodes.all(n, n.running)", schema::reference("condition"), |given| {
+        self.value(key, "nodes.all(n, n.running)", &|| schema::reference("condition"), |given| {
             let text = given.text()?;
             let Context { names, has_matrix, problems, flaws, .. } = given.context;
             // A node may exist in some cells of a matrix only.

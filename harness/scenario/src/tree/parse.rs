@@ -10,6 +10,9 @@ use crate::diagnostic::Problem;
 /// The most tables and lists of a file. The parser takes about a kilobyte for a table, which can be two bytes of text.
 pub(crate) const TABLES_MAX: usize = 150_000;
 
+/// Of a longer text, only the first syntax error is reported: the parser would keep one for nearly every byte.
+const RECOVERED_BYTES_MAX: usize = 64 * 1024;
+
 /// Parses `source`. Reports syntax errors, and returns what could be read in spite of them.
 pub(crate) fn parse(source: &str, problems: &Problems) -> Table {
     if let Some(span) = table_above_limit(source) {
@@ -18,7 +21,15 @@ pub(crate) fn parse(source: &str, problems: &Problems) -> Table {
         return Table::default();
     }
 
-    let (document, errors) = DeTable::parse_recoverable(source);
+    let (document, errors) = if source.len() <= RECOVERED_BYTES_MAX {
+        DeTable::parse_recoverable(source)
+    } else {
+        // The beginning has the version of the format.
+        let beginning =
+            || DeTable::parse_recoverable(&source[..source.floor_char_boundary(RECOVERED_BYTES_MAX)]).0;
+        DeTable::parse(source)
+            .map_or_else(|first| (beginning(), vec![first]), |document| (document, Vec::new()))
+    };
     for error in errors.iter().take_while(|_| !problems.is_full()) {
         let span = error.span().unwrap_or(source.len()..source.len());
         problems.report(Problem::new(span, format!("not valid TOML: {}", error.message().trim())));

@@ -1,5 +1,71 @@
 //! The protocol engine of Regatta: the whole network side of a node as one value, without I/O.
 //!
+//! Applications use the crate `regatta`, which runs this engine over a UDP socket. Use this crate to run a node in an
+//! event loop or a simulator of your own, or to read and write Regatta's frames. `docs/WIRE.md` describes the bytes.
+//!
+//! | To | Start with |
+//! |---|---|
+//! | run a node | [`Engine`](engine::Engine), and the [`Host`](host::Host) that takes its signals and events |
+//! | send signals | [`Outgoing`](connection::outgoing::Outgoing) and [`Signal`](signal::Signal) |
+//! | decode or extend the protocol | [`wire`], and its [`Features`](wire::features::Features) |
+//! | restrict peers | [`Acl`](access::Acl) and [`Limits`](limits::Limits) |
+//! | test engines in virtual time | `testing::Mesh`, with the cargo feature `testing` |
+//!
+//! # Reading and writing frames
+//!
+//! ```
+//! use bytes::BytesMut;
+//! use regatta_proto::signal::{Signal, TargetRef};
+//! use regatta_proto::wire::frame::{self, FrameBody};
+//!
+//! let mut lane = BytesMut::new();
+//! frame::put_message(&mut lane, 5, TargetRef::Name("greeter"), b"hi");
+//! assert_eq!(&lane[..], b"\x0c\0\0\0\x41\x05\x07greeterhi");
+//!
+//! let after_length = lane.freeze().slice(4..);
+//! let frame = frame::read(&after_length)?;
+//! assert_eq!(frame.from, 5);
+//! assert_eq!(frame.body, FrameBody::Signal { to: TargetRef::Name("greeter"), signal: Signal::Message("hi".into()) });
+//! # Ok::<(), frame::FrameError>(())
+//! ```
+//!
+//! # Driving an engine
+//! The engine never acts by itself. A driver gives it datagrams and the time, and sends what it returns. This one uses a
+//! blocking socket; `regatta::cluster::NodeCredentials` provides the TLS part of an
+//! [`EngineConfig`](engine::EngineConfig).
+//!
+//! ```
+//! use std::io::{self, ErrorKind};
+//! use std::net::UdpSocket;
+//! use std::time::{Duration, Instant};
+//!
+//! use regatta_proto::engine::Engine;
+//! use regatta_proto::host::Host;
+//!
+//! fn drive(engine: &mut Engine, host: &mut impl Host, socket: &UdpSocket) -> io::Result<()> {
+//!     let mut received = [0; 4_096];
+//!     let mut to_send = Vec::new();
+//!     loop {
+//!         let now = Instant::now();
+//!         engine.handle_timeout(now, host);
+//!         engine.process(now, host);
+//!         while let Some(transmit) = engine.poll_transmit(now, 1, &mut to_send) {
+//!             socket.send_to(&to_send[..transmit.size], transmit.destination)?;
+//!             to_send.clear();
+//!         }
+//!
+//!         // A socket takes no timeout of zero.
+//!         let wait = engine.poll_timeout().map(|due| due.duration_since(now).max(Duration::from_micros(1)));
+//!         socket.set_read_timeout(wait)?;
+//!         match socket.recv_from(&mut received) {
+//!             Ok((len, from)) => engine.handle_datagram(Instant::now(), from, None, None, received[..len].into(), host),
+//!             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
+//!             Err(error) => return Err(error),
+//!         }
+//!     }
+//! }
+//! ```
+//!
 //! # Architecture invariants
 //! - **The engine reads no clock, socket or random source that it was not given.** Equal inputs produce equal
 //!   outputs, in the same order, including the ciphertext.

@@ -282,17 +282,20 @@ impl Mesh {
     /// Sends whatever `put` queues from node `from` to its peer `to`.
     pub fn send(&mut self, from: usize, to: &str, put: impl FnOnce(&mut Outgoing)) {
         let connection = self.nodes[from].connection(to).expect("the nodes are connected");
-        // One per connection, as in a node: it numbers the large bodies.
-        let outgoing = self.outgoing.entry((from, connection)).or_insert_with(|| Outgoing::new(16 << 20));
-        put(outgoing);
         let Node { engine, host, .. } = &mut self.nodes[from];
-        // As in a node, the sender counts the bytes that it queues, and the engine subtracts them when they
-        // are written.
         let budget = host.events.iter().find_map(|event| match event {
             Event::Connected { connection: of, budget, .. } if *of == connection => Some(budget),
             _ => None,
         });
-        budget.expect("a live connection was reported").add(outgoing.held_bytes());
+        let budget = budget.expect("a live connection was reported");
+
+        // One per connection, as in a node: it numbers the large bodies.
+        let queue = || Outgoing::for_connection(16 << 20, budget.clone());
+        let outgoing = self.outgoing.entry((from, connection)).or_insert_with(queue);
+        put(outgoing);
+        // As in a node, the sender counts the bytes that it queues, and the engine subtracts them when they
+        // are written.
+        budget.add(outgoing.held_bytes());
         engine.flush(self.now, connection, outgoing, host);
         self.drive(from);
     }

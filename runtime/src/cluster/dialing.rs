@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use regatta_proto::engine::{Engine, MemberStatus};
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::{Incarnation, NodeId, NodeName};
+use regatta_proto::wire::features::Features;
 use tokio::sync::oneshot;
 
 use super::core::{Core, Life, is_in_engine};
@@ -106,6 +107,19 @@ impl Core {
             None => tokio::time::timeout(timeout, self.reach(node)).await.ok().flatten(),
             outbox => outbox,
         }
+    }
+
+    /// What a peer understands, once that is known. `None` if the connection ends or the timeout expires first.
+    pub(crate) async fn features_within(&self, peer: &Outbox, timeout: Duration) -> Option<Features> {
+        let mut changes = self.changes.subscribe();
+        let known = async {
+            while peer.budget.peer_features().is_none() {
+                self.peers.by_connection(peer.connection)?;
+                changes.changed().await.ok()?;
+            }
+            peer.budget.peer_features()
+        };
+        tokio::time::timeout(timeout, known).await.ok().flatten()
     }
 
     /// The incarnation of a member without a connection that can be dialled when a message is sent to it.

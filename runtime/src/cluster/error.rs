@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use regatta_proto::host::CallError;
 use regatta_proto::id::ParseIdError;
 use regatta_proto::spawn::SpawnRefusal;
+use regatta_proto::wire::features::Feature;
 use thiserror::Error;
 
 pub use regatta_proto::host::ConnectError;
@@ -148,6 +149,9 @@ pub enum SpawnError {
     /// The node refused. It left no process behind.
     #[error("the node refused: {0}")]
     Refused(#[from] SpawnRefusal),
+    /// The node lacks a feature that the options need. The request was not sent.
+    #[error("the node runs a release without {0}; the request was not sent; upgrade that node")]
+    Unsupported(Feature),
     /// The node's reply was not one to a spawn.
     #[error("the node's reply was not understood; a process may have been started")]
     BadReply,
@@ -164,7 +168,7 @@ impl SpawnError {
     #[must_use]
     pub const fn may_have_happened(&self) -> bool {
         match self {
-            Self::NotSent(_) | Self::TooManyCalls | Self::Refused(_) => false,
+            Self::NotSent(_) | Self::TooManyCalls | Self::Refused(_) | Self::Unsupported(_) => false,
             Self::BadReply | Self::ConnectionLost | Self::Timeout => true,
         }
     }

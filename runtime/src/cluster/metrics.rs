@@ -69,6 +69,11 @@ impl ClusterNode {
                 "Replies and withdrawals sent in another node's place",
             ),
             (
+                "regatta_unknown_received_total",
+                node.unknown_received,
+                "Frames, control messages, datagrams and queries of an unknown kind or form",
+            ),
+            (
                 "regatta_streams_reset_total",
                 node.streams_reset,
                 "Large bodies that were not finished in time",

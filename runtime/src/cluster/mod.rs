@@ -92,6 +92,7 @@ pub use events::{
 };
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
+pub use regatta_proto::wire::features::{Feature, Features};
 pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
 #[doc(hidden)]
 pub use trust::NodeCredentials;

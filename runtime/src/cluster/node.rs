@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::NodeId;
+use regatta_proto::wire::features::Features;
 use tokio::sync::watch;
 
 pub use regatta_proto::engine::{ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats};
@@ -158,6 +159,13 @@ impl ClusterNode {
     #[must_use]
     pub fn connections(&self) -> Vec<ConnectionInfo> {
         self.core().read_engine(|engine| engine.connections().collect())
+    }
+
+    /// What a connected node understands: during an upgrade, possibly less than [`Features::ALL`]. `None` without a
+    /// connection, and for the first round trip with a node that does not announce its features.
+    #[must_use]
+    pub fn peer_features(&self, node: &str) -> Option<Features> {
+        self.core().peers.by_name(node)?.budget.peer_features()
     }
 
     /// The bytes that count as queued for a connected node, and those that the buffers hold. The harness checks

@@ -42,8 +42,8 @@ impl Outbox {
         Self {
             peer,
             connection,
+            outgoing: Mutex::new(Some(Outgoing::for_connection(message_bytes_max, budget.clone()))),
             budget,
-            outgoing: Mutex::new(Some(Outgoing::new(message_bytes_max))),
             scheduled: AtomicBool::new(false),
             room: Notify::new(),
         }

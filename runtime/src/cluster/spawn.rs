@@ -13,6 +13,7 @@ use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
+use regatta_proto::wire::features::Feature;
 use rustc_hash::FxHashMap;
 use tokio::sync::oneshot;
 
@@ -34,7 +35,8 @@ pub struct SpawnRemote {
     /// Monitors the child from the calling process. Ignored outside of a process. Default `false`.
     pub monitor: bool,
     /// Binds the child to the connection: its node kills it when the connection to this node ends. Unlike a link, this
-    /// cannot be trapped, and outlasts the calling process. Default `false`.
+    /// cannot be trapped, and outlasts the calling process. A node that cannot do this is not asked
+    /// ([`SpawnError::Unsupported`]). Default `false`.
     pub bound: bool,
     /// Registers the child under this global name before it runs. Default `None`.
     pub register: Option<String>,
@@ -143,6 +145,13 @@ impl Core {
     ) -> Result<RemoteChild, SpawnError> {
         let (begun, within) = (tokio::time::Instant::now(), options.deadline.unwrap_or(self.call_timeout));
         let outbox = self.reach_within(node, within).await.ok_or(SendError::NoConnection)?;
+        if options.bound {
+            let features = self.features_within(&outbox, within.saturating_sub(begun.elapsed())).await;
+            if !features.ok_or(SendError::NoConnection)?.contains(Feature::BoundSpawns) {
+                return Err(SpawnError::Unsupported(Feature::BoundSpawns));
+            }
+        }
+
         let caller = self.caller();
         let monitor = (options.monitor && caller != 0).then(|| self.runtime.new_reference());
         let request = SpawnRequest {

@@ -340,3 +340,17 @@ fn a_drained_node_takes_no_new_work_and_leaves_when_it_is_idle() {
         assert_eq!(probe.message().await, "work");
     });
 }
+
+#[test]
+fn a_table_or_order_of_a_later_release_is_refused_and_not_taken_for_the_default() {
+    run(async {
+        let (a, _b) = pair().await;
+        let entries = a.attach().ask("b", &ListEntries { table: 99, ..Default::default() }).await;
+        assert_eq!(entries.err(), Some(AttachError::Refused("this node does not know the table 99".into())));
+        let processes = a.attach().ask("b", &ListProcesses { order: 99, ..Default::default() }).await;
+        assert_eq!(
+            processes.err(),
+            Some(AttachError::Refused("this node does not know the order 99".into()))
+        );
+    });
+}

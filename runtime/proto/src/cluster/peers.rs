@@ -153,7 +153,13 @@ mod tests {
     fn greeted(name: &str, incarnation: u64, certified: bool) -> VerifiedPeer {
         let id =
             NodeId { name: NodeName::new(name).unwrap(), incarnation: Incarnation::from_raw(incarnation) };
-        VerifiedPeer { id, principal: crate::access::Principal::Shared, certified, message_bytes_max: 1 }
+        VerifiedPeer {
+            id,
+            principal: crate::access::Principal::Shared,
+            certified,
+            message_bytes_max: 1,
+            features: None,
+        }
     }
 
     fn proceed(connected: bool) -> Decision {

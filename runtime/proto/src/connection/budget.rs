@@ -3,9 +3,12 @@
 //! Senders add what they queue; the engine subtracts what it has written to QUIC, whose send window limits
 //! the rest. Above the high-water mark, senders wait until the queue is below the low-water mark; the
 //! distance between the two keeps them from waking up for every packet. This is the only state of the engine
-//! that other threads touch, and it is atomic.
+//! that other threads touch, and it is atomic. So it also tells senders what the peer understands.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use crate::wire::features::Features;
 
 /// The queued bytes of one connection, with their high-water and low-water marks.
 #[derive(Debug)]
@@ -17,6 +20,7 @@ pub struct SendBudget {
     waited_for: AtomicBool,
     high: usize,
     low: usize,
+    peer_features: OnceLock<Features>,
 }
 
 impl SendBudget {
@@ -27,7 +31,19 @@ impl SendBudget {
             waited_for: AtomicBool::new(false),
             high,
             low,
+            peer_features: OnceLock::new(),
         }
+    }
+
+    /// What the peer understands. `None` while a peer that announces no features is asked for them;
+    /// [`Event::Introduced`](crate::host::Event::Introduced) follows its answer.
+    #[must_use]
+    pub fn peer_features(&self) -> Option<Features> {
+        self.peer_features.get().copied()
+    }
+
+    pub(crate) fn set_peer_features(&self, features: Features) {
+        self.peer_features.get_or_init(|| features);
     }
 
     /// Bytes in the queue.

@@ -8,6 +8,7 @@ use crate::access::Principal;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::id::{ClusterName, Incarnation, LABEL_BYTES_MAX, NodeId, NodeName};
 use crate::wire::control::Hello;
+use crate::wire::features::Features;
 
 /// The protocol version that this engine speaks.
 pub const PROTOCOL_VERSION: u32 = 1;
@@ -22,6 +23,8 @@ pub struct VerifiedPeer {
     pub(crate) certified: bool,
     /// The largest message that the peer accepts, in bytes.
     pub(crate) message_bytes_max: usize,
+    /// `None` if its hello announces none.
+    pub(crate) features: Option<Features>,
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
@@ -82,7 +85,8 @@ pub fn verify(
     }
     let certified = matches!(proven, Principal::Node(_)) && !is_client;
     let message_bytes_max = usize::try_from(hello.message_bytes_max).unwrap_or(usize::MAX);
-    Ok(VerifiedPeer { id, principal: proven.clone(), certified, message_bytes_max })
+    let features = (hello.features != 0).then(|| Features::from_bits(hello.features));
+    Ok(VerifiedPeer { id, principal: proven.clone(), certified, message_bytes_max, features })
 }
 
 #[cfg(test)]

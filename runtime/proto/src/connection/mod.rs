@@ -4,6 +4,7 @@
 
 pub mod budget;
 pub mod close;
+mod fallback;
 pub mod handshake;
 mod held;
 pub(crate) mod lane_count;

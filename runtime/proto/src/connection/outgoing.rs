@@ -4,16 +4,20 @@
 //! allocation. The runtime keeps one queue per connection behind a lock, and the engine takes everything at
 //! once. A frame is written completely or not at all: killing a sender cannot truncate one.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
+use super::budget::SendBudget;
+use super::fallback;
 use super::unordered::Batches;
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
 use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
 use crate::wire::datagram;
+use crate::wire::features::Feature;
 use crate::wire::frame::{self, BulkKind};
 
 /// What the engine must remember about a frame in case the connection is lost.
@@ -86,10 +90,12 @@ pub struct Outgoing {
     pub(crate) frames: u64,
     next_bulk: u64,
     message_bytes_max: usize,
+    /// Has the peer's features. Without it, the peer has all.
+    budget: Option<Arc<SendBudget>>,
 }
 
 impl Outgoing {
-    /// An empty queue. `message_bytes_max` is the largest body that the peer accepts.
+    /// An empty queue to a peer of this build. `message_bytes_max` is the largest body that the peer accepts.
     #[must_use]
     pub fn new(message_bytes_max: usize) -> Self {
         Self {
@@ -104,7 +110,22 @@ impl Outgoing {
             frames: 0,
             next_bulk: 0,
             message_bytes_max,
+            budget: None,
         }
+    }
+
+    /// An empty queue for the connection that [`Event::Connected`](crate::host::Event::Connected) has reported with
+    /// these values. It encodes only what the peer can read.
+    #[must_use]
+    pub fn for_connection(message_bytes_max: usize, budget: Arc<SendBudget>) -> Self {
+        Self { budget: Some(budget), ..Self::new(message_bytes_max) }
+    }
+
+    /// Whether the peer is known to have a feature.
+    fn peer_has(&self, feature: Feature) -> bool {
+        let has =
+            |budget: &SendBudget| budget.peer_features().is_some_and(|features| features.contains(feature));
+        self.budget.as_deref().is_none_or(has)
     }
 
     /// Whether no large body is queued.
@@ -252,6 +273,10 @@ impl Outgoing {
 
     /// Queues an acknowledgement. Returns the number of queued bytes.
     pub fn ack(&mut self, call: u64, delivery: Delivery) -> usize {
+        let delivery = match delivery {
+            Delivery::Denied if !self.peer_has(Feature::Denials) => fallback::DELIVERY,
+            delivery => delivery,
+        };
         self.put(0, |lane| frame::put_ack(lane, call, delivery))
     }
 
@@ -311,10 +336,16 @@ impl Outgoing {
             Signal::UnlinkAck { .. } | Signal::Exit(_) | Signal::TraceMark { .. } => None,
         };
         self.tracks.extend(track);
+
+        let signal = match fallback::signal(&signal) {
+            Some(substitute) if !self.peer_has(Feature::Denials) => substitute,
+            _ => signal,
+        };
         Ok(self.put(from, |lane| frame::put_signal(lane, from, to.serial(), &signal)))
     }
 
-    /// Queues a remote spawn for process `from`. Returns the number of queued bytes.
+    /// Queues a remote spawn for process `from`. Returns the number of queued bytes. Before a bound spawn, check that
+    /// the peer has [`Feature::BoundSpawns`].
     ///
     /// # Errors
     /// [`TooLarge`] if the arguments are larger than the peer accepts in one frame.
@@ -346,6 +377,11 @@ impl Outgoing {
                 self.tracks.push(Track::Watched { target: child, watcher: caller, reference });
             }
         }
+
+        let result = match result {
+            Err(SpawnRefusal::Denied) if !self.peer_has(Feature::Denials) => &Err(fallback::SPAWN),
+            result => result,
+        };
         self.put(child, |lane| frame::put_spawn_reply(lane, child, request.call, result))
     }
 

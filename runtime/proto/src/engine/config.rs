@@ -85,6 +85,9 @@ pub struct NodeStats {
     pub signals_received: u64,
     /// Replies, `Down`s and withdrawals of names that were ignored because only another node could send them.
     pub forgeries: u64,
+    /// Frames, control messages and datagrams that were skipped, and queries that were refused, because this node does
+    /// not know their kind or form. Their sender probably runs another release.
+    pub unknown_received: u64,
     /// Streams of large bodies that were reset after `reassembly_timeout`.
     pub streams_reset: u64,
     /// UDP datagrams sent, on all connections so far.

@@ -105,7 +105,7 @@ impl Engine {
                 None if control.required => {
                     return Err(CloseReason::protocol("unknown required control message").into());
                 }
-                None => {}
+                None => self.stats.unknown_received += 1,
             }
         }
         Ok(())
@@ -188,7 +188,7 @@ impl Engine {
             Decision::Proceed { connected, replaced } => {
                 self.supersede(now, &verified.id, replaced, host);
                 let held = Some(self.names.copy_version(&verified.id));
-                connection.peer = Some(verified);
+                connection.set_peer(verified);
                 connection.phase = Phase::Confirming;
                 allow_streams(connection);
                 connection.send_control(ControlBody::Welcome(Welcome {
@@ -216,7 +216,7 @@ impl Engine {
         let held = Some(self.names.copy_version(&verified.id));
         connection.held = welcome.held.unwrap_or_default();
         let id = verified.id.clone();
-        connection.peer = Some(verified);
+        connection.set_peer(verified);
         match decision {
             Decision::Proceed { replaced, .. } => {
                 self.supersede(now, &id, replaced, host);
@@ -368,7 +368,7 @@ impl Engine {
         Hello {
             version_min: PROTOCOL_VERSION,
             version_max: PROTOCOL_VERSION,
-            features: 0,
+            features: self.features.bits(),
             cluster: self.cluster.to_string(),
             node: self.me.name.to_string(),
             incarnation: self.me.incarnation.raw(),

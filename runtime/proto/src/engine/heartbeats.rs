@@ -74,7 +74,7 @@ impl Engine {
                         host.deliver(from, to, Signal::Message(body));
                     }
                 }
-                Datagram::Skipped => {}
+                Datagram::Skipped => self.stats.unknown_received += 1,
             }
         }
         Ok(())

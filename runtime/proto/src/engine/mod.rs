@@ -24,6 +24,7 @@ mod dial;
 mod disconnect;
 mod drive;
 mod failures;
+mod features;
 mod handshake;
 mod heartbeats;
 mod members;

@@ -1,4 +1,7 @@
 //! Queries and replies. Each exchange has its own bidirectional stream, which matches a reply to its query.
+//!
+//! The stream also contains the damage: a query that cannot be decoded is refused, such a reply fails its call, and the
+//! connection stays.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +10,7 @@ use prost::Message;
 use quinn_proto::{Dir, ReadError, StreamId, VarInt};
 
 use super::access::Authorizer;
-use super::connection::{Exchange, PeerConnection, Stop, live};
+use super::connection::{Exchange, PeerConnection, Phase, Purpose, Stop, live};
 use super::state::Engine;
 use crate::access::{Rate, Request};
 use crate::connection::close::{CloseCode, CloseReason};
@@ -17,11 +20,13 @@ use crate::limits::{CONTROL_FRAME_BYTES_MAX, NEVER};
 use crate::signal::TargetRef;
 use crate::wire::codec::Deframer;
 use crate::wire::control;
+use crate::wire::features::Feature;
 use crate::wire::query::{Query, QueryDenied, QueryReply, QueryReplyKind};
 
 impl Engine {
     /// Sends a query to a peer. The result arrives as [`Event::CallEnded`] with the same `call`, at the
-    /// latest when the timeout expires.
+    /// latest when the timeout expires. If the peer lacks [`Feature::Queries`], nothing is sent, and the result is
+    /// [`CallError::Refused`].
     pub fn query(
         &mut self,
         now: Instant,
@@ -34,7 +39,11 @@ impl Engine {
         let error = match live(&mut self.connections, connection) {
             None => CallError::NotSent,
             Some(_) if self.calls.len() >= self.limits.calls_max => CallError::TooMany,
+            Some(entry) if lacks_queries(entry) => unsupported(),
             Some(entry) => {
+                // A peer that allows no stream, or does not tell its features, must not let expired queries pile up.
+                while entry.queued_queries.pop_front_if(|(call, _)| !self.calls.contains(*call)).is_some() {}
+
                 self.calls.insert(call, connection.index, now + timeout.min(NEVER));
                 entry.queued_queries.push_back((call, encode(query)));
                 return self.mark_dirty(connection.index);
@@ -58,6 +67,22 @@ impl Engine {
         self.mark_dirty(connection.index);
     }
 
+    /// Ends the queries that have waited for the peer's features, if it turns out not to read them.
+    pub(super) fn refuse_unsupported_queries(
+        &mut self,
+        connection: &mut PeerConnection,
+        host: &mut impl Host,
+    ) {
+        if !lacks_queries(connection) {
+            return;
+        }
+        for (call, _) in connection.queued_queries.drain(..) {
+            if self.calls.complete(call, connection.id.index) {
+                host.event(Event::CallEnded { call, result: Err(unsupported()) });
+            }
+        }
+    }
+
     /// A query stream has data.
     pub(super) fn read_query_stream(
         &mut self,
@@ -67,8 +92,10 @@ impl Engine {
         host: &mut impl Host,
     ) -> Result<(), Stop> {
         let (asked, deframer) = match connection.exchanges.get_mut(&id) {
-            Some(Exchange::Querying { call, answer, .. }) => (Some(*call), answer),
+            Some(Exchange::Querying { purpose, answer, .. }) => (Some(*purpose), answer),
             Some(Exchange::Receiving(query)) => (None, query),
+            // The query has overtaken the end of the handshake, and is read after it.
+            None if connection.phase < Phase::Live => return Ok(()),
             Some(Exchange::Replying(_)) | None => return read_end(connection, id),
         };
         let mut receive = connection.quic.recv_stream(id);
@@ -97,17 +124,39 @@ impl Engine {
             };
         };
         read_end(connection, id)?;
-        if let Some(call) = asked {
-            connection.exchanges.remove(&id);
-            let answer = QueryReply::decode(&frame[..]).map_err(CloseReason::protocol)?;
-            if self.calls.complete(call, connection.id.index) {
-                host.event(Event::CallEnded { call, result: answered(answer) });
+
+        match asked {
+            Some(purpose) => {
+                connection.exchanges.remove(&id);
+                // What cannot be decoded counts as a reply of an unknown kind.
+                let reply = QueryReply::decode(&frame[..]).unwrap_or_default();
+                self.handle_reply(connection, purpose, reply, host);
             }
-        } else {
-            let query = Query::decode(&frame[..]).map_err(CloseReason::protocol)?;
-            self.handle_query(now, connection, id, query, host);
+            None => match Query::decode(&frame[..]) {
+                Ok(query) => self.handle_query(now, connection, id, query, host),
+                Err(_) => {
+                    self.stats.unknown_received += 1;
+                    reply_at_once(connection, id, QueryReplyKind::Refused(NOT_UNDERSTOOD.to_owned()));
+                }
+            },
         }
         Ok(())
+    }
+
+    fn handle_reply(
+        &mut self,
+        connection: &mut PeerConnection,
+        purpose: Purpose,
+        reply: QueryReply,
+        host: &mut impl Host,
+    ) {
+        match purpose {
+            Purpose::Features => self.features_answered(connection, &reply, host),
+            Purpose::Call(call) if self.calls.complete(call, connection.id.index) => {
+                host.event(Event::CallEnded { call, result: answered(reply) });
+            }
+            Purpose::Call(_) => {}
+        }
     }
 
     /// Passes a query to the host, or denies it.
@@ -119,7 +168,6 @@ impl Engine {
         query: Query,
         host: &mut impl Host,
     ) {
-        let mut reply = Writer::new(id);
         let (request, node) = (Request::of_query(query.kind()), TargetRef::Name(self.me.name.as_str()));
         let mut authorizer = Authorizer { now, node: &mut self.access, peer: &mut connection.access };
         let mut checked = authorizer.check_with_rate(request, Rate::Queries, node, host);
@@ -127,16 +175,31 @@ impl Engine {
             checked = authorizer.check(Request::Payloads, node, host);
         }
         if let Err(reason) = checked {
-            let denied = QueryReplyKind::Denied(QueryDenied { limited: reason.is_limit() });
-            reply.push(encode(&QueryReply { kind: Some(denied) }));
-            connection.writing.insert(id);
-        } else {
-            let stream = VarInt::from(id).into_inner();
-            let (peer, serial) = (connection.access.principal.clone(), connection.access.serial.clone());
-            host.event(Event::QueryReceived { connection: connection.id, stream, query, peer, serial });
+            let denied = QueryDenied { limited: reason.is_limit() };
+            return reply_at_once(connection, id, QueryReplyKind::Denied(denied));
         }
-        connection.exchanges.insert(id, Exchange::Replying(reply));
+
+        let stream = VarInt::from(id).into_inner();
+        let (peer, serial) = (connection.access.principal.clone(), connection.access.serial.clone());
+        host.event(Event::QueryReceived { connection: connection.id, stream, query, peer, serial });
+        connection.exchanges.insert(id, Exchange::Replying(Writer::new(id)));
     }
+}
+
+/// Replies to a query that does not reach the host.
+fn reply_at_once(connection: &mut PeerConnection, id: StreamId, kind: QueryReplyKind) {
+    let mut reply = Writer::new(id);
+    reply.push(encode(&QueryReply { kind: Some(kind) }));
+    connection.exchanges.insert(id, Exchange::Replying(reply));
+    connection.writing.insert(id);
+}
+
+fn lacks_queries(connection: &PeerConnection) -> bool {
+    connection.features().is_some_and(|features| !features.contains(Feature::Queries))
+}
+
+fn unsupported() -> CallError {
+    CallError::Refused("the node runs a release that cannot read this request; upgrade that node".to_owned())
 }
 
 /// Reads to the end of the stream after its only frame. Until then QUIC keeps the stream, and the peer cannot
@@ -154,8 +217,8 @@ fn answered(reply: QueryReply) -> Result<CallOutcome, CallError> {
         Some(QueryReplyKind::Refused(reason)) => {
             Err(CallError::Refused(reason.chars().map(visible).collect()))
         }
-        Some(_) => Ok(CallOutcome::Queried(reply)),
-        None => Err(CallError::Refused("the reply is of an unknown kind".to_owned())),
+        // A reply of an unknown kind is no refusal: the query may have been carried out.
+        _ => Ok(CallOutcome::Queried(reply)),
     }
 }
 
@@ -166,15 +229,20 @@ fn visible(letter: char) -> String {
 
 /// Opens streams for waiting queries, and writes pending queries and replies.
 pub(super) fn write(connection: &mut PeerConnection) {
+    if connection.owes_empty_query
+        && let Some(id) = connection.quic.streams().open(Dir::Bi)
+    {
+        connection.owes_empty_query = false;
+        begin(connection, id, Purpose::Features, encode(&Query::default()));
+    }
     while !connection.queued_queries.is_empty()
+        && connection.features().is_some()
         && let Some(id) = connection.quic.streams().open(Dir::Bi)
     {
         let (call, bytes) = connection.queued_queries.pop_front().expect("not empty");
-        let mut query = Writer::new(id);
-        query.push(bytes);
-        connection.exchanges.insert(id, Exchange::Querying { call, query, answer: Deframer::default() });
-        connection.writing.insert(id);
+        begin(connection, id, Purpose::Call(call), bytes);
     }
+
     let PeerConnection { writing, exchanges, quic, .. } = connection;
     writing.retain(|id| {
         let (writer, last) = match exchanges.get_mut(id) {
@@ -196,8 +264,17 @@ pub(super) fn write(connection: &mut PeerConnection) {
     });
 }
 
+fn begin(connection: &mut PeerConnection, id: StreamId, purpose: Purpose, bytes: Bytes) {
+    let mut query = Writer::new(id);
+    query.push(bytes);
+    connection.exchanges.insert(id, Exchange::Querying { purpose, query, answer: Deframer::default() });
+    connection.writing.insert(id);
+}
+
 fn encode(message: &impl Message) -> Bytes {
     let mut out = BytesMut::new();
     control::put(&mut out, message);
     out.freeze()
 }
+
+const NOT_UNDERSTOOD: &str = "this node cannot read the request; run the same release on both nodes";

@@ -6,6 +6,7 @@ use super::connection::{PeerConnection, encode};
 use super::state::Engine;
 use crate::connection::outgoing::Outgoing;
 use crate::wire::control::ControlBody;
+use crate::wire::features::Features;
 
 /// Sends on a connection without any check, and without effect on the sender's own tables.
 #[derive(Debug)]
@@ -17,6 +18,11 @@ impl Engine {
         let index = self.peers.live(peer)?;
         self.mark_dirty(index);
         self.connections[index as usize].as_deref_mut().map(RawConnection)
+    }
+
+    /// Announces these features in later hellos, as a node of another release does.
+    pub fn announce_features(&mut self, features: Features) {
+        self.features = features;
     }
 }
 

@@ -75,6 +75,7 @@ impl Engine {
             others: &self.connections,
             forged: 0,
             skipped_bytes: connection.skipped_bytes,
+            unknown_received: &mut self.stats.unknown_received,
         };
         let mut receive = connection.quic.recv_stream(id);
         let Ok(mut chunks) = receive.read(true) else {
@@ -183,6 +184,7 @@ struct Inbox<'a, H> {
     /// Replies that another peer owes. Late replies, which honest peers send too, are owed by none.
     forged: u32,
     skipped_bytes: u64,
+    unknown_received: &'a mut u64,
 }
 
 impl<H: Host> Inbox<'_, H> {
@@ -220,7 +222,10 @@ impl<H: Host> Inbox<'_, H> {
                     self.forged += u32::from(self.calls.contains(call));
                 }
             }
-            FrameBody::Skipped => self.skipped_bytes += frame.len() as u64,
+            FrameBody::Skipped => {
+                self.skipped_bytes += frame.len() as u64;
+                *self.unknown_received += 1;
+            }
         }
         Ok(())
     }

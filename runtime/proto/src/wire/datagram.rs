@@ -73,6 +73,7 @@ pub(crate) fn read(datagram: &Bytes) -> Result<Datagram<'_>, DatagramError> {
                 FrameBody::Signal { to, signal: Signal::Message(body) } => {
                     Ok(Datagram::Message { from, to, body })
                 }
+                FrameBody::Skipped => Ok(Datagram::Skipped),
                 _ => Err(DatagramError::NoMessage),
             }
         }
@@ -114,6 +115,8 @@ mod tests {
         let datagram = frame.split_off(LENGTH_BYTES - 1).freeze();
         assert!(matches!(read(&datagram), Err(DatagramError::NoMessage)));
         assert_eq!(read(&Bytes::from_static(&[9, 1])).expect("skipped"), Datagram::Skipped);
+        let optional_frame = Bytes::from_static(&[DATAGRAM_MESSAGE, 0x9f, 1, 2]);
+        assert_eq!(read(&optional_frame).expect("skipped"), Datagram::Skipped);
         assert_eq!(read(&Bytes::new()).expect("skipped"), Datagram::Skipped);
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod address;
 pub mod codec;
 pub mod control;
 pub(crate) mod datagram;
+pub mod features;
 pub mod frame;
 pub mod heartbeat;
 pub mod query;

@@ -17,7 +17,9 @@ use tracing::level_filters::LevelFilter;
 
 use super::page::cut;
 use super::processes::Window;
-use crate::attach::{Inspect, StartTrace, Target, VERSION};
+use crate::attach::{
+    EntryTable, Inspect, ListEntries, ListProcesses, ProcessOrder, StartTrace, Target, VERSION,
+};
 use crate::cluster::access::{Audited, Principal, Verb};
 use crate::cluster::core::Core;
 
@@ -169,8 +171,16 @@ impl Core {
             QueryKind::Unknown => return Err("this node does not know the request".to_owned()),
             QueryKind::Status => ready(&self.status()),
             QueryKind::Peers => ready(&self.list_peers(&decode(query)?)),
-            QueryKind::Entries => ready(&self.list_entries(&decode(query)?)),
-            QueryKind::List => ready(&self.list_processes(owner, &decode(query)?)),
+            QueryKind::Entries => {
+                let request: ListEntries = decode(query)?;
+                check_known::<EntryTable>("table", request.table)?;
+                ready(&self.list_entries(&request))
+            }
+            QueryKind::List => {
+                let request: ListProcesses = decode(query)?;
+                check_known::<ProcessOrder>("order", request.order)?;
+                ready(&self.list_processes(owner, &request))
+            }
             QueryKind::Tree => self.list_tree(decode(query)?),
             QueryKind::Inspect => {
                 let request: Inspect = decode(query)?;
@@ -228,4 +238,9 @@ pub(super) fn ready(reply: &impl Message) -> Body {
 
 fn decode<R: Message + Default>(query: &Query) -> Result<R, String> {
     R::decode(&query.body[..]).map_err(|error| error.to_string())
+}
+
+/// Refuses a value of a later release. Its getter would return the default, and the answer would be to another question.
+fn check_known<E: TryFrom<i32>>(field: &str, value: i32) -> Result<(), String> {
+    E::try_from(value).map(drop).map_err(|_| format!("this node does not know the {field} {value}"))
 }

@@ -3,12 +3,15 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quinn_proto::{ClientConfig, Dir};
+use prost::Message;
+use quinn_proto::{ClientConfig, Dir, StreamId};
+use regatta::cluster::Features;
 use regatta::{Incarnation, Limits, NodeId};
 use regatta_proto::host::Event;
 use regatta_proto::limits::STATELESS_DATAGRAMS_MAX;
 use regatta_proto::testing::Mesh;
 use regatta_proto::wire::control::{Confirm, Control, ControlBody, Hello};
+use regatta_proto::wire::query::{Query, QueryReply, QueryReplyKind};
 
 use super::cluster::{STEP, addr};
 use super::dialer::Dialer;
@@ -35,6 +38,7 @@ pub(super) fn hello(node: &str, incarnation: u64) -> Hello {
         cluster: "main".into(),
         node: node.into(),
         incarnation,
+        features: Features::ALL.bits(),
         ..Hello::default()
     }
 }
@@ -203,4 +207,52 @@ fn a_message_that_arrives_in_order_stays_a_slice_of_its_packet() {
     }
     let body = mesh.nodes[0].messages().next().expect("it has arrived");
     assert!(dialer.last_packet.contains(&body.as_ptr()));
+}
+
+/// Reads what has arrived on a stream, and its end.
+fn read(dialer: &mut Dialer, id: StreamId) -> Vec<u8> {
+    let mut stream = dialer.quic.recv_stream(id);
+    let mut chunks = stream.read(true).expect("it is open");
+    std::iter::from_fn(|| chunks.next(usize::MAX).ok()?).flat_map(|chunk| chunk.bytes).collect()
+}
+
+#[test]
+fn queries_that_cannot_be_decoded_are_refused_and_the_connection_stays() {
+    /// How the release without features asks for a list of processes.
+    const OLD_QUESTION: &[u8] = &[5, 0, 0, 0, 0x0a, 3, 0x10, 0xe8, 7];
+
+    let (mut mesh, config) = world(&Limits::default());
+    let (mut dialer, _) = open(&mut mesh, &config, Hello { features: 0, ..hello("x", 9) });
+    // More than the streams that a peer may have open, so each refusal has freed its stream.
+    for _ in 0..40 {
+        let id = dialer.quic.streams().open(Dir::Bi).expect("a stream is free");
+        let mut stream = dialer.quic.send_stream(id);
+        assert_eq!((stream.write(OLD_QUESTION), stream.finish()), (Ok(OLD_QUESTION.len()), Ok(())));
+        assert_eq!(dialer.run_for(&mut mesh, 6 * STEP), None);
+
+        let reply = QueryReply::decode(&read(&mut dialer, id)[4..]).expect("a reply");
+        assert!(matches!(reply.kind, Some(QueryReplyKind::Refused(_))));
+    }
+    assert_eq!(mesh.nodes[0].engine.stats().unknown_received, 40);
+}
+
+#[test]
+fn a_query_that_overtakes_the_confirmation_waits_for_it() {
+    let (mut mesh, config) = world(&Limits::default());
+    let mut dialer = Dialer::new(&mesh, config, addr(1));
+    dialer.run_for(&mut mesh, MOMENT);
+    let control = |body| with_length(&Control { body: Some(body), required: true });
+    let mut send = |dialer: &mut Dialer, id, bytes: &[u8]| {
+        dialer.quic.send_stream(id).write(bytes).expect("it is open");
+        assert_eq!(dialer.run_for(&mut mesh, MOMENT), None);
+    };
+
+    let first = dialer.quic.streams().open(Dir::Bi).expect("the control stream is allowed");
+    send(&mut dialer, first, &control(ControlBody::Hello(hello("x", 9))));
+    let second = dialer.quic.streams().open(Dir::Bi).expect("the welcome allows queries");
+    for packet in with_length(&Query::default()).chunks(2) {
+        send(&mut dialer, second, packet);
+    }
+    send(&mut dialer, first, &control(ControlBody::Confirm(Confirm::default())));
+    assert!(mesh.nodes[0].host.events.iter().any(|event| matches!(event, Event::QueryReceived { .. })));
 }

@@ -1,0 +1,111 @@
+//! What a peer understands beyond the core of the protocol. Each node announces its features in its hello.
+//!
+//! An addition to the protocol gets a feature if a peer without it would close the connection, or would ignore something
+//! that the sender relies on. The sender then checks the feature first.
+
+use std::fmt;
+
+/// A part of the protocol that a peer may lack. Its number is its bit in the hello, and is never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Feature {
+    /// The peer reads a [`Query`](super::query::Query). Without it, queries are refused and not sent.
+    Queries = 0,
+    /// The peer reads the statuses and the exit reason that say "denied" or "limited". Without it, the peer gets the
+    /// closest one that it knows.
+    Denials = 1,
+    /// The peer kills a [bound](crate::spawn::SpawnRequest::bound) child when the connection ends. Without it, such a
+    /// spawn must not be sent.
+    BoundSpawns = 2,
+    /// The peer starts each connection with an update of its names, even an empty one. Without it, a dial does not wait
+    /// for that update.
+    FirstUpdate = 3,
+}
+
+impl Feature {
+    const ALL: [Self; 4] = [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate];
+
+    const fn bit(self) -> u64 {
+        1 << self as u32
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Queries => "queries",
+            Self::Denials => "denials",
+            Self::BoundSpawns => "bound spawns",
+            Self::FirstUpdate => "the first update of names",
+        })
+    }
+}
+
+/// A set of [`Feature`]s.
+///
+/// ```
+/// use regatta_proto::wire::features::{Feature, Features};
+///
+/// let features = Features::from_bits(1 | 1 << 63); // the second bit is of a later release
+/// assert_eq!(features, Features::of(&[Feature::Queries]));
+/// assert!(!features.contains(Feature::BoundSpawns));
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Features(u64);
+
+impl Features {
+    /// No feature.
+    pub const NONE: Self = Self(0);
+    /// The features of this build.
+    pub const ALL: Self = Self::of(&Feature::ALL);
+
+    /// The set of these features.
+    #[must_use]
+    pub const fn of(features: &[Feature]) -> Self {
+        match features {
+            [] => Self::NONE,
+            [first, rest @ ..] => Self(first.bit() | Self::of(rest).0),
+        }
+    }
+
+    /// The features in the bits of a hello. Those that this build does not know are left out.
+    #[must_use]
+    pub const fn from_bits(bits: u64) -> Self {
+        Self(bits & Self::ALL.0)
+    }
+
+    /// The bits for a hello.
+    #[must_use]
+    pub const fn bits(self) -> u64 {
+        self.0
+    }
+
+    /// Whether the set has this feature.
+    #[must_use]
+    pub const fn contains(self, feature: Feature) -> bool {
+        self.0 & feature.bit() != 0
+    }
+
+    /// The features, in the order of their bits.
+    pub fn iter(self) -> impl Iterator<Item = Feature> {
+        Feature::ALL.into_iter().filter(move |feature| self.contains(*feature))
+    }
+}
+
+impl fmt::Debug for Features {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.iter()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A golden vector. Only a new feature may change it.
+    #[test]
+    fn the_bits_of_the_features_are_stable() {
+        let bits: Vec<_> = Features::ALL.iter().map(|feature| (feature, feature.bit())).collect();
+        assert_eq!(format!("{bits:?}"), "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8)]");
+    }
+}

@@ -31,6 +31,7 @@
 //! | `dialing` | connects to other nodes, on request or when a message is first sent |
 //! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
 //! | `name_table` | global names as the node sees them, with a digest |
+//! | `format` | the versions of the files that nodes and CAs store |
 //! | `expiry` | warns before the node's certificate expires |
 //! | `debounce` | tells when watched files have changed |
 //! | `log_limit` | limits how fast strangers can fill the log |
@@ -57,6 +58,7 @@ pub mod error;
 #[doc(hidden)]
 pub mod events;
 mod expiry;
+mod format;
 mod host;
 mod log_limit;
 mod messages;
@@ -90,6 +92,7 @@ pub use error::{BindError, ConnectError, ForgetError, RegisterGlobalError, Spawn
 pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };
+pub use format::LaterFormat;
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};

@@ -78,10 +78,10 @@ impl AuditLog {
     /// Opens a log to append to it. A new file gets mode 0600.
     ///
     /// # Errors
-    /// The file cannot be written, is not an audit log, or is open already.
+    /// The file cannot be written, is not an audit log, has a later format, or is open already.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, AuditError> {
         let io = |source| AuditError::Io { path: path.as_ref().to_owned(), source };
-        let file = ChainFile::open(path.as_ref()).map_err(io)?;
+        let file = ChainFile::open(path.as_ref())?;
         let (queue, jobs) = sync_channel(QUEUED_MAX);
         let thread = thread::Builder::new()
             .name("regatta-audit".to_owned())
@@ -101,7 +101,7 @@ impl AuditLog {
     /// Checks the hash chain of a log.
     ///
     /// # Errors
-    /// The file cannot be read, or [`AuditError::Broken`] with the first line that does not fit.
+    /// The file cannot be read or has a later format, or [`AuditError::Broken`] with the first line that does not fit.
     pub fn verify(path: impl AsRef<Path>) -> Result<AuditSummary, AuditError> {
         chain::verify(path.as_ref())
     }
@@ -125,7 +125,7 @@ impl AuditLog {
 }
 
 impl Audited<'_> {
-    /// The fields of its line, except `prev` and `left_out`.
+    /// The fields of its line, except `prev`, `format` and `left_out`.
     fn fields(&self, time_ms: u64, node: &NodeName) -> String {
         let (peer, serial, verb, target, reason, detail) = match *self {
             Self::Allowed { peer, serial, verb, target, detail } => {

@@ -1,4 +1,6 @@
 //! The file of an audit log. Each line starts with the SHA-256 of the previous line, without its line end.
+//!
+//! Each line also has its format, because several releases may append to one file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
@@ -7,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 use ring::digest::{SHA256, digest};
 use thiserror::Error;
+
+use crate::cluster::format::{Format, LaterFormat};
 
 /// The size at which the file is renamed to `FILE.1`, and a new one is started.
 const FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -35,6 +39,9 @@ pub enum AuditError {
         /// The line, counted from 1.
         line: u64,
     },
+    /// A later release has written to the file.
+    #[error(transparent)]
+    Format(#[from] LaterFormat),
 }
 
 /// An intact audit log.
@@ -58,30 +65,34 @@ pub(super) struct ChainFile {
 
 impl ChainFile {
     /// Opens a file to continue its chain.
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let path = std::path::absolute(path)?;
-        let mut chain = Self {
-            file: open_locked(&path)?,
-            path,
-            head: "0".repeat(HASH_DIGITS),
-            bytes_max: FILE_BYTES_MAX,
-        };
-        let len = chain.file.metadata()?.len();
+    pub(super) fn open(path: &Path) -> Result<Self, AuditError> {
+        let io = |source| AuditError::Io { path: path.to_owned(), source };
+        let absolute = std::path::absolute(path).map_err(io)?;
+        let file = open_locked(&absolute).map_err(io)?;
+        let len = file.metadata().map_err(io)?.len();
+
+        // A later format may have no lines at all, so its start is checked too.
         let mut tail = vec![0; len.min(TAIL_BYTES) as usize];
-        chain.file.read_exact_at(&mut tail, len.saturating_sub(TAIL_BYTES))?;
+        for offset in [0, len.saturating_sub(TAIL_BYTES)] {
+            file.read_exact_at(&mut tail, offset).map_err(io)?;
+            Format::AUDIT.check(path, &String::from_utf8_lossy(&tail))?;
+        }
+
         let mut lines = tail.rsplit(|byte| *byte == b'\n');
-        let (unfinished, last) = (lines.next().unwrap_or_default(), lines.next());
+        let unfinished = lines.next().unwrap_or_default();
+        let last = lines.next().map(as_written);
         let is_log = last.is_none_or(|line| line.starts_with(PREFIX.as_bytes()))
             && unfinished.iter().zip(PREFIX.as_bytes()).all(|(found, expected)| found == expected);
         if !is_log {
-            return Err(io::Error::other("the file exists and is not an audit log"));
+            return Err(io(io::Error::other("the file exists and is not an audit log")));
         }
+
         // A crash may have left part of a line.
         if !unfinished.is_empty() {
-            chain.file.set_len(len - unfinished.len() as u64)?;
+            file.set_len(len - unfinished.len() as u64).map_err(io)?;
         }
-        chain.head = last.map_or(chain.head, hash);
-        Ok(chain)
+        let head = last.map_or_else(|| "0".repeat(HASH_DIGITS), hash);
+        Ok(Self { path: absolute, file, head, bytes_max: FILE_BYTES_MAX })
     }
 
     /// Appends a JSON object with these fields, completely or not at all.
@@ -89,7 +100,8 @@ impl ChainFile {
         if self.file.metadata()?.len() >= self.bytes_max {
             self.rotate()?;
         }
-        let (line, len) = (format!("{PREFIX}{}\",{fields}}}\n", self.head), self.file.metadata()?.len());
+        let line = format!("{PREFIX}{}\",\"format\":\"{}\",{fields}}}\n", self.head, Format::AUDIT);
+        let len = self.file.metadata()?.len();
         self.file.write_all(line.as_bytes()).inspect_err(|_| drop(self.file.set_len(len)))?;
         self.head = hash(line.trim_end().as_bytes());
         Ok(())
@@ -120,15 +132,24 @@ pub(super) fn verify(path: &Path) -> Result<AuditSummary, AuditError> {
     let mut summary = AuditSummary { lines: 0, base: "0".repeat(HASH_DIGITS), head: "0".repeat(HASH_DIGITS) };
     for line in BufReader::new(File::open(path).map_err(io)?).split(b'\n') {
         let line = line.map_err(io)?;
+        let line = as_written(&line);
+        Format::AUDIT.check(path, &String::from_utf8_lossy(line))?;
+
         summary.lines += 1;
         match line.strip_prefix(PREFIX.as_bytes()).and_then(|rest| rest.get(..HASH_DIGITS)) {
             Some(previous) if summary.lines == 1 => summary.base = previous.escape_ascii().to_string(),
             Some(previous) if previous == summary.head.as_bytes() => {}
             _ => return Err(AuditError::Broken { path: path.to_owned(), line: summary.lines }),
         }
-        summary.head = hash(&line);
+        summary.head = hash(line);
     }
     Ok(summary)
+}
+
+/// A line without the byte order mark and the carriage return that a copy through Windows may have added.
+fn as_written(line: &[u8]) -> &[u8] {
+    let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
+    line.strip_suffix(b"\r").unwrap_or(line)
 }
 
 fn hash(line: &[u8]) -> String {
@@ -152,7 +173,7 @@ mod tests {
         assert!(ChainFile::open(&path).is_err(), "it is locked");
         chain.file.write_all(br#"{"prev":"12"#).unwrap();
         drop(chain);
-        append(&mut ChainFile { bytes_max: 200, ..ChainFile::open(&path).unwrap() }, 2..5);
+        append(&mut ChainFile { bytes_max: 300, ..ChainFile::open(&path).unwrap() }, 2..5);
         let [old, new] = [dir.path().join("audit.log.1"), path].map(|path| verify(&path).unwrap());
         assert_eq!((old.lines, new.lines, old.head), (3, 2, new.base));
     }
@@ -166,6 +187,41 @@ mod tests {
         for (forged, at) in [(second.replace(":1}", ":9}"), 3), (String::new(), 2), (second.repeat(2), 3)] {
             fs::write(&file, text.replace(second, &forged)).unwrap();
             assert!(matches!(verify(file.path()), Err(AuditError::Broken { line, .. }) if line == at));
+        }
+    }
+
+    #[test]
+    fn the_log_of_a_release_is_intact_and_continues_however_it_was_copied() {
+        let released = include_str!("../../../tests/released/9403cfb/audit.log");
+        for text in [released.to_owned(), format!("\u{feff}{}", released.replace('\n', "\r\n"))] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            fs::write(&file, &text).unwrap();
+            assert_eq!(verify(file.path()).unwrap().lines, 4);
+
+            append(&mut ChainFile::open(file.path()).unwrap(), 0..1);
+            assert_eq!(verify(file.path()).unwrap().lines, 5);
+            let after = fs::read_to_string(&file).unwrap();
+            assert!(
+                after.strip_prefix(&text).unwrap().ends_with("\",\"format\":\"regatta.audit/1\",\"n\":0}\n")
+            );
+        }
+    }
+
+    #[test]
+    fn a_log_of_a_later_release_is_refused_by_name_and_left_alone() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        append(&mut ChainFile::open(file.path()).unwrap(), 0..1_000);
+        let known = fs::read_to_string(&file).unwrap();
+        let later = r#"{"format":"regatta.audit/2"}"#;
+
+        // The last one ends with what would be cut off as the remains of a crash.
+        let unfinished = format!(r#"{known}{{"prev":"0","format":"regatta.audit/2""#);
+        for text in [format!("{later}\n{known}"), format!("{known}{later}\n"), unfinished] {
+            fs::write(&file, &text).unwrap();
+            for error in [ChainFile::open(file.path()).err(), verify(file.path()).err()] {
+                assert!(matches!(error, Some(AuditError::Format(later)) if later.found == "regatta.audit/2"));
+            }
+            assert_eq!(fs::read_to_string(&file).unwrap(), text);
         }
     }
 

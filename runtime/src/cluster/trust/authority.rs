@@ -22,6 +22,7 @@ use super::identity::{Identity, Inner};
 use super::roots::Roots;
 use super::template::{self, SERIAL_BYTES, Stamp};
 use super::x509::{COMMON_NAME, Der, Malformed, OBJECT_ID, SEQUENCE, SET, X509};
+use crate::cluster::format::Format;
 
 /// The cluster of a CA or an identity that was generated without naming one.
 pub const DEFAULT_CLUSTER: &str = "main";
@@ -149,7 +150,7 @@ impl ClusterCa {
             cluster: self.cluster.clone(),
             name: Some(name),
             chain: vec![signed.der().clone()],
-            chain_pem: signed.pem(),
+            chain_pem: with_format(&signed.pem()),
             roots: Roots::single(self.certificate.clone(), self.certificate_pem.clone()),
             key: PrivatePkcs8KeyDer::from(key.serialize_der()),
             key_pem: key.serialize_pem(),
@@ -228,7 +229,8 @@ impl ClusterCa {
     /// Either way, none of the files is left behind.
     pub fn save(&self, dir: impl AsRef<Path>) -> Result<(), IdentityError> {
         let key = self.issuer.key().serialize_pem();
-        let files = [(CA_FILE, &*self.certificate_pem, PUBLIC), (CA_KEY_FILE, &key, SECRET)];
+        let certificate = with_format(&self.certificate_pem);
+        let files = [(CA_FILE, &*certificate, PUBLIC), (CA_KEY_FILE, &key, SECRET)];
         files::write_all(dir.as_ref(), &files)
     }
 
@@ -249,7 +251,9 @@ impl ClusterCa {
         let key = KeyPair::try_from(&key).map_err(crypto("use the CA's key"))?;
         let mut params = CertificateParams::default();
         params.distinguished_name = template::subject(name, &cluster);
-        Ok(Self { cluster, certificate_pem: file.text(), issuer: Issuer::new(params, key), certificate })
+        // The text goes into the roots of nodes, and the version belongs to this folder alone.
+        let certificate_pem = file.text().replace(&Format::IDENTITY.comment(), "");
+        Ok(Self { cluster, certificate_pem, issuer: Issuer::new(params, key), certificate })
     }
 
     pub(super) fn x509(&self) -> X509<'_> {
@@ -311,13 +315,13 @@ impl Identity {
         let key = new_key(options)?;
         let params = template::shared(&cluster, &stamp(options, None)?).map_err(crypto(SIGN_SHARED))?;
         let signed = params.self_signed(&key).map_err(crypto(SIGN_SHARED))?;
-        let (chain, chain_pem) = (vec![signed.der().clone()], signed.pem());
+        let chain = vec![signed.der().clone()];
         Ok(Self::new(Inner {
             cluster,
             name: None,
-            roots: Roots::single(chain[0].clone(), chain_pem.clone()),
+            roots: Roots::single(chain[0].clone(), signed.pem()),
             chain,
-            chain_pem,
+            chain_pem: with_format(&signed.pem()),
             key: PrivatePkcs8KeyDer::from(key.serialize_der()),
             key_pem: key.serialize_pem(),
         }))
@@ -362,6 +366,11 @@ fn stamp(options: &IssueOptions, authority_end: Option<i64>) -> Result<Stamp, Id
 
 fn moment(seconds: i64) -> Result<OffsetDateTime, IdentityError> {
     OffsetDateTime::from_unix_timestamp(seconds).map_err(|_| BEYOND)
+}
+
+/// The text of `node.pem` or `ca.pem`: the version of its folder, and the certificate.
+fn with_format(certificate: &str) -> String {
+    Format::IDENTITY.comment() + certificate
 }
 
 fn crypto(attempt: &'static str) -> impl Fn(rcgen::Error) -> IdentityError {

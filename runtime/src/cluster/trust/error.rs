@@ -7,6 +7,7 @@ use regatta_proto::id::ParseIdError;
 use thiserror::Error;
 
 use super::certificate::CertificateError;
+use crate::cluster::format::LaterFormat;
 
 /// Why an identity or a CA could not be created, saved or loaded.
 #[derive(Debug, Error)]
@@ -71,6 +72,9 @@ pub enum IdentityError {
         /// The file.
         path: PathBuf,
     },
+    /// A later release has written the folder, or the directory of the CA.
+    #[error(transparent)]
+    Format(#[from] LaterFormat),
     /// The file exists already. Nothing was written.
     #[error("{} already exists and is not overwritten; choose another folder, or move the file away", path.display())]
     Exists {

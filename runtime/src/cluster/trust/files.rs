@@ -4,11 +4,13 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use regatta_text::Source;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 
 use super::error::IdentityError;
+use crate::cluster::format::Format;
 
 pub(super) const NODE_FILE: &str = "node.pem";
 pub(super) const NODE_KEY_FILE: &str = "node-key.pem";
@@ -50,14 +52,16 @@ pub(super) struct PemFile {
 }
 
 impl PemFile {
-    /// Drops the byte order marks that some editors write. Files that were joined have several.
+    /// Takes a file in any encoding and with any line ends. Files that were joined may have several byte order marks.
     pub(super) fn new(path: impl Into<PathBuf>, bytes: &[u8]) -> Self {
-        Self { path: path.into(), bytes: String::from_utf8_lossy(bytes).replace('\u{feff}', "").into_bytes() }
+        Self { path: path.into(), bytes: Source::decode(bytes).text().replace('\u{feff}', "").into_bytes() }
     }
 
     pub(super) fn read(path: PathBuf) -> Result<Self, IdentityError> {
         let bytes = fs::read(&path).map_err(IdentityError::io(&path))?;
-        Ok(Self::new(path, &bytes))
+        let file = Self::new(path, &bytes);
+        Format::IDENTITY.check(&file.path, &file.text())?;
+        Ok(file)
     }
 
     /// Reads a file that only its owner and its group may access. Containers often get secrets through a group.

@@ -189,7 +189,8 @@ impl Identity {
     ///
     /// # Errors
     /// A file is missing or is not PEM, the certificate does not fit the profile, the key does not belong to it
-    /// or is accessible to all users, or a revocation list cannot be used. The error names the file.
+    /// or is accessible to all users, a revocation list cannot be used, or the folder has a later format. The error
+    /// names the file.
     pub fn load(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
         Self::parse(&IdentityFiles::read(dir.as_ref())?)
     }

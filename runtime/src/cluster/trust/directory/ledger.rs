@@ -1,13 +1,17 @@
 //! The record of issued and revoked certificates: `issued.txt`, with one line for each, the oldest first.
+//!
+//! Its first line has the version of the whole directory.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use regatta_proto::id::NodeName;
+use regatta_text::Source;
 
 use super::atomic;
 use super::error::CaDirectoryError;
+use crate::cluster::format::Format;
 use crate::cluster::trust::calendar::{system_time, unix_seconds};
 use crate::cluster::trust::certificate::Role;
 use crate::cluster::trust::error::IdentityError;
@@ -85,11 +89,19 @@ impl Ledger {
         if path.exists() { Ok(()) } else { Self { path, entries: Vec::new() }.save() }
     }
 
+    /// Refuses a directory of a later release. This comes first, because its other files may mean something else.
+    pub(super) fn check_format(dir: &Path) -> Result<(), IdentityError> {
+        let path = dir.join(FILE);
+        // `load` reports a file that cannot be read.
+        let Ok(bytes) = std::fs::read(&path) else { return Ok(()) };
+        Ok(Format::CA_DIRECTORY.check(&path, Source::decode(&bytes).text())?)
+    }
+
     pub(super) fn load(dir: &Path) -> Result<Self, CaDirectoryError> {
         let path = dir.join(FILE);
         let text = std::fs::read(&path).map_err(IdentityError::io(&path))?;
         let mut entries = Vec::new();
-        for (text, line) in String::from_utf8_lossy(&text).lines().map(str::trim).zip(1..) {
+        for (text, line) in Source::decode(&text).text().lines().map(str::trim).zip(1..) {
             if !text.is_empty() && !text.starts_with('#') {
                 let damaged = || CaDirectoryError::Ledger { path: path.clone(), line };
                 entries.push(IssuedCertificate::parse(text).ok_or_else(damaged)?);
@@ -100,7 +112,8 @@ impl Ledger {
 
     pub(super) fn save(&self) -> Result<(), IdentityError> {
         let lines: String = self.entries.iter().map(IssuedCertificate::line).collect();
-        atomic::replace(&self.path, &format!("{HEADER}{lines}"), PUBLIC).map(drop)
+        let text = format!("{}{HEADER}{lines}", Format::CA_DIRECTORY.comment());
+        atomic::replace(&self.path, &text, PUBLIC).map(drop)
     }
 
     /// The latest certificate of each name.

@@ -12,6 +12,8 @@ mod atomic;
 mod authorities;
 mod error;
 mod ledger;
+#[cfg(test)]
+mod released_tests;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -14,7 +14,7 @@ use super::authorities::{Authorities, RotationStep};
 use super::error::CaDirectoryError;
 use super::ledger::{IssuedCertificate, Ledger};
 use crate::cluster::trust::authority::{CA_VALID_FOR, ClusterCa, IssueOptions};
-use crate::cluster::trust::certificate::Role;
+use crate::cluster::trust::certificate::{PeerCertificate, Role};
 use crate::cluster::trust::error::IdentityError;
 use crate::cluster::trust::files;
 use crate::cluster::trust::identity::Identity;
@@ -57,7 +57,7 @@ impl CaDirectory {
     /// Opens a directory. Blocks while it is open elsewhere.
     ///
     /// # Errors
-    /// The directory contains no CA, or a file is damaged or cannot be read.
+    /// The directory contains no CA, or a file is damaged, has a later format, or cannot be read.
     pub fn open(dir: impl AsRef<Path>) -> Result<Self, CaDirectoryError> {
         let dir = dir.as_ref();
         let lock = dir.exists().then(|| lock(dir)).transpose()?.filter(|_| Authorities::exist(dir));
@@ -66,7 +66,16 @@ impl CaDirectory {
 
     fn load(dir: &Path, lock: File) -> Result<Self, CaDirectoryError> {
         let (authorities, ledger) = (Authorities::load(dir)?, Ledger::load(dir)?);
-        Ok(Self { dir: dir.to_owned(), authorities, ledger, now: SystemTime::now(), _lock: lock })
+        let directory =
+            Self { dir: dir.to_owned(), authorities, ledger, now: SystemTime::now(), _lock: lock };
+
+        // `publish` replaces a folder that it cannot load, and that of a later release is not damaged.
+        for holder in directory.holders() {
+            if let Err(error @ IdentityError::Format(_)) = PeerCertificate::load(directory.folder(&holder)) {
+                return Err(error.into());
+            }
+        }
+        Ok(directory)
     }
 
     /// The CA that signs.
@@ -262,6 +271,9 @@ impl CaDirectory {
     }
 }
 
+/// Locks a directory whose format this build knows.
 fn lock(dir: &Path) -> Result<File, IdentityError> {
-    File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(IdentityError::io(dir))
+    let lock = File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(IdentityError::io(dir))?;
+    Ledger::check_format(dir)?;
+    Ok(lock)
 }

@@ -51,7 +51,8 @@ fn renewal_is_due_between_half_and_two_thirds_of_the_lifetime_and_changes_the_ke
     assert_ne!(load(&dir, "a").key(), before.key());
     assert_eq!(renewed(NODE_VALID_FOR * 9), 2);
     let ledger = fs::read_to_string(dir.path().join("issued.txt")).expect("a file");
-    assert_eq!(ledger.lines().count(), 3, "expired certificates are forgotten: {ledger}");
+    let entries = ledger.lines().filter(|line| !line.starts_with('#'));
+    assert_eq!(entries.count(), 2, "expired certificates are forgotten: {ledger}");
 }
 
 #[test]
@@ -122,5 +123,5 @@ fn a_mistake_changes_nothing() {
     assert!(matches!(issued, Err(CaDirectoryError::Role { .. })));
     assert_eq!(state(), before);
     fs::write(&path, &before.0[..before.0.len() - 2]).expect("written");
-    assert!(matches!(CaDirectory::open(&dir), Err(CaDirectoryError::Ledger { line: 3, .. })));
+    assert!(matches!(CaDirectory::open(&dir), Err(CaDirectoryError::Ledger { line: 4, .. })));
 }

@@ -264,6 +264,27 @@ fn an_operator_only_attaches_even_without_an_acl() {
 }
 
 #[test]
+fn without_an_acl_an_operator_reads_payloads_and_kills() {
+    run(async {
+        let ca = ClusterCa::generate().expect("a CA");
+        let node = bind("a", &ca.issue("a").expect("an identity"));
+        let process = node.runtime().spawn(|_| park());
+        node.runtime().try_send(process.pid(), "secret").expect("it lives");
+        let ops = ca.issue_as(Role::Operator, "ops", &IssueOptions::default()).expect("an identity");
+        let attach = ClusterClient::connect(node.local_addr(), &ops).await.expect("it connects").attach();
+
+        let inspect = Inspect { target: process.pid().into(), mailbox_max: 1 };
+        let inspection = attach.with_payloads().ask("a", &inspect).await.expect("it is allowed").reply;
+        assert_eq!(inspection.mailbox[0].payload, b"secret");
+
+        let kill =
+            Operate { action: Action::Kill.into(), target: process.pid().into(), ..Default::default() };
+        attach.ask("a", &kill).await.expect("it is allowed");
+        assert_eq!(process.join().await, ExitReason::Killed);
+    });
+}
+
+#[test]
 fn a_flood_of_denials_is_counted_and_does_not_keep_strangers_out_of_the_audit_log() {
     run(async {
         let world = World::with("grant = []").await;

@@ -1,6 +1,7 @@
-//! What the pages say about the repository is true: every link resolves, and the map of the code lists every folder.
+//! What the pages say about the repository is true: links resolve, the tests that they name exist, and their tables list
+//! every folder and variant.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -88,8 +89,8 @@ fn the_map_of_the_code_lists_every_folder_with_rust_code() {
 }
 
 #[test]
-fn the_tests_and_scenarios_that_the_semantics_name_exist() {
-    let page = fs::read_to_string(root().join("docs/SEMANTICS.md")).expect("a readable page");
+fn the_tests_and_scenarios_that_the_pages_name_exist() {
+    let page = ["docs/SEMANTICS.md", "docs/SECURITY.md", "docs/TESTING.md"].map(read).concat();
     let (code, scenarios) = (files(root(), "rs"), files(root(), "toml"));
     let sources: Vec<_> = code.iter().map(|file| fs::read_to_string(file).expect("readable code")).collect();
     let functions: BTreeSet<&str> = sources
@@ -110,5 +111,73 @@ fn the_tests_and_scenarios_that_the_semantics_name_exist() {
     let tests = tests.filter(|name| name.matches('_').count() > 2);
     let named_files = page.split('`').filter(|name| name.ends_with(".rs") || name.ends_with(".toml"));
     let missing: BTreeSet<&str> = tests.chain(named_files).filter(|name| !exists(name)).collect();
-    assert!(missing.is_empty(), "docs/SEMANTICS.md names what does not exist: {missing:#?}");
+    assert!(missing.is_empty(), "SEMANTICS, SECURITY or TESTING names what does not exist: {missing:#?}");
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(root().join(path)).expect("a readable file")
+}
+
+/// The variants of the one public enum of this name in the runtime, or else in its protocol engine.
+fn variants(name: &str) -> BTreeSet<String> {
+    let start = format!("\npub enum {name} {{\n");
+    let sources =
+        ["runtime/src", "runtime/proto/src"].into_iter().flat_map(|folder| files(&root().join(folder), "rs"));
+    let mut sources = sources.map(|file| fs::read_to_string(file).expect("readable code"));
+    let source =
+        sources.find(|source| source.contains(&start)).unwrap_or_else(|| panic!("there is no enum {name}"));
+
+    let (_, body) = source.split_once(&start).expect("it was found by this");
+    let lines = body.lines().take_while(|line| *line != "}").filter_map(|line| line.strip_prefix("    "));
+    lines.filter(|line| line.starts_with(char::is_uppercase)).map(identifier).collect()
+}
+
+/// `Panic` of `Panic(text)`.
+fn identifier(text: &str) -> String {
+    text.chars().take_while(char::is_ascii_alphanumeric).collect()
+}
+
+/// The cells of each row of the table whose first heading is `heading`.
+fn table<'a>(page: &'a str, heading: &str) -> Vec<Vec<&'a str>> {
+    let start = format!("| {heading} |");
+    let lines = prose(page).skip_while(|line| !line.starts_with(&start)).skip(2);
+    lines.map_while(|line| Some(line.strip_prefix('|')?.split('|').map(str::trim).collect())).collect()
+}
+
+/// The identifiers that a cell has in code style.
+fn identifiers(cell: &str) -> impl Iterator<Item = String> {
+    cell.split('`').skip(1).step_by(2).map(identifier)
+}
+
+#[test]
+fn the_tables_of_the_pages_list_every_variant() {
+    let page = ["docs/SEMANTICS.md", "docs/WIRE.md"].map(read).concat();
+    let mut listed: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+
+    for (heading, name) in [
+        ("Exit reason", "ExitReason"),
+        ("`OverflowPolicy`", "OverflowPolicy"),
+        ("Strategy", "Strategy"),
+        ("`Restart`", "Restart"),
+        ("Event", "NodeChange"),
+        ("`OnConflict`", "OnConflict"),
+        ("Feature", "Feature"),
+    ] {
+        listed.insert(
+            name.to_owned(),
+            table(&page, heading).iter().flat_map(|row| identifiers(row[0])).collect(),
+        );
+    }
+
+    // A row without a name continues the error above it.
+    let mut error = String::new();
+    for row in table(&page, "Error") {
+        error = identifiers(row[0]).next().unwrap_or(error);
+        listed.entry(error.clone()).or_default().extend(identifiers(row[2]));
+    }
+    assert!(listed.contains_key("SendError"), "the table of errors was not found");
+
+    for (name, listed) in listed {
+        assert_eq!(listed, variants(&name), "{name} in the pages and in the code");
+    }
 }

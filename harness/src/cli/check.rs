@@ -33,7 +33,7 @@ impl Check {
             match regatta_scenario::check(file, &vocabulary) {
                 Ok(loaded) => {
                     cells += loaded.cells.len();
-                    warnings += loaded.warnings.len();
+                    warnings += loaded.warnings.len().min(MISTAKES_MAX);
                     let count = plural(loaded.cells.len(), "cell");
                     writeln!(terminal.out, "ok   {}  ({count})", name_text(file));
                     for warning in &loaded.warnings {

@@ -17,7 +17,7 @@ behaviour = "echo"
 global = "e"
 [[step]]
 id = "up"
-await = "nodes.all(n, n.name == 'x' || 'e' in n.names)"
+await = "nodes.all(n, !n.name.startsWith('n') || 'e' in n.names)"
 "#;
 
 fn regatta(verb: &[&str], more: &str) -> Ended {

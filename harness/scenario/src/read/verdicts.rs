@@ -20,8 +20,11 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
 
     let vocabulary = f.context.vocabulary;
-    let has_client = scenario.started().any(|(behaviour, _)| behaviour == "client");
-    if has_client || vocabulary.checkers.contains(LINEARIZABLE) {
+    // A user's own behaviour may record operations too.
+    let records = |behaviour: &str| behaviour == "client" || vocabulary.behaviours.contains(behaviour);
+    if scenario.started().any(|(behaviour, _)| records(behaviour))
+        || vocabulary.checkers.contains(LINEARIZABLE)
+    {
         return;
     }
     for (index, expectation) in scenario.expectations.iter().enumerate() {

@@ -15,6 +15,7 @@ def check(release, quick):
         shutil.copytree(release.tree / source, folder / source, ignore=shutil.ignore_patterns("Cargo.*"))
     crate = folder / SUITE
     library = crate / "libown_cluster.rlib"
+    suite = crate / "suite"
     result = Result(f"{len(programs)} programs, and {SUITE}")
 
     def compiles(file, *options):
@@ -30,8 +31,8 @@ def check(release, quick):
         compiles(program, "--emit=metadata", f"--out-dir={folder}")
 
     has_library = compiles(f"{SUITE}/src/lib.rs", "--crate-name=own_cluster", "--crate-type=lib", "-o", library)
-    if has_library and compiles(f"{SUITE}/tests/scenarios.rs", f"--extern=own_cluster={library}", "-o", crate / "suite"):
-        result.broken += scenarios.failures([crate / "suite", "regatta"], crate, quick)
+    if has_library and compiles(f"{SUITE}/tests/scenarios.rs", f"--extern=own_cluster={library}", "-o", suite):
+        result.broken += scenarios.failures([suite, "regatta"], crate, quick)
     return result
 
 

@@ -31,9 +31,12 @@ def check(release, _quick):
 
         for lint, message in findings(baseline, current[crate], release.folder / f"semver-{crate}.log"):
             name = short(subject(message))
-            owner = re.split(r"::|\.", name)[0]
+            owner, _ = split(name)
+            if lint.endswith("adds_private_field"):
+                name = owner
+
             is_covered = "covers" not in release.settings or name in known or owner in known
-            if not is_covered or (REMOVAL.search(lint) and name in known) or may_grow(lint, owner, message):
+            if not is_covered or is_harmless(release, lint, message, name, known):
                 continue
             if name in release.upgrade_names:
                 result.edits.append(f"{name} ({lint})")
@@ -41,8 +44,28 @@ def check(release, _quick):
                 result.broken.append(f"{crate}: {lint}: {message}")
 
     # An item with several paths is reported for each.
-    result.edits = list(dict.fromkeys(result.edits))
-    return result
+    return Result(result.summary, list(dict.fromkeys(result.broken)), list(dict.fromkeys(result.edits)))
+
+
+def is_harmless(release, lint, message, name, known):
+    """Whether a finding is no break, or is one that the part `names` decides."""
+    if REMOVAL.search(lint):
+        # In a release with aliases, the message may call a type by its new name.
+        return name in known or "covers" in release.settings
+    if GROWTH.search(lint):
+        owner, _ = split(name)
+        is_model = any(model == owner or ("/" in model and model in message) for model in SETTINGS["may-grow"])
+        return is_model or is_successor(release, name)
+    # rustdoc lists no auto traits for a hidden type.
+    return lint == "auto_trait_impl_removed" and "/compat" in message
+
+
+def is_successor(release, name):
+    """Whether a new field or variant is an earlier one under another name."""
+    owner, member = split(name)
+    rows = release.upgrade_rows
+    is_listed = any(member in now and any(split(old)[0] == owner for old in earlier) for earlier, now in rows)
+    return is_listed or name in release.settings.get("aliased-variants", [])
 
 
 def findings(baseline, current, log):
@@ -87,6 +110,7 @@ def short(path):
     return from_type[0] if from_type else "::".join(path.split("::")[-2:])
 
 
-def may_grow(lint, owner, message):
-    is_model = any(model == owner or ("/" in model and model in message) for model in SETTINGS["may-grow"])
-    return is_model and GROWTH.search(lint)
+def split(name):
+    """The type and the member in `Type.field` or `Type::Variant`."""
+    parts = re.split(r"::|\.", name)
+    return parts[0], parts[-1]

@@ -142,13 +142,18 @@ class Release:
         return covered is None or any(f"{path}::".startswith(f"{prefix}::") for prefix in covered)
 
     @functools.cached_property
-    def upgrade_names(self):
-        """The names in code style in the first column of the release's tables in docs/UPGRADE.md."""
+    def upgrade_rows(self):
+        """The names in code style in the two columns of each row of the release's tables in docs/UPGRADE.md."""
         heading = self.settings.get("upgrade-section")
         sections = (ROOT / "docs/UPGRADE.md").read_text().split("\n## ")
         section = next((text for text in sections if text.startswith(f"{heading}\n")), "")
-        first_columns = " ".join(re.findall(r"^\|([^|]*)\|", section, re.MULTILINE))
-        return set(re.findall(r"`([\w:.]+)[^`]*`", first_columns))
+        rows = re.findall(r"^\|([^|]*)\|([^|]*)\|", section, re.MULTILINE)
+        return [[re.findall(r"`([\w:.]+)[^`]*`", column) for column in row] for row in rows]
+
+    @functools.cached_property
+    def upgrade_names(self):
+        """The names that need an edit."""
+        return {name for earlier, _ in self.upgrade_rows for name in earlier}
 
 
 def full_hash(revision):

@@ -92,12 +92,12 @@ impl Side {
             ("groups", _) => self.groups(ctx).await,
             ("confirmed-names", _) => self.confirmed_name(ctx).await,
             ("large-bodies", _) => self.large_bodies(ctx).await,
-            ("process-lists", _) => {
-                let Ok(processes) = node.remote_processes(peer).await else {
-                    return Ok("refused".to_owned());
-                };
-                Ok(shown(processes.iter().any(|process| process.names == ["reverser"])))
-            }
+            ("process-lists", _) => match node.remote_processes(peer).await {
+                Ok(processes) => Ok(shown(processes.iter().any(|process| process.names == ["reverser"]))),
+                // The releases nest this variant differently.
+                Err(error) if shown(&error).contains("Refused(") => Ok("refused".to_owned()),
+                Err(error) => Err(error.into()),
+            },
             ("denials", _) => self.denials(ctx).await,
             ("connection", _) => Ok(shown(node.runtime().whereis("watcher").is_some())),
             #[cfg(attach)]
@@ -252,7 +252,8 @@ impl Side {
         use regatta::cluster::{IssueOptions, Role};
 
         let operator = ClusterCa::load(ca)?.issue_as(Role::Operator, "ops", &IssueOptions::default())?;
-        let addr = self.node.connections().first().ok_or("no connection")?.addr;
+        let mut connections = self.node.connections().into_iter();
+        let addr = connections.find(|to| to.peer.name.as_str() == self.peer).ok_or("no connection")?.addr;
         let attach = regatta::ClusterClient::connect([addr], &operator).await?.attach();
         let echo = self.owner(&format!("echo/{}", self.peer)).await?;
         attach.ask(&self.peer, &Inspect { target: echo.into(), ..Inspect::default() }).await?;

@@ -95,7 +95,8 @@ pub struct Limits {
     /// packet delays them only for this long. A path is no longer near once its round trip has been at least
     /// four times as long for five seconds. Default 1 ms; zero turns this off.
     pub near_rtt: Duration,
-    /// Silence after which a connection ends. Default 10 s.
+    /// Silence after which QUIC ends a connection. Default 10 s. The failure detector normally ends it first, after 3
+    /// to 4 s.
     pub idle_timeout: Duration,
     /// Silence after which each side sends a keep-alive. Default 2 s.
     pub keep_alive: Duration,

@@ -32,8 +32,8 @@
 //! - **No global state** apart from thread-locals (`current`, `hold`, `scheduler`): a program can have any number of
 //!   runtimes.
 //! - **Nothing here knows about clusters.** Other nodes are reached only through [`Remote`].
-//! - **No foreign code runs under a lock.** Wakers are called and dropped, messages dropped, and [`Remote`] called, after
-//!   the cell is unlocked.
+//! - **No foreign code runs under a cell's lock.** Wakers are called and dropped, messages dropped, and [`Remote`] called,
+//!   after the cell is unlocked. A node that delivers a signal still holds its engine's lock then.
 //! - **A panic of foreign code ends at most the process that it belongs to**: see `foreign`.
 //! - **At most two cells are locked at once**, the lower serial first. The registry, the aliases and the groups are locked
 //!   before any cell.

@@ -5,7 +5,7 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Detection, Figures, Machine};
+use regatta_scenario::document::{Detection, Figures};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -62,17 +62,13 @@ pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
         }
     }
     let head = ["", "offered", "per second", "p50 µs", "p90 µs", "p99 µs", "p99.9 µs", "max µs", "samples"];
-    let mut lines = table(
+    table(
         &[&head],
         vec![
             ("Latency", "response times with one request in flight, or at a given rate", latency),
             ("Throughput", "many requests in flight, and one-way floods", throughput),
         ],
-    );
-    if !lines.is_empty() {
-        lines.extend([Vec::new(), vec![(Machine::this().to_string(), Style::new().dimmed())]]);
-    }
-    lines
+    )
 }
 
 /// Failure-detector quality: a row for each scenario in which a node was lost or suspected, and one for all others.

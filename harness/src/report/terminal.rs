@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Deselected, Figures, Outcome};
+use regatta_scenario::document::{Deselected, Figures, Machine, Outcome};
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
@@ -301,6 +301,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         // Not the sum of all durations, since runs may overlap.
         let seconds = self.started.elapsed().as_secs_f64();
         writeln!(self.out, "\n{} in {seconds:.1} s", parts.join(", "));
+        if reports.iter().any(|report| report.world != World::Sim && !report.figures.is_empty()) {
+            writeln!(self.out, "{}", self.dim(&format!("measured on {}", Machine::this())));
+        }
         if crashed > 0 && !self.is_verbose {
             let note = format!(
                 "processes ended abnormally in {} that passed; see --verbose",

@@ -31,7 +31,8 @@ fn outline(text: &str) -> Vec<String> {
         words.dedup();
         words.join(" ")
     };
-    text.lines().map(line).collect()
+    let without_machine = |line| if str::starts_with(line, "measured on ") { "measured on" } else { line };
+    text.lines().map(without_machine).map(line).collect()
 }
 
 #[test]
@@ -44,6 +45,7 @@ fn a_report_has_a_line_for_each_run_and_each_load() {
         "deselected # scenarios tagged `long`; run it with --long",
         "",
         "# passed, # deselected in # s",
+        "measured on",
         "processes ended abnormally in # run that passed; see --verbose",
     ];
     assert_eq!(outline(&ended.text), expected, "{}", ended.text);

@@ -12,7 +12,7 @@ use super::options::RunOptions;
 use super::report::RunReport;
 use super::runner::ScenarioRunner;
 use super::session::Session;
-use super::watchdog::watch;
+use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Logs, Recorder};
@@ -81,8 +81,11 @@ fn in_real_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> 
     })?;
 
     match played {
-        Some(played) => *report = played?,
-        None => runner.give_up(report)?,
+        Watched::Done(played) => *report = played?,
+        Watched::Stuck(thread) => {
+            runner.give_up(report)?;
+            thread.leave();
+        }
     }
     runner.session.cluster.abandon();
     add_logs(report, &context, &*backend);
@@ -110,24 +113,30 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);
-            match &context.logs {
+            let played = match &context.logs {
                 Some(logs) => logs.collect(|| sim.run(play, &context.pulse)),
                 None => sim.run(play, &context.pulse),
-            }
+            };
+            // A node that was not stopped and the shared state would keep each other alive.
+            context.scenario.nodes.iter().for_each(|node| context.shared.remove_node(&node.name));
+            played
         }
     };
-    let played = watch(&context.pulse, runner.patience(), simulate)?.transpose()?.flatten();
 
     let recorder = &context.shared.recorder;
-    if let Some(played) = played {
-        *report = played;
-        recorder.mix(&[sim.digest()]);
-        report.digest = Some(recorder.digest());
-    } else {
-        // How far it came depends on the machine, so it has no digest.
-        let explained = runner.give_up(report);
-        sim.halt();
-        explained?;
+    match watch(&context.pulse, runner.patience(), simulate)? {
+        Watched::Done(played) => {
+            *report = played?.expect("only a simulation that stands still is halted");
+            recorder.mix(&[sim.digest()]);
+            report.digest = Some(recorder.digest());
+        }
+        Watched::Stuck(thread) => {
+            // How far it came depends on the machine, so it has no digest.
+            let explained = runner.give_up(report);
+            sim.halt();
+            thread.leave();
+            explained?;
+        }
     }
     report.virtual_time = Some(recorder.now());
     add_logs(report, &context, &*backend);

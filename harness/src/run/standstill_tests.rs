@@ -143,6 +143,22 @@ fn a_process_that_spins_when_its_node_shuts_down_is_named() {
 }
 
 #[test]
+fn a_process_that_blocks_its_node_when_that_shuts_down_is_named_in_real_time() {
+    let mut options = options();
+    options.behaviours.add("clinger", |mut inbox, _| async move {
+        inbox.context.trap_exit(true);
+        while inbox.next().await.is_some() {}
+        block();
+    });
+
+    let report = run_in(World::Inproc, "clinger", SLEEP, &options);
+    let [found] = &report.findings[..] else { panic!("{:#?}", report.findings) };
+    assert_eq!(found.what, "always on: nothing is left");
+    assert!(found.message.contains("`clinger` on n, which does not yield"), "{found:#?}");
+    assert!(report.artifacts.is_some());
+}
+
+#[test]
 fn a_checker_that_never_returns_is_named_in_virtual_and_in_real_time() {
     let rest = format!("{SLEEP}[[expect]]\nid = \"e\"\nhistory = \"endless\"\n");
     for world in [World::Sim, World::Inproc] {

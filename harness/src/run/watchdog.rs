@@ -6,7 +6,7 @@
 
 use std::io;
 use std::panic::resume_unwind;
-use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,36 @@ use crate::world::Pulse;
 const LOOKS: u32 = 10;
 /// As much as the main thread has.
 const STACK_BYTES: usize = 8 << 20;
+/// How long the thread of a run that was given up may take to end.
+const END_WITHIN: Duration = Duration::from_secs(1);
 /// The lowest priority of a thread.
 const NICEST: i32 = 19;
 
-/// Does `work` on a new thread. Returns `None` if `pulse` has not beaten for `patience`; the thread is left running then.
+/// How the watching of a thread ended.
+pub(super) enum Watched<T> {
+    /// It has done its work.
+    Done(T),
+    /// It stands still, and is left running.
+    Stuck(Stuck),
+}
+
+/// A thread that stands still.
+pub(super) struct Stuck {
+    id: Pid,
+    /// Closes when it ends.
+    signs: Receiver<Pid>,
+}
+
+impl Stuck {
+    /// Gives the thread a moment to end. One that does not may spin for ever, and should leave its core to others.
+    pub(super) fn leave(self) {
+        if self.signs.recv_timeout(END_WITHIN) == Err(RecvTimeoutError::Timeout) {
+            let _refused = setpriority_process(Some(self.id), NICEST);
+        }
+    }
+}
+
+/// Does `work` on a new thread, until it is done or `pulse` has not beaten for `patience`.
 ///
 /// # Errors
 /// The operating system provides no thread.
@@ -34,7 +60,7 @@ pub(super) fn watch<T: Send + 'static>(
     pulse: &Pulse,
     patience: Duration,
     work: impl FnOnce() -> T + Send + 'static,
-) -> io::Result<Option<T>> {
+) -> io::Result<Watched<T>> {
     // The watcher's allocations are no cost of a load.
     uncounted(|| {
         // The channel carries the id of the thread, and closes when the work is done.
@@ -59,13 +85,11 @@ pub(super) fn watch<T: Send + 'static>(
                 still += passed.saturating_sub(look.waited.saturating_sub(last.waited));
             }
             if still >= patience {
-                // A thread cannot be ended from outside. This one may spin for ever, and should leave its core to others.
-                let _refused = setpriority_process(Some(id), NICEST);
-                return Ok(None);
+                return Ok(Watched::Stuck(Stuck { id, signs }));
             }
             last = look;
         }
-        Ok(Some(worker.join().unwrap_or_else(|panic| resume_unwind(panic))))
+        Ok(Watched::Done(worker.join().unwrap_or_else(|panic| resume_unwind(panic))))
     })
 }
 

@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 
 /// The time between two samples.
 const SAMPLE_EVERY: Duration = Duration::from_micros(500);
-/// Sampling ends after this many samples that found a process, or after this time.
+/// Sampling ends after this many samples that found a process.
 const HITS_WANTED: u32 = 200;
+/// Bounds on its time. On a busy machine, a thread may wait for a processor in the middle of one poll for a good while.
+const SAMPLE_FOR_MIN: Duration = Duration::from_millis(500);
 const SAMPLE_FOR_MAX: Duration = Duration::from_secs(2);
 
 /// A process that was found running.
@@ -41,7 +43,8 @@ pub(super) fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
     let begun = Instant::now();
     let mut hits: BTreeMap<(&str, String), u32> = BTreeMap::new();
     let mut samples = 0;
-    while !nodes.is_empty() && hits.values().sum::<u32>() < HITS_WANTED && begun.elapsed() < SAMPLE_FOR_MAX {
+    let mut sample_for = if nodes.is_empty() { Duration::ZERO } else { SAMPLE_FOR_MAX };
+    while begun.elapsed() < sample_for {
         for (node, runtime) in nodes {
             let processes = runtime.process_infos(0, usize::MAX);
             for running in processes.iter().filter(|process| process.status == ProcessStatus::Running) {
@@ -49,6 +52,9 @@ pub(super) fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
             }
         }
         samples += 1;
+        if hits.values().sum::<u32>() >= HITS_WANTED {
+            sample_for = SAMPLE_FOR_MIN;
+        }
         thread::sleep(SAMPLE_EVERY);
     }
 

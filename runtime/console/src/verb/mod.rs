@@ -3,10 +3,12 @@
 
 mod attach;
 mod node;
+mod signals;
 mod support;
 mod top;
 
 pub use attach::AttachArgs;
 pub use node::NodeArgs;
+pub use signals::StopSignals;
 pub use support::without_suite_options;
 pub use top::TopArgs;

@@ -2,18 +2,23 @@
 
 use std::error::Error;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use regatta_text::exit;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::runtime::Runtime;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{fmt, reload};
 
+use super::signals::StopSignals;
 use super::support::{UNAVAILABLE, bad_file, fail, with_tokio, without_suite_options};
-use crate::node::NodeFile;
+use crate::node::{Log, NodeFile};
+
+/// How long a node that ends waits for the reader of its log.
+const LAST_LINES_WITHIN: Duration = Duration::from_secs(2);
 
 /// Start a node from a file, without any code.
 #[derive(Debug, Args)]
@@ -39,27 +44,36 @@ impl NodeArgs {
     #[must_use]
     pub fn run(&self) -> u8 {
         match NodeFile::read(&self.file) {
-            Ok(file) => with_tokio(|tokio| {
-                tokio.block_on(serve(file)).map_or_else(|error| fail(UNAVAILABLE, error), |()| exit::PASS)
-            }),
+            Ok(file) => with_tokio(|tokio| run_with_log(tokio, file)),
             Err(mistakes) => bad_file(&mistakes),
         }
     }
 }
 
-async fn serve(file: NodeFile) -> Result<(), Box<dyn Error>> {
+fn run_with_log(tokio: &Runtime, file: NodeFile) -> u8 {
+    let log = match Log::start(std::io::stderr()) {
+        Ok(log) => log,
+        Err(error) => return fail(UNAVAILABLE, error),
+    };
+
+    let served = tokio.block_on(serve(file, log.clone()));
+    log.drain(LAST_LINES_WITHIN);
+    served.map_or_else(|error| fail(UNAVAILABLE, error), |()| exit::PASS)
+}
+
+async fn serve(file: NodeFile, output: Log) -> Result<(), Box<dyn Error>> {
     // An operator must not be able to hide operations by changing the level.
     let filter = |level| Targets::new().with_default(level).with_target("regatta::audit", LevelFilter::INFO);
     let (level, log) = reload::Layer::new(filter(LevelFilter::INFO));
-    let lines = fmt::layer().with_target(false).with_writer(std::io::stderr).log_internal_errors(false);
+    let lines =
+        fmt::layer().with_target(false).with_writer(move || output.clone()).log_internal_errors(false);
     tracing_subscriber::registry().with(level).with(lines).try_init()?;
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = StopSignals::listen()?;
     let (node, _listing) = file.start().await?;
     node.on_log_level(move |level| drop(log.reload(filter(level))));
     tracing::info!("ready; look inside with `regatta attach {}`", node.name());
     tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        () = signals.received() => {}
         () = node.ended() => {}
     }
     node.shutdown();

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use regatta_perf::results;
-use regatta_scenario::document::{RunDocument, ScenarioResult};
+use regatta_scenario::document::{FORMAT, RunDocument, ScenarioResult};
 use regatta_scenario::{Scenario, Vocabulary};
 use regatta_text::{name_text, printable};
 
@@ -43,9 +44,16 @@ impl Catalog {
             .take(DOCUMENTS_MAX)
             .rev()
         {
-            let document =
-                fs::read(path).ok().and_then(|bytes| serde_json::from_slice::<RunDocument>(&bytes).ok());
-            document.iter().flat_map(|document| &document.scenarios).for_each(|result| catalog.note(result));
+            match FORMAT.read::<RunDocument>(path) {
+                Ok(document) => {
+                    document
+                        .iter()
+                        .flat_map(|document| &document.scenarios)
+                        .for_each(|result| catalog.note(result));
+                }
+                // There is no other place to report that this fails.
+                Err(error) => drop(writeln!(io::stderr(), "warning: {}", printable(&error.to_string()))),
+            }
         }
         catalog
     }

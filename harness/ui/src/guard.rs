@@ -3,9 +3,10 @@
 //! The page starts programs. So other web sites must not reach it through the user's browser: neither with a form, nor
 //! with a name of theirs that resolves to loopback.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
@@ -20,15 +21,44 @@ const POLICY: &str = "default-src 'self'; style-src 'self' 'unsafe-inline'; img-
 pub(crate) struct Guard {
     /// The first segment of every path. A cookie would also be sent to the other servers of the host.
     token: Option<String>,
+    origin: Option<Origin>,
+}
+
+/// Scheme, host and port of a proxy, as a browser writes them in the header `Origin`.
+#[derive(Debug, Clone)]
+pub(crate) struct Origin(String);
+
+impl FromStr for Origin {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let text = text.trim_end_matches('/').to_ascii_lowercase();
+        let (authority, default_port) = match text.split_once("://") {
+            Some(("http", authority)) => (authority, ":80"),
+            Some(("https", authority)) => (authority, ":443"),
+            _ => return Err("it begins with http:// or https://"),
+        };
+
+        if authority.contains('@') || authority.parse::<Authority>().is_err() {
+            return Err("write only scheme, host and port, as in https://dash.example.org:8443");
+        }
+        Ok(Self(text.strip_suffix(default_port).unwrap_or(&text).to_owned()))
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 impl Guard {
-    pub(crate) fn new(addr: SocketAddr, operates: bool) -> io::Result<Self> {
+    pub(crate) fn new(addr: SocketAddr, operates: bool, origin: Option<Origin>) -> io::Result<Self> {
         let random = ring::rand::generate(&ring::rand::SystemRandom::new())
             .map_err(|_| io::Error::other("no random numbers"))?;
-        let token = (operates || !addr.ip().is_loopback())
+        let token = (operates || origin.is_some() || !addr.ip().is_loopback())
             .then(|| format!("{:032x}", u128::from_le_bytes(random.expose())));
-        Ok(Self { token })
+        Ok(Self { token, origin })
     }
 
     /// The path below which everything is served.
@@ -43,17 +73,27 @@ impl Guard {
         let host = header(HOST.as_str()).unwrap_or_default();
         let is_embedded = matches!(header("sec-fetch-site"), Some("cross-site" | "same-site"))
             && header("sec-fetch-dest") != Some("document");
-        if is_embedded
-            || header(ORIGIN.as_str())
-                .is_some_and(|origin| origin.split_once("://").is_none_or(|(_, from)| from != host))
-        {
+        if is_embedded {
             return refuse("Requests from other sites are refused.");
         }
+
+        // A proxy changes `Host`. Then the browser's own word counts, which it gives over HTTPS, or `--origin`.
+        let is_own = |origin: &str| {
+            origin.split_once("://").is_some_and(|(_, from)| from == host)
+                || header("sec-fetch-site") == Some("same-origin")
+                || self.origin.as_ref().is_some_and(|own| own.0 == origin)
+        };
+        if !header(ORIGIN.as_str()).is_none_or(is_own) {
+            return refuse(
+                "Requests from other sites are refused. Behind a proxy, give `regatta ui` its --origin.",
+            );
+        }
+
         let Some(token) = &self.token else {
             return if is_loopback(host) {
                 None
             } else {
-                refuse("Use the address that `regatta ui` has printed.")
+                refuse("Use the address that `regatta ui` has printed. Behind a proxy, give it its --origin.")
             };
         };
         // Comparing hashes takes a time that says nothing about the token.

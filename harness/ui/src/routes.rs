@@ -141,7 +141,8 @@ async fn show(
             }
         }
     });
-    Sse::new(updates).keep_alive(KeepAlive::default()).into_response()
+    // Without this header, nginx holds updates back until its buffer is full.
+    ([("x-accel-buffering", "no")], Sse::new(updates).keep_alive(KeepAlive::default())).into_response()
 }
 
 #[derive(Deserialize)]

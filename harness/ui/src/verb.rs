@@ -9,15 +9,15 @@ use std::sync::Arc;
 use axum::serve::ListenerExt;
 use clap::Args;
 use regatta_console::Destination;
+use regatta_console::verb::StopSignals;
 use regatta_perf::suite::Choice;
 use regatta_scenario::exit;
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::app::App;
 use super::catalog::Catalog;
 use super::cluster::Attached;
-use super::guard::Guard;
+use super::guard::{Guard, Origin};
 use super::routes::router;
 use super::suite::Launcher;
 
@@ -32,6 +32,10 @@ pub struct UiArgs {
     /// Serve here. Beyond loopback, the printed address has a token [default: 127.0.0.1:7342, or a free port].
     #[arg(long, value_name = "IP:PORT")]
     listen: Option<SocketAddr>,
+    /// The address at which browsers reach the page through a proxy, such as `https://dash.example.org`. The printed
+    /// address then has a token.
+    #[arg(long, value_name = "URL")]
+    origin: Option<Origin>,
     /// Watch the cluster of this node.
     #[arg(long, value_name = "ADDR|NAME")]
     attach: Option<String>,
@@ -72,16 +76,18 @@ impl UiArgs {
             app.cluster = Some(Arc::new(Attached::new(console, self.operate)));
         }
         let (app, addr) = (Arc::new(app), listener.local_addr()?);
-        let guard = Guard::new(addr, self.operate)?;
-        let (mut interrupt, mut terminate) =
-            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let guard = Guard::new(addr, self.operate, self.origin.clone())?;
+        let mut signals = StopSignals::listen()?;
         let page = if self.attach.is_some() { "watch" } else { "" };
-        writeln!(io::stdout(), "Open http://{addr}{}{page}", guard.root())?;
+        let origin = self.origin.as_ref().map_or_else(|| format!("http://{addr}"), Origin::to_string);
+        writeln!(io::stdout(), "Open {origin}{}{page}", guard.root())?;
+        if self.origin.is_some() {
+            writeln!(io::stdout(), "The proxy must forward to http://{addr}")?;
+        }
         let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
         tokio::select! {
             served = axum::serve(listener, router(app.clone(), guard)).into_future() => served?,
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
+            () = signals.received() => {}
         }
         app.runs().iter().for_each(|run| run.stop());
         Ok(())

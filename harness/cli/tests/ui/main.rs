@@ -227,6 +227,23 @@ fn a_scenario_starts_whatever_characters_its_file_and_cell_have() {
 }
 
 #[test]
+fn behind_a_proxy_forms_of_its_origin_are_taken_with_the_token() {
+    let home = project();
+    let (mut server, url) = serve(home.path(), "127.0.0.1:0 --origin https://Dash.test:443/");
+    let token = url.strip_prefix("https://dash.test").expect("the proxy's address");
+    let upstream = server.wait_for("forward to http://");
+    let start = |root: &str, headers: &str| {
+        let form = "scenario=scenarios/leader.toml&world=sim&seeds=1";
+        http(&upstream, &format!("POST {root}runs"), &format!("{FORM}{headers}"), form).0
+    };
+
+    assert_eq!(start(token, "Origin: https://dash.test\r\n"), 303);
+    assert_eq!(start(token, "Origin: https://dash.test\r\nHost: dash.test\r\n"), 303);
+    assert_eq!(start(token, "Origin: https://other.test\r\n"), 403);
+    assert_eq!(start("/", "Origin: https://dash.test\r\n"), 403);
+}
+
+#[test]
 fn other_sites_other_files_and_requests_without_the_token_are_refused() {
     let home = project();
     let (_local, url) = serve(home.path(), "127.0.0.1:0");
@@ -244,6 +261,8 @@ fn other_sites_other_files_and_requests_without_the_token_are_refused() {
         "Origin: null\r\n",
         "Sec-Fetch-Site: cross-site\r\n",
         "Host: example.org\r\n",
+        // A name of another site that resolves to loopback.
+        "Host: example.org\r\nOrigin: http://example.org\r\nSec-Fetch-Site: same-origin\r\n",
     ] {
         assert_eq!(start(headers, "scenarios/leader.toml", "1"), 403);
     }

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use maud::{Markup, html};
-use regatta_perf::bench::Benchmark;
-use regatta_perf::gate::GateResult;
-use regatta_perf::results::{MANIFEST, read};
+use regatta_perf::report::Report;
+use regatta_perf::results::MANIFEST;
 
 use super::layout::{Selection, card};
 use crate::catalog;
@@ -29,10 +28,7 @@ pub(crate) fn results(selection: &Selection) -> Markup {
 }
 
 fn column(side: &str, folder: &Path, all: &[PathBuf]) -> Markup {
-    let manifest = folder.join(MANIFEST);
-    let gate = read::<GateResult>(&manifest).map(|gate| gate.as_ref().map(GateResult::report));
-    let report = gate
-        .or_else(|_| read::<Benchmark>(&manifest).map(|benchmark| benchmark.as_ref().map(Benchmark::report)));
+    let report = Report::stored(folder);
     html! {
         div.stack id=(side) {
             form { select name=(side) aria-label={ "Result on the " (side) } {

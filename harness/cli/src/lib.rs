@@ -4,18 +4,26 @@
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
 //! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
 //! command lines of earlier releases working.
+//!
+//! A benchmark or a build script can call the command without starting a program:
+//!
+//! ```no_run
+//! let code = regatta_cli::main(["regatta", "bench", "scenarios/load", "--save", "before"]);
+//! std::process::exit(code.into());
+//! ```
 
 mod acl;
 mod bench;
 mod ca;
 mod compat;
+mod completions;
 mod gate;
 mod hand_over;
 mod output;
 
 use std::ffi::OsString;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
@@ -52,6 +60,7 @@ enum Verb {
     },
     Ca(ca::CaArgs),
     Acl(acl::AclArgs),
+    Completions(completions::CompletionsArgs),
 }
 
 /// Runs the command line `arguments`, whose first is the name of the program, and returns the exit code.
@@ -86,6 +95,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Ui { .. } => Err("this build has no `ui`; build it with `--features ui`".to_owned().into()),
             Verb::Ca(ca) => return ca.run(terminal),
             Verb::Acl(acl) => return acl.run(terminal),
+            Verb::Completions(completions) => return completions.run(&Cli::command(), terminal),
         };
         result.unwrap_or_else(|error| output::fail(&error, terminal))
     })

@@ -10,6 +10,8 @@ mod docs;
 mod exports;
 mod files;
 mod folder;
+mod manual;
+mod node;
 mod process;
 mod project;
 mod prompt;

@@ -1,0 +1,126 @@
+//! The README and the page of commands say what the command does, and the README's test command runs every test.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use regatta_text::{seeds, units};
+
+use crate::folder::Folder;
+
+const README: &str = include_str!("../../../../README.md");
+const COMMANDS: &str = include_str!("../../../../docs/COMMANDS.md");
+
+/// What stands between backticks.
+fn code(text: &str) -> impl Iterator<Item = &str> {
+    text.split('`').skip(1).step_by(2)
+}
+
+/// The cells of each row of the first table below a heading.
+fn table(heading: &str) -> Vec<Vec<&'static str>> {
+    let (_, section) = COMMANDS.split_once(heading).expect("the page has this heading");
+    let lines = section.lines().skip_while(|line| !line.starts_with('|'));
+    let rows = lines.take_while(|line| line.starts_with('|')).skip(2);
+    rows.map(|row| row.split('|').skip(1).map(str::trim).collect()).collect()
+}
+
+/// The first word of each entry of a help text. Descriptions are indented further.
+fn entries(help: &str) -> impl Iterator<Item = &str> {
+    let entries = help.lines().filter(|line| line.starts_with("  ") && !line.starts_with("       "));
+    entries.filter_map(|line| line.split_whitespace().find(|word| !word.ends_with(',')))
+}
+
+fn verbs(folder: &Folder) -> BTreeSet<String> {
+    let help = folder.regatta(["--help"]).text;
+    let section = help.split("\n\n").find(|section| section.starts_with("Commands:")).expect("a list");
+    entries(section).filter(|verb| *verb != "help").map(str::to_owned).collect()
+}
+
+#[test]
+fn the_page_of_commands_lists_every_command_with_its_options() {
+    let folder = Folder::new();
+    let rows = table("## Commands\n");
+    let listed: BTreeSet<String> = rows.iter().flat_map(|row| code(row[0])).map(str::to_owned).collect();
+    assert_eq!(listed, verbs(&folder));
+
+    for row in rows.iter().filter(|row| row[0] != "`ui`" || cfg!(feature = "ui")) {
+        let help = folder.regatta([row[0].trim_matches('`'), "--help"]).text;
+        let is_own =
+            |word: &&str| word.starts_with("--") && !["--help", "--suite", "--profile"].contains(word);
+        let options: BTreeSet<&str> = entries(&help).filter(is_own).collect();
+        assert_eq!(code(row[2]).collect::<BTreeSet<_>>(), options, "the options of {}", row[0]);
+    }
+}
+
+#[test]
+fn the_examples_of_values_are_read() {
+    for row in table("Files and options take the same values:") {
+        for example in code(row[1]) {
+            let read = match row[0] {
+                "duration" => units::duration(example).map(drop),
+                "size" => units::size(example).map(drop),
+                "bit rate" => units::BIT_RATE.read(example).map(drop),
+                "share" => units::share(example).map(drop),
+                "seeds" => seeds::range(example).map(drop),
+                other => panic!("no reader for `{other}`"),
+            };
+            assert_eq!(read, Ok(()), "{example}");
+        }
+    }
+}
+
+#[test]
+fn the_commands_of_the_readme_run() {
+    let folder = Folder::new();
+    folder
+        .write("scenarios/smoke/two-nodes.toml", include_str!("../../../../scenarios/smoke/two-nodes.toml"));
+    folder.write("examples/leader.toml", include_str!("../../../../examples/leader.toml"));
+
+    let lines = README.lines().filter_map(|line| line.strip_prefix("$ regatta ")?.split('#').next());
+    let codes: Vec<_> = lines.map(|line| folder.regatta(line.split_whitespace()).code).collect();
+
+    // A pass; a failure and its replay; the failure reduced.
+    assert_eq!(codes, [0, 1, 1, 0].map(Some));
+}
+
+#[test]
+fn bash_completes_what_the_help_shows_and_nothing_hidden() {
+    let folder = Folder::new();
+    let script = folder.write("regatta.bash", folder.regatta(["completions", "bash"]).text);
+    let complete = |words: &[&str]| -> BTreeSet<String> {
+        let call = r#". "$0"; COMP_WORDS=(regatta "$@"); COMP_CWORD=$#
+            _regatta regatta "${COMP_WORDS[-1]}" "${COMP_WORDS[-2]}"; echo "${COMPREPLY[@]}""#;
+        let output = Command::new("bash").args(["-c", call]).arg(&script).args(words).output().expect("bash");
+        String::from_utf8_lossy(&output.stdout).split_whitespace().map(str::to_owned).collect()
+    };
+
+    let mut offered = complete(&[""]);
+    offered.retain(|word| !word.starts_with('-') && word != "help");
+    assert_eq!(offered, verbs(&folder));
+    assert_eq!(Vec::from_iter(complete(&["run", "--see"])), ["--seed", "--seeds"]);
+    assert_eq!(Vec::from_iter(complete(&["ca", "rev"])), ["revoke"]);
+}
+
+#[test]
+fn every_shell_gets_a_script() {
+    for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
+        let ended = Folder::new().regatta(["completions", shell]);
+        assert!(ended.code == Some(0) && ended.text.contains("time-factor"), "{shell}: {ended:?}");
+    }
+}
+
+#[test]
+fn no_crate_switches_off_the_tests_of_its_library() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let manifest = |folder: &str| -> toml::Table {
+        let text = fs::read_to_string(root.join(folder).join("Cargo.toml")).expect("a manifest");
+        text.parse().expect("TOML")
+    };
+
+    for member in manifest(".")["workspace"]["members"].as_array().expect("a list") {
+        let manifest = manifest(member.as_str().expect("a folder"));
+        assert_eq!(manifest.get("lib").and_then(|library| library.get("test")), None, "{member}");
+    }
+    assert!(include_str!("../../../../scripts/test").contains("cargo nextest run --workspace"));
+}

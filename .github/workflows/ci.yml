@@ -36,14 +36,17 @@ jobs:
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 25
+    timeout-minutes: 35
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - uses: taiki-e/install-action@nextest
       - run: cargo nextest run --workspace --locked --profile ci
       - run: cargo test --workspace --locked --doc
+      - run: scripts/compat --quick 9403cfb && scripts/compat --quick d55e2d3
       - run: cargo nextest run --locked --profile ci -p regatta-harness --features planted --test planted
       - if: failure()
         uses: actions/upload-artifact@v4

@@ -1,4 +1,4 @@
-# Each night: the gate tests itself, benchmarks run, and so do long scenarios.
+# Each night: the gate tests itself, benchmarks and long scenarios run, and the releases are checked in full.
 name: nightly
 
 on:
@@ -46,6 +46,34 @@ jobs:
             commit -m "results: measured at $(git rev-parse --short HEAD)"
           git push
 
+  compatibility:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: scripts/compat 9403cfb
+      - run: scripts/compat d55e2d3
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: compatibility
+          path: target/compat/**/*.log
+          if-no-files-found: ignore
+
+  peers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - name: the tests that need the remote actors of other systems
+        run: cargo test --locked --no-default-features --features remote-actors
+        working-directory: benches/peers
+
   long-scenarios:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
@@ -62,7 +90,7 @@ jobs:
           target/release/regatta run scenarios --long --world inproc || failed=1
           exit ${failed:-0}
       - name: how soon a crash is seen, over fifty runs
-        run: target/release/regatta run scenarios/crash/one-of-five.toml --world process --repeat 50
+        run: target/release/regatta run scenarios/crash/one-of-five.toml --world process --repeat 50 --verbose
       - name: long ones with many seeds
         run: |
           target/release/regatta run scenarios/detect/rolling-partitions.toml --world sim --long --seeds 0..200

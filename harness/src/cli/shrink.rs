@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use clap::Args;
 use regatta_scenario::{Scenario, Vocabulary};
-use regatta_text::shell::quoted;
 use regatta_text::{exit, files, name_text, plural};
 
 use super::terminal::{Failure, Terminal};
+use crate::report::commands::argument;
 use crate::report::kept::{self, KeptError};
 use crate::report::manifest::MANIFEST;
 use crate::report::output::Output;
@@ -60,7 +60,7 @@ impl Shrink {
         }
         Failure::unless_writable(&out)?;
         let mut options = RunOptions { seed, ..terminal.options() };
-        let mut again = format!("{} run {} --world sim", terminal.command, quoted(&out));
+        let mut again = format!("{} run {} --world sim", terminal.command, argument(&out));
         if let Some(bug) = &planted {
             options.plant(bug).map_err(Failure::usage)?;
             again.push_str(&format!(" --plant {bug}"));

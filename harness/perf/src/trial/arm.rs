@@ -159,7 +159,7 @@ impl Trial {
         let messages = self.messages.take().and_then(|reader| reader.join().ok()).unwrap_or_default();
         let error = messages.lines().map(str::trim).find(|line| line.starts_with("error:"));
         let mut detail = error.or_else(|| messages.trim().lines().next_back()).map_or(why, str::to_owned);
-        if messages.contains(IN_TURNS) {
+        if messages.contains(&format!("unexpected argument '{IN_TURNS}'")) {
             detail.push_str("; this build is too old to take turns");
         }
         Err(TrialError::NoResults { code, detail })
@@ -215,7 +215,8 @@ mod tests {
     #[test]
     fn a_build_that_does_not_know_the_scenario_is_not_taken_for_a_failure() {
         let mut command = Command::new("sh");
-        command.args(["-c", "echo 'error: unknown key `work`' >&2; exit 65"]);
+        command
+            .args(["-c", "echo 'error: unknown key `work`' >&2; echo 'help: see --in-turns' >&2; exit 65"]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut trial = Trial::start(&mut command, &Stop::default()).expect("a shell");
         assert!(!trial.wait(TRIAL_TIMEOUT).expect("it ends"));

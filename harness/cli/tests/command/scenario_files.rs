@@ -120,10 +120,11 @@ fn billions_of_processes_are_refused_in_300_megabytes() {
 
 #[test]
 fn a_supervisor_takes_one_node_or_a_group_for_its_child() {
-    for (on, node) in [("'n2'", 1), ("['n']", 0)] {
+    // The child runs on another node than its supervisor.
+    for on in ["'n2'", "['n']"] {
         assert_passes(&format!(
             "[[step]]\nspawn = {{ from = 'n1', on = 'n1', factory = 'supervisor', args = {{ on = {on} }} }}\n\
-             [[step]]\nawait = \"nodes[{node}].processes.exists(p, p.label == 'supervisor/child')\"\n"
+             [[step]]\nawait = \"nodes[1].processes.exists(p, p.label == 'supervisor/child')\"\n"
         ));
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_scenario::condition::Value as ConditionValue;
-use regatta_scenario::condition::{self, Condition, Observation};
+use regatta_scenario::condition::{self, Condition, ConditionError, Observation};
 use regatta_scenario::document::{Detection, Finding, ProcessWait};
 use regatta_scenario::judge::{Verdict, Window};
 use regatta_scenario::model::{Action, Expectation, Point, Rule, View};
@@ -47,6 +47,14 @@ pub(super) struct Monitor {
     collect_for: Duration,
     state: Mutex<State>,
     latest: watch::Sender<Arc<Observation>>,
+}
+
+/// Why a wait for a condition has failed.
+pub(super) enum Unmet {
+    /// Its time is over. With the values of the condition's parts.
+    Late(String),
+    /// The condition takes too many steps, and would do so in each observation.
+    TooCostly(ConditionError),
 }
 
 struct State {
@@ -258,33 +266,39 @@ impl Monitor {
     /// Waits until a condition has held for `hold` without a break.
     ///
     /// # Errors
-    /// The values of its parts, if it has not within `within`.
+    /// It has not within `within`, or cannot be evaluated.
     pub(super) async fn wait_for(
         &self,
         condition: &Condition,
         hold: Option<Duration>,
         within: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unmet> {
         let mut latest = self.latest.subscribe();
         self.observe();
         let holds = async {
             let mut since = None;
             loop {
                 let observation = latest.borrow_and_update().clone();
-                if condition.evaluate(&observation).unwrap_or(false) {
+                let holds = match condition.evaluate(&observation) {
+                    Err(error) if error.is_too_costly() => return Err(Unmet::TooCostly(error)),
+                    value => value.unwrap_or(false),
+                };
+                if holds {
                     let now = self.session.points.now();
                     if now - *since.get_or_insert(now) >= hold.unwrap_or_default() {
-                        return;
+                        return Ok(());
                     }
                 } else {
                     since = None;
                 }
                 if latest.changed().await.is_err() {
-                    return;
+                    return Ok(());
                 }
             }
         };
-        timeout(within, holds).await.map_err(|_| condition.explain(&self.latest.borrow()).to_string())
+        timeout(within, holds)
+            .await
+            .map_err(|_| Unmet::Late(condition.explain(&self.latest.borrow()).to_string()))?
     }
 
     /// When an expectation started to count.

@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::attach;
 use super::error::StepError;
 use super::faults::FaultOrigin;
+use super::monitor::Unmet;
 use super::runner::ScenarioRunner;
 use super::session::Session;
 use crate::world::{Cause, NodeCommand, NodeError, NodeHandle};
@@ -38,7 +39,11 @@ impl ScenarioRunner {
             Action::Load(loads) => self.run_loads(loads).await?,
             Action::Await { condition, hold } => {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;
-                holds.map_err(|values| {
+                holds.map_err(|unmet| {
+                    let values = match unmet {
+                        Unmet::Late(values) => values,
+                        Unmet::TooCostly(error) => return error.into(),
+                    };
                     let hold = hold.map(|hold| format!(" for {} without a break", seconds(hold)));
                     let (hold, within) = (hold.unwrap_or_default(), seconds(step.within));
                     let message =

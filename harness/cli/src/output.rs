@@ -6,8 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_perf::Error;
+use regatta_perf::bench::Benchmark;
+use regatta_perf::gate::GateResult;
 use regatta_perf::report::{PAGE, Report};
-use regatta_perf::results::{check_writable, write_text};
+use regatta_perf::results::{check_not_later, check_writable, write_text};
+use regatta_perf::self_test::SelfTest;
 use regatta_text::name_text;
 
 /// Files that a report is written to.
@@ -32,6 +35,12 @@ impl Outputs {
     /// Checks that the requested files can be written.
     pub(super) fn check(&self) -> Result<(), Error> {
         let json = self.json.iter().filter(|path| *path != Path::new("-"));
+        for path in json.clone() {
+            check_not_later::<Benchmark>(path)?;
+            check_not_later::<GateResult>(path)?;
+            check_not_later::<SelfTest>(path)?;
+        }
+
         json.chain(&self.markdown)
             .chain(&self.html)
             .chain(&self.junit)

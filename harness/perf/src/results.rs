@@ -74,6 +74,14 @@ pub(crate) const fn format_of<T: Document>() -> Format {
     Format::new(T::SCHEMA, T::UPGRADE)
 }
 
+/// Checks that a file for output is no document of a later version of `T`.
+///
+/// # Errors
+/// [`Error::Document`] if it is one.
+pub fn check_not_later<T: Document>(path: &Path) -> Result<(), Error> {
+    format_of::<T>().check_not_later(path).map_err(Error::Document)
+}
+
 /// Reads a document of this version or an earlier one; `None` if there is no such file.
 ///
 /// # Errors

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
+use regatta_scenario::document::FORMAT;
 use regatta_scenario::document::{Deselected, Outcome, RunDocument, WrongFile};
 use regatta_scenario::{Scenario, World};
 use regatta_text::seeds::{self, SEED_MAX};
@@ -97,6 +98,7 @@ impl Run {
         let files = regatta_scenario::discover(&self.paths).map_err(Failure::usage)?;
         if let Some(path) = self.json.as_deref().filter(|path| *path != Path::new("-")) {
             Failure::unless_writable(path)?;
+            FORMAT.check_not_later(path).map_err(|error| Failure::new(exit::BAD_FILE, error))?;
         }
         if let Some(root) = &self.report {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;

@@ -93,7 +93,12 @@ impl Shrink {
             let kept = kept::read(&self.what, vocabulary)?;
             // The result is a new scenario file, which has to pass today's checks.
             let Scenario { file, source, .. } = &kept.scenario;
-            regatta_scenario::load_str(file, source, vocabulary).map_err(KeptError::Scenario)?;
+            regatta_scenario::load_str(file, source, vocabulary).map_err(|mistakes| {
+                let seed = kept.manifest.run.seed;
+                let advice =
+                    format!("correct `{}`, and shrink that file with `--seed {seed}`", name_text(file));
+                Failure::new(exit::BAD_FILE, format!("{}\n\n{advice}", KeptError::Scenario(mistakes)))
+            })?;
 
             let seed = self.seed.unwrap_or(kept.manifest.run.seed);
             return Ok((kept.scenario, seed, planted.or(kept.manifest.planted)));

@@ -1,6 +1,7 @@
 //! A run that stands still: how long it may, and the finding that says where it stood and which process was busy.
 
 use std::io;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -32,10 +33,14 @@ const BUSY_SHOWN_MAX: usize = 5;
 impl ScenarioRunner {
     /// How long the run may stand still. A person at a prompt may take any time.
     pub(super) fn patience(&self) -> Duration {
-        let Session { scenario, options, .. } = &*self.session;
+        let Session { scenario, options, world, .. } = &*self.session;
+        // In real time, the scenario's timeout has the factor already.
+        let factor = options.time_factor.filter(|_| *world == World::Sim).map_or(1, NonZeroU32::get);
+        let of_scenario = scenario.timeout.max(STANDSTILL_MIN).saturating_mul(factor);
+
         match options.breakpoint {
             Some(_) => Duration::MAX,
-            None => options.standstill_max.unwrap_or(scenario.timeout.max(STANDSTILL_MIN)),
+            None => options.standstill_max.unwrap_or(of_scenario),
         }
     }
 

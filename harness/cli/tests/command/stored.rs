@@ -478,3 +478,20 @@ fn the_flags_of_d55e2d3_work_and_those_of_the_history_say_what_to_use() {
     ends(&project, "bench a.toml --rounds 1 --record", 0, instead);
     ends(&project, "gate a.toml --tiers exact,history", 2, instead);
 }
+
+#[test]
+fn json_output_does_not_replace_a_document_of_a_later_version() {
+    let folder = Folder::new();
+    folder.write(
+        "s.toml",
+        "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n' }]\nstep = [{ barrier = true }]",
+    );
+    for (verb, format) in [("run", "run"), ("bench", "bench"), ("gate", "gate")] {
+        let later = format!(r#"{{"schema":"regatta.{format}/9"}}"#);
+        let file = folder.write("out.json", &later);
+
+        let ended = folder.regatta([verb, "s.toml", "--json", "out.json"]);
+        assert!(ended.code == Some(65) && ended.text.contains("not replaced"), "{verb}: {ended:?}");
+        assert_eq!(fs::read_to_string(file).expect("it is there"), later);
+    }
+}

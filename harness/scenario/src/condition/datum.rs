@@ -51,7 +51,7 @@ words! {
         Bytes = "bytes",
         List = "list",
         Map = "map",
-        OfType = "type",
+        Meta = "type",
     }
 }
 
@@ -65,7 +65,7 @@ impl Datum {
             Self::Double(_) => Type::Double,
             Self::Text(_) => Type::Text,
             Self::Bytes(_) => Type::Bytes,
-            Self::Type(_) => Type::OfType,
+            Self::Type(_) => Type::Meta,
             Self::List(_) => Type::List,
             Self::Map(_) => Type::Map,
         }

@@ -137,6 +137,16 @@ impl Shape {
         })
     }
 
+    /// The shape of one entry of a table of literals. The literals of the other entries are not its own.
+    pub(super) fn without_literals(self) -> Self {
+        match self {
+            Self::Text(Texts::Written(_)) => Self::TEXT,
+            Self::List(inner) => Self::List(Self::clone(&inner).without_literals().into()),
+            Self::Either(all) => Self::Either(all.iter().cloned().map(Self::without_literals).collect()),
+            other => other,
+        }
+    }
+
     /// What a macro goes over, and `in` looks among: the elements of a list, or the keys of a map.
     pub(super) fn element(&self) -> Option<Self> {
         Self::any_of(self.alternatives().iter().filter_map(|shape| match shape {

@@ -100,6 +100,23 @@ impl Format {
         self.earlier_version(&document).map(drop).map_err(refused)
     }
 
+    /// Checks that a file that the user has named for output is no document of a later version. Anything else may be replaced.
+    ///
+    /// # Errors
+    /// It is one. The message names the file.
+    pub fn check_not_later(&self, file: &Path) -> io::Result<()> {
+        // Reading a pipe or a terminal would wait.
+        let text = file.is_file().then(|| read_text(file).ok()).flatten();
+        let Some(document) = text.and_then(|text| serde_json::from_str(&text).ok()) else { return Ok(()) };
+
+        match self.earlier_version(&document) {
+            Err(error @ FormatError::Later { .. }) => {
+                Err(named(file, io::ErrorKind::InvalidData, format_args!("not replaced: {error}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Gives a document of an earlier version today's shape, as one within another document. `file` is where it is stored.
     ///
     /// # Errors

@@ -48,7 +48,7 @@ const BEHAVIOURS: &[(&str, ReadArguments)] = &[
         f.text("prefix", "held").optional();
     }),
     ("churn", |f| {
-        numbers(f, &[("per_second", BURST_MAX), ("seconds", ARGUMENT_MAX), ("lives_ms", ARGUMENT_MAX)])
+        numbers(f, &[("per_second", BURST_MAX), ("seconds", ARGUMENT_MAX), ("lives_ms", ARGUMENT_MAX)]);
     }),
     ("unique", |f| {
         f.text("name", "svc/leader").optional();

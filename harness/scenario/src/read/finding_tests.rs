@@ -303,9 +303,9 @@ fn a_total_is_accepted_at_its_limit_and_refused_above() {
             "this makes 4296015872 bytes in flight; the limit is 4294967296",
         ),
         (
-            |n| load(&format!("model = 'closed'\nsenders = {n}")),
-            2_499,
-            "this makes 50020 histograms of response times; the limit is 50000",
+            |n| load(&format!("model = 'closed'\nsenders = {n}\nduration = '1m'")),
+            1_665,
+            "this makes 1000200 histograms of response times; the limit is 1000000",
         ),
         (
             |n| {
@@ -322,7 +322,8 @@ fn a_total_is_accepted_at_its_limit_and_refused_above() {
 
     let nemeses = |count| nemesis("").replace("1s", "1us").repeat(count);
     right(&nemeses(16));
-    assert_flaw(&nemeses(17), "this makes 1020000 random strikes before the `timeout`; the limit is 1000000");
+    let (_, warnings) = read(&nemeses(17)).expect("the run may end sooner");
+    assert_eq!(warnings, ["up to 1020000 random strikes fit before the `timeout`, and a run keeps each"]);
 }
 
 #[test]

@@ -32,7 +32,7 @@ pub(super) const IN_FLIGHT_MAX: u64 = 1 << 20;
 /// The most requests in flight of loads that start together.
 pub(super) const IN_FLIGHT_TOTAL_MAX: u64 = 1 << 24;
 /// The most histograms of loads that start together. One reserves 220 kB, and uses the part in which it counts.
-pub(super) const HISTOGRAMS_MAX: u64 = 50_000;
+pub(super) const HISTOGRAMS_MAX: u64 = 1_000_000;
 /// The most slices of a load.
 pub(super) const SLICES_MAX: u64 = 1_000;
 /// The largest weight in a `mix`.
@@ -51,7 +51,7 @@ pub(super) const NAME_COPIES_MAX: u64 = 20_000_000;
 /// The largest number among the arguments of a behaviour: every JSON reader takes it exactly.
 pub(super) const ARGUMENT_MAX: u64 = 1 << 53;
 
-/// The most random strikes that nemeses are expected to make before the `timeout`. A run keeps a record of each.
+/// The most random strikes that nemeses can make before the `timeout` without a warning. A run keeps a record of each.
 pub(super) const STRIKES_MAX: u64 = 1_000_000;
 /// The largest whole number of a fault.
 pub(super) const FAULT_NUMBER_MAX: u64 = 1 << 30;

@@ -126,7 +126,7 @@ fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
 
     match (&load.model, load.amount) {
         (LoadModel::Flood, Amount::Messages(_)) => {
-            f.ignores("warmup", "a flood of `messages` counts them all")
+            f.ignores("warmup", "a flood of `messages` counts them all");
         }
         (LoadModel::Search { .. }, Amount::Messages(_)) if load.model.is_open() => {
             f.ignores("messages", "the trials of a search over rates end after a time");

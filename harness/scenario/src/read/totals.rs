@@ -205,7 +205,7 @@ fn check_payloads(f: &Fields<'_>, scenario: &Scenario) {
                 check(f.nth("step", index), *payload, from, to);
             }
             Action::Call { from, to, payload, expect: CallResult::Reply } => {
-                check(f.nth("step", index), *payload, from, to)
+                check(f.nth("step", index), *payload, from, to);
             }
             _ => {}
         }
@@ -269,14 +269,17 @@ fn check_strikes(f: &Fields<'_>, scenario: &Scenario) {
     for (index, nemesis) in scenario.nemeses.iter().enumerate() {
         if let Strikes::Random { every, .. } = nemesis.strikes {
             strikes += scenario.timeout.div_duration_f64(every.max(TIMER_TICK));
-            let help = "use a longer `mean`, or a shorter `timeout`";
-            at_most(
-                &f.nth("nemesis", index),
-                strikes,
-                STRIKES_MAX,
-                "random strikes before the `timeout`",
-                help,
-            );
+            // Only a warning: a nemesis usually ends long before the `timeout`.
+            if strikes > STRIKES_MAX as f64 {
+                let message = format!(
+                    "up to {strikes:.0} random strikes fit before the `timeout`, and a run keeps each"
+                );
+                return f.nth("nemesis", index).warn(
+                    "",
+                    message,
+                    "use a longer `mean`, or a shorter `timeout`",
+                );
+            }
         }
     }
 }

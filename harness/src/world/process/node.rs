@@ -69,10 +69,10 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
                 // A node that holds reads no other lines.
                 Ok(ToNode::Continue) => drop(resume.send(())),
                 Ok(ToNode::Busy { number }) => {
-                    shared_probe.lock().iter().for_each(|probe| probe.busy(number))
+                    shared_probe.lock().iter().for_each(|probe| probe.busy(number));
                 }
                 Ok(ToNode::Captured { number }) => {
-                    shared_probe.lock().iter().for_each(|probe| probe.captured(number))
+                    shared_probe.lock().iter().for_each(|probe| probe.captured(number));
                 }
                 Ok(line) => drop(lines.send(line)),
                 Err(error) => tracing::error!(%error, line, "the harness wrote an unknown line"),

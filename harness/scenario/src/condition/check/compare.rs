@@ -28,6 +28,12 @@ impl Check<'_> {
         left: &Part,
         right: &Part,
     ) -> Shape {
+        // `map[key] != null` has no value without the key, so it can fail.
+        let asks_for_entry = |one: &Part, other: &Part| one.is_entry && matches!(other.shape, Shape::Null);
+        if operator == Operator::NotEqual && (asks_for_entry(left, right) || asks_for_entry(right, left)) {
+            return Shape::Bool;
+        }
+
         let verdict =
             if operator == Operator::Equal { ALWAYS_FALSE } else { "this comparison is always true" };
         self.report(span, verdict, &left.shape, &right.shape, |check| check.advice(left, right));

@@ -57,6 +57,8 @@ struct Part {
     span: Range<usize>,
     /// Whether it needs parentheses before a dot.
     is_operation: bool,
+    /// Whether it is an entry of a map or list, which may be missing.
+    is_entry: bool,
 }
 
 struct Check<'a> {
@@ -92,7 +94,16 @@ impl Check<'_> {
 
     fn part(&mut self, expression: &mut Expression) -> Part {
         let is_operation = matches!(expression.kind, Kind::Binary(..) | Kind::Conditional(..));
-        Part { shape: self.shape(expression), span: expression.span.clone(), is_operation }
+        let (shape, is_entry) = match &mut expression.kind {
+            Kind::Field(operand, field) => {
+                let operand = self.part(operand);
+                let shape = self.member(&operand, &mut field.name, &field.span);
+                (shape.without_literals(), matches!(operand.shape, Shape::Map(..) | Shape::MixedMap(_)))
+            }
+            Kind::Index(operand, key) => (self.index(operand, key).without_literals(), true),
+            _ => (self.shape(expression), false),
+        };
+        Part { shape, span: expression.span.clone(), is_operation, is_entry }
     }
 
     fn shape(&mut self, expression: &mut Expression) -> Shape {
@@ -109,12 +120,8 @@ impl Check<'_> {
                 let (keys, values) = joined.unwrap_or((Shape::Any, Shape::Any));
                 Shape::map(keys, values)
             }
-            Kind::Field(operand, field) => {
-                let operand = self.part(operand);
-                self.member(&operand, &mut field.name, &field.span)
-            }
+            Kind::Field(..) | Kind::Index(..) => self.part(expression).shape,
             Kind::Has(operand, field) => self.has(span, operand, field),
-            Kind::Index(operand, key) => self.index(operand, key),
             Kind::Not(operand) => self.boolean(operand, "the operand of `!`"),
             Kind::Negate(operand) => self.negate(operand),
             Kind::All(parts) => self.logical(parts, "an operand of `&&`"),

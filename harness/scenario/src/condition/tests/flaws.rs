@@ -207,6 +207,9 @@ fn what_can_go_either_way_is_accepted() {
         "!has(steps.ask.reply) || has(received.sink)",
         "dyn(n.members) == 3 && dyn(n.name) == 'n9'",
         "[1].all(list, list == 1)",
+        "n.names['svc/echo'] != null && null != received.sink && n.members[2] != null",
+        "[{'node': 'n1', 'name': 'svc'}].all(p, n.name == p.node && p.name in n.names)",
+        "[['n1', 'svc']].all(p, n.name == p[0]) && n.name in {'nodes': ['n1'], 'names': ['svc']}.nodes",
     ] {
         assert_eq!(flaws(&format!("nodes.all(n, downs.all(d, {condition}))")), [""; 0], "{condition}");
     }

@@ -14,6 +14,7 @@
 mod budget;
 pub(crate) mod driven;
 #[doc(hidden)]
+#[expect(rustdoc::private_intra_doc_links, reason = "public only for programs of an earlier release")]
 pub mod driver;
 mod fallback;
 mod handoff;

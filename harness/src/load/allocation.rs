@@ -23,10 +23,12 @@ struct Own {
     slot: Cell<usize>,
     /// How many calls of [`uncounted`] it is in.
     apart: Cell<u32>,
+    /// Its allocations, if its loads [count no others](count_only_this_thread).
+    alone: Cell<Option<u64>>,
 }
 
 thread_local! {
-    static OWN: Own = const { Own { slot: Cell::new(usize::MAX), apart: Cell::new(0) } };
+    static OWN: Own = const { Own { slot: Cell::new(usize::MAX), apart: Cell::new(0), alone: Cell::new(None) } };
 }
 
 /// The system's allocator, counted. Install it in a binary:
@@ -51,6 +53,17 @@ pub fn allocations() -> Option<u64> {
     Some(COUNTS.iter().map(|slot| slot.0.load(Relaxed)).sum()).filter(|count| *count > 0)
 }
 
+/// Makes loads on this thread count only its own allocations. A simulation is one thread, and what others do at the same
+/// time would make its figures vary.
+pub(crate) fn count_only_this_thread() {
+    OWN.with(|own| own.alone.set(Some(0)));
+}
+
+/// The allocations that a load on this thread counts.
+pub(super) fn allocations_of_load() -> Option<u64> {
+    allocations().map(|all| OWN.with(|own| own.alone.get()).unwrap_or(all))
+}
+
 /// Runs `act` without counting its allocations: what the harness does for itself is no cost of a message.
 pub(crate) fn uncounted<T>(act: impl FnOnce() -> T) -> T {
     struct CountAgain;
@@ -69,6 +82,7 @@ fn count() {
         if own.apart.get() > 0 {
             return None;
         }
+        own.alone.set(own.alone.get().map(|count| count + 1));
         if own.slot.get() == usize::MAX {
             own.slot.set(NEXT.fetch_add(1, Relaxed).min(SLOTS - 1));
         }
@@ -110,5 +124,21 @@ unsafe impl GlobalAlloc for Counting {
         count();
         // SAFETY: as our caller promised.
         unsafe { System.realloc(pointer, layout, size) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_that_counts_alone_leaves_out_other_threads_and_what_is_uncounted() {
+        count_only_this_thread();
+        count();
+        uncounted(count);
+        std::thread::spawn(count).join().expect("it ends");
+        count();
+
+        assert_eq!(allocations_of_load(), Some(2));
     }
 }

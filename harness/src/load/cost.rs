@@ -7,7 +7,7 @@ use std::mem::MaybeUninit;
 
 use regatta_scenario::document::Figures;
 
-use super::allocation::{allocations, uncounted};
+use super::allocation::{allocations_of_load, uncounted};
 use super::source::{SocketCounts, Source};
 
 /// The counters at one moment.
@@ -29,7 +29,7 @@ impl Reading {
             context_switches: (usage.ru_nvcsw + usage.ru_nivcsw) as f64,
             datagrams: (stats.datagrams_sent + stats.datagrams_received) as f64,
             socket: (from.socket)(),
-            allocations: allocations(),
+            allocations: allocations_of_load(),
         }
     }
 

@@ -110,6 +110,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
+            crate::load::allocation::count_only_this_thread();
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);

@@ -13,7 +13,7 @@ use serde_json::Value;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_regatta");
 const PASSES: &str =
     "about = \"x\"\nworlds = [\"sim\"]\n[[node]]\nname = \"n\"\n[[step]]\nid = \"s\"\nbarrier = true\n";
-const NEVER: &str = "[[expect]]\nid = \"never\"\nfinally = \"nodes.exists(n, n.name == 'x')\"\n";
+const NEVER: &str = "[[expect]]\nid = \"never\"\nfinally = \"nodes.exists(n, n.name.size() == 9)\"\n";
 
 /// A folder outside of any project.
 fn folder() -> tempfile::TempDir {

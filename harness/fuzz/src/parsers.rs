@@ -54,7 +54,8 @@ pub fn scenario(input: &[u8]) {
         Err(mistakes) => assert!(!mistakes.render(false).is_empty()),
     }
     if let Err(mistake) = text.parse::<Acl>() {
-        assert!((1..=text.split('\n').count()).contains(&mistake.line));
+        let lines = text.replace("\r\n", "\n").split(['\n', '\r']).count();
+        assert!((1..=lines).contains(&mistake.line));
     }
 }
 

@@ -48,7 +48,7 @@ pub struct Run {
     /// Run up to N scenarios at the same time; a load always runs alone [default: one per core].
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
-    /// In `inproc` and `process`, allow N times as long for everything that has a deadline.
+    /// Allow N times as long for everything that has a deadline in real time.
     #[arg(long, value_name = "N")]
     time_factor: Option<NonZeroU32>,
     /// Accept the current snapshots.

@@ -37,7 +37,7 @@ pub struct RunOptions {
     /// A bug to put into the runtime, in the world `sim`.
     #[cfg(feature = "planted")]
     pub planted: Option<regatta::planted::Bug>,
-    /// How many times longer the time limits are in real time. Default: once.
+    /// How many times longer the time limits are in real time, also that of a simulation that stands still. Default: once.
     pub time_factor: Option<NonZeroU32>,
     /// How much real time the run may spend without progress: in `sim` at one moment of virtual time, and in any world in
     /// its checkers. Default: the scenario's `timeout`, and at least 5 s.

@@ -165,6 +165,7 @@ fn context(
             is_watched: options.live.is_some(),
             parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
             poll_every: poll_every(options),
+            time_factor: options.time_factor.map_or(1, |factor| factor.get()),
         },
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),

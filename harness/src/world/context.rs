@@ -49,6 +49,8 @@ pub(crate) struct RunSettings {
     pub(crate) parts: ViewParts,
     /// How often counters are read in real time. Everything else notifies of its changes.
     pub(crate) poll_every: Duration,
+    /// How many times longer deadlines are in real time.
+    pub(crate) time_factor: u32,
 }
 
 /// The secrets of connections, as lines of the NSS key log format.

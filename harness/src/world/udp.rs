@@ -82,6 +82,11 @@ fn bind(
     if let Some(spin) = node.spin {
         builder = builder.spin(spin);
     }
+    // On a busy machine, peers acknowledge the last messages of a node that leaves late too.
+    let mut limits = regatta::Limits::default();
+    limits.leave_timeout = limits.leave_timeout.saturating_mul(context.settings.time_factor);
+    builder = builder.limits(limits);
+
     if !context.settings.faults {
         return Ok((builder.bind(addr)?, None));
     }

@@ -123,3 +123,26 @@ fn shell(folder: &Folder, line: &str) -> (Option<i32>, String) {
     let output = bash.current_dir(folder.path()).env_remove("REGATTA_RESULTS").output().expect("a shell");
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
+
+#[test]
+fn a_time_factor_gives_a_node_that_leaves_more_time_for_its_last_messages() {
+    let folder = Folder::new();
+    folder.write("leave.toml", LEAVES_SLOWLY);
+
+    let ended = folder.regatta(["run", "leave.toml", "--time-factor", "100"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+}
+
+const LEAVES_SLOWLY: &str = r#"
+about   = "A node that leaves needs several round trips to deliver its last messages."
+worlds  = ["inproc"]
+network = { default = { latency = "100ms" } }
+node    = [{ name = "n", count = 2 }]
+process = [{ on = "n2", behaviour = "sink", global = "sink" }]
+step    = [
+    { await = "'sink' in nodes[0].names" },
+    { send = { from = "n1", to = "sink", count = 20, payload = "2kB" } },
+    { stop = { node = "n1" } },
+    { await = "received.sink.messages == 20", within = "100ms" },
+]
+"#;

@@ -45,8 +45,8 @@ pub use client::{Answer, Attach, Exchange, Transport};
 pub use error::AttachError;
 pub use local::{Listing, LocalNode, state_dir};
 pub use node::{
-    Connection, Counter, Entry, EntryPage, EntryTable, GetStatus, ListEntries, ListPeers, Peer, PeerPage,
-    Status,
+    Concern, Connection, Counter, Entry, EntryPage, EntryTable, GetHealth, GetStatus, Health, ListEntries,
+    ListPeers, Peer, PeerPage, Status,
 };
 pub use operation::{Action, Operate, Operated};
 pub use process::{

@@ -40,6 +40,25 @@ messages! {
         14 draining: bool = (bool),
     }
 
+    /// Asks what a node says of itself besides its [`Status`]. A node of an earlier release replies with defaults.
+    GetHealth: Status -> Health {}
+
+    /// What a node says of itself besides its [`Status`]. Both are read from one reply, so their tags differ.
+    #[non_exhaustive]
+    Health {
+        /// What it finds wrong with itself.
+        15 concerns: Vec<Concern> = (message, repeated),
+    }
+
+    /// A problem that a node has for now.
+    #[non_exhaustive]
+    Concern {
+        /// What it is about, in one word.
+        1 kind: String = (string),
+        /// The cause and the remedy, for people.
+        2 text: String = (string),
+    }
+
     /// A number that only grows.
     Counter {
         /// What it counts, for people.

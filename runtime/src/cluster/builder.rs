@@ -17,20 +17,44 @@ use tokio::runtime::Handle;
 use tracing::{Instrument as _, Span};
 
 use super::access::{Acl, AuditLog, read_acl};
-use super::core::Core;
-use super::discovery::{self, Discovery};
-use super::driven::DrivenNode;
+use super::core::{Addresses, Core, DrivenNode, RemoteNodes};
 use super::error::BindError;
+use super::life::discovery::{self, Discovery};
+use super::life::reload;
 use super::node::ClusterNode;
-use super::reload;
-use super::remote::RemoteNodes;
+use super::state::guard::Guard;
 use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
+use super::work;
 use crate::actor::Runtime;
 use crate::clock::Clock;
 use crate::net::{Driver, Socket, UdpSocket};
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.
 const SPIN: Duration = Duration::from_micros(100);
+
+impl ClusterNode {
+    /// Starts a node on a UDP socket that is bound to `addr`. Port 0 lets the system choose a port.
+    ///
+    /// Must be called inside a tokio runtime with I/O and time enabled, which runs the node's network loop.
+    ///
+    /// # Errors
+    /// [`BindError`]: for example, the name is invalid or is not the identity's, the address cannot be bound,
+    /// or `runtime` already belongs to another node.
+    pub fn bind(
+        name: impl Into<String>,
+        runtime: Runtime,
+        addr: SocketAddr,
+        identity: &Identity,
+    ) -> Result<Self, BindError> {
+        Self::builder(name, runtime, identity).bind(addr)
+    }
+
+    /// Configures a node before it starts: limits, discovery, a socket of your own.
+    #[must_use]
+    pub fn builder(name: impl Into<String>, runtime: Runtime, identity: &Identity) -> ClusterNodeBuilder {
+        ClusterNodeBuilder::new(name.into(), runtime, identity.clone())
+    }
+}
 
 /// Configures a [`ClusterNode`]. Created by [`ClusterNode::builder`].
 #[derive(Debug, Clone)]
@@ -319,7 +343,9 @@ impl ClusterNodeBuilder {
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !may_fragment,
         });
-        let core = Core::new(id, runtime.clone(), engine, addr, advertised, credentials, self.audit);
+        let addresses = Addresses { bound: addr, advertised };
+        let guard = Guard::new(credentials, self.audit);
+        let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }

@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use regatta_proto::connection::outgoing::Outgoing;
-use regatta_proto::host::{CallError, CallOutcome};
 use regatta_proto::id::Name;
 use regatta_proto::limits::{NEVER, TooLarge};
-use regatta_proto::signal::{Delivery, TargetRef};
+use regatta_proto::signal::TargetRef;
 use tokio::time::{Instant, timeout_at};
 
 use super::core::Core;
 use super::node::ClusterNode;
-use super::outbox::Outbox;
+use super::state::outbox::Outbox;
 use crate::actor::{AckError, SendError};
 
 impl ClusterNode {
@@ -158,40 +157,6 @@ impl Core {
         self.push(outbox, |outgoing| outgoing.message(from, TargetRef::Name(name), body))
     }
 
-    /// Sends a message and waits for the acknowledgement until `deadline`, which includes the wait for room
-    /// in the queue.
-    pub(crate) async fn acked(
-        &self,
-        from: u64,
-        outbox: &Arc<Outbox>,
-        to: TargetRef<'_>,
-        body: Bytes,
-        deadline: Instant,
-    ) -> Result<(), AckError> {
-        let room_by = if planted!(AckedPastDeadline) { Instant::now() + NEVER } else { deadline };
-        if timeout_at(room_by, outbox.ready()).await.is_err() {
-            return Err(SendError::Busy.into());
-        }
-        let call = self.number();
-        let outcome = self.begin_call(call).map_err(not_acked)?;
-        self.trace_message(outbox, from, to, &body);
-        let left = deadline.saturating_duration_since(Instant::now());
-        if let Err(error) =
-            self.push(outbox, |outgoing| outgoing.message_with_ack(from, to, body, call, left))
-        {
-            self.call_ended(call, Err(CallError::NotSent));
-            return Err(error.into());
-        }
-        match outcome.await.unwrap_or(Err(CallError::ConnectionLost)).map_err(not_acked)? {
-            CallOutcome::Delivery(Delivery::Delivered) => Ok(()),
-            CallOutcome::Delivery(Delivery::NoProc) => Err(SendError::NoProc.into()),
-            CallOutcome::Delivery(Delivery::MailboxFull) => Err(SendError::MailboxFull.into()),
-            CallOutcome::Delivery(Delivery::Denied) => Err(SendError::Denied.into()),
-            // The peer acknowledged something else: nothing is known about this message.
-            _ => Err(AckError::ConnectionLost),
-        }
-    }
-
     /// The queue to `node`, which is connected if necessary. `None` if it is this node.
     async fn outbox_unless_local(&self, node: &str, name: &str) -> Result<Option<Arc<Outbox>>, SendError> {
         Name::check(name)?;
@@ -208,15 +173,5 @@ impl Core {
     ) -> Result<(), SendError> {
         let from = self.caller();
         self.push(outbox, |outgoing| put(from, outgoing))
-    }
-}
-
-/// Why a message was not acknowledged, by how its call ended.
-fn not_acked(error: CallError) -> AckError {
-    match error {
-        CallError::NotSent => SendError::NoConnection.into(),
-        CallError::TooMany => SendError::Busy.into(),
-        CallError::Timeout => AckError::Timeout,
-        CallError::ConnectionLost | CallError::Refused(_) => AckError::ConnectionLost,
     }
 }

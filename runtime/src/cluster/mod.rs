@@ -1,40 +1,24 @@
 //! A runtime as a member of a cluster: nodes connect over QUIC, and their processes work together across
 //! them.
 //!
-//! Most files are one capability of [`ClusterNode`]: its methods first, what they do to the node below.
+//! Each row uses only rows below it.
 //!
-//! | File | Its one job |
+//! | File or folder | Its one job |
 //! |---|---|
-//! | `node` | [`ClusterNode`]: start, membership, shutdown |
-//! | `messages` | messages to processes of other nodes by name |
-//! | `names`, `conflict` | global names, and what happens when two nodes register the same one |
-//! | `confirmed`, `unique` | global names that a majority confirms, and cluster singletons |
-//! | `spawn`, `remote_child` | processes on other nodes, also as children of a supervisor |
-//! | `attach` | asks other nodes about themselves, and answers such queries |
-//! | `reload` | replaces the identity or the ACL of a running node |
 //! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
-//! | `discovery`, `events` | finds the first nodes to connect to; reports which come and go |
+//! | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
 //! | `metrics` | counters and gauges for exporters |
-//! | `error` | why these operations fail |
-//! | `builder` | configures and starts a node |
+//! | `attach` | asks other nodes about themselves, and answers such queries |
+//! | `life` | discovery, readiness, leaving; new identities and ACLs |
+//! | `spawn` | processes on other nodes, also as children of a supervisor |
+//! | `names` | global names, conflicts, confirmed names, cluster singletons |
+//! | `messages` | messages to processes of other nodes by name |
+//! | `node` | [`ClusterNode`]: connections, members, shutdown |
+//! | `core` | the engine behind its lock, between the runtime and the network loop |
+//! | `state`, `events`, `error` | what `core` holds; which nodes come and go; why operations fail |
+//! | `access` | what peers may do, and the audit log |
 //! | `trust` | who a node is, and which peers it accepts |
-//! | `access` | what those peers may do, and the audit log |
-//!
-//! Inside a node:
-//!
-//! | File | Its one job |
-//! |---|---|
-//! | `core` | what the parts share: the engine behind its lock, and the queues in front of it |
-//! | `driven` | the node as its network loop drives it |
-//! | `host` | the node as its engine sees it |
-//! | `remote` | the node as its runtime sees it: the way to processes of other nodes |
-//! | `dialing` | connects to other nodes, on request or when a message is first sent |
-//! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
-//! | `name_table` | global names as the node sees them, with a digest |
-//! | `format` | the versions of the files that nodes and CAs store |
-//! | `expiry` | warns before the node's certificate expires |
-//! | `debounce` | tells when watched files have changed |
-//! | `log_limit` | limits how fast strangers can fill the log |
+//! | `format`, `debounce` | the versions of stored files; when watched files have changed |
 
 // The hidden modules are public because programs of an earlier release name types by them.
 mod access;
@@ -43,40 +27,30 @@ pub mod attach;
 #[doc(hidden)]
 pub mod builder;
 mod client;
-#[doc(hidden)]
-pub mod confirmed;
-#[doc(hidden)]
-pub mod conflict;
 mod core;
 mod debounce;
-mod dialing;
-#[doc(hidden)]
-pub mod discovery;
-mod driven;
 #[doc(hidden)]
 pub mod error;
 #[doc(hidden)]
 pub mod events;
-mod expiry;
 mod format;
-mod host;
-mod log_limit;
+mod life;
 mod messages;
 #[doc(hidden)]
 pub mod metrics;
-mod name_table;
 mod names;
 #[doc(hidden)]
 pub mod node;
-mod outbox;
-mod peers;
-mod reload;
-mod remote;
-mod remote_child;
 #[doc(hidden)]
 pub mod spawn;
+mod state;
 mod trust;
-mod unique;
+mod work;
+
+#[doc(hidden)]
+pub use life::discovery;
+#[doc(hidden)]
+pub use names::{confirmed, conflict};
 
 pub use access::{
     Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal,

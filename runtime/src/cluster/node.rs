@@ -14,11 +14,10 @@ use tokio::sync::watch;
 
 pub use regatta_proto::engine::{ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats};
 
-use super::builder::ClusterNodeBuilder;
-use super::core::{Core, Life};
-use super::error::{BindError, ForgetError};
+use super::core::Core;
+use super::error::ForgetError;
 use super::events::{Evidence, NodeEvents};
-use super::trust::Identity;
+use super::state::life::Stage;
 use crate::actor::{Runtime, SendError};
 
 #[doc(hidden)]
@@ -69,28 +68,6 @@ impl Drop for Handle {
 }
 
 impl ClusterNode {
-    /// Starts a node on a UDP socket that is bound to `addr`. Port 0 lets the system choose a port.
-    ///
-    /// Must be called inside a tokio runtime with I/O and time enabled, which runs the node's network loop.
-    ///
-    /// # Errors
-    /// [`BindError`]: for example, the name is invalid or is not the identity's, the address cannot be bound,
-    /// or `runtime` already belongs to another node.
-    pub fn bind(
-        name: impl Into<String>,
-        runtime: Runtime,
-        addr: SocketAddr,
-        identity: &Identity,
-    ) -> Result<Self, BindError> {
-        Self::builder(name, runtime, identity).bind(addr)
-    }
-
-    /// Configures a node before it starts: limits, discovery, a socket of your own.
-    #[must_use]
-    pub fn builder(name: impl Into<String>, runtime: Runtime, identity: &Identity) -> ClusterNodeBuilder {
-        ClusterNodeBuilder::new(name.into(), runtime, identity.clone())
-    }
-
     pub(crate) fn new(core: Arc<Core>) -> Self {
         Self { handle: Arc::new(Handle { core }) }
     }
@@ -122,10 +99,10 @@ impl ClusterNode {
     /// # Errors
     /// `NotConnected` once the node has shut down.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match *self.core().life.borrow() {
-            Life::Over => Err(io::Error::new(io::ErrorKind::NotConnected, "the node has shut down")),
-            Life::Running | Life::Closing => Ok(self.core().addr),
+        if self.core().is_over() {
+            return Err(io::Error::new(io::ErrorKind::NotConnected, "the node has shut down"));
         }
+        Ok(self.core().addresses.bound)
     }
 
     /// Connects to the node at `addr`. If the two are already connected, or the other node dials at the same
@@ -224,8 +201,8 @@ impl ClusterNode {
     pub fn stats(&self) -> NodeStats {
         let core = self.core();
         let mut stats = core.read_engine(regatta_proto::engine::Engine::stats);
-        stats.takeovers = core.takeovers.load(Ordering::Relaxed);
-        stats.spins = core.spins.load(Ordering::Relaxed);
+        stats.takeovers = core.handovers.takeovers.load(Ordering::Relaxed);
+        stats.spins = core.handovers.spins.load(Ordering::Relaxed);
         stats
     }
 
@@ -261,7 +238,7 @@ impl ClusterNode {
         let mut life = self.core().life.subscribe();
         async move {
             // Fails if the node no longer exists.
-            let _ = life.wait_for(|life| *life == Life::Over).await;
+            let _ = life.wait_for(|life| *life == Stage::Over).await;
         }
     }
 }
@@ -269,7 +246,10 @@ impl ClusterNode {
 impl fmt::Debug for ClusterNode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let core = self.core();
-        f.debug_struct("ClusterNode").field("id", &core.id).field("addr", &core.addr).finish_non_exhaustive()
+        f.debug_struct("ClusterNode")
+            .field("id", &core.id)
+            .field("addr", &core.addresses.bound)
+            .finish_non_exhaustive()
     }
 }
 

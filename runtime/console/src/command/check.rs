@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use regatta::attach::{GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder, Status};
+use regatta::attach::{
+    GetHealth, GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder, Status,
+};
 use regatta_text::plural;
 
 use super::nodes::{change, loss_percent};
@@ -69,6 +71,7 @@ pub(super) async fn run(inquiry: &Inquiry, window: Duration) -> Response {
     check.processes(&busy, &processes(inquiry, "suspended").await);
     check.disagreements().await;
     check.nodes();
+    check.concerns().await;
     // Last, because a node whose workers are blocked does not answer it.
     check.restarts().await;
     check.response()
@@ -223,6 +226,15 @@ impl Check<'_> {
                     };
                     self.findings.push(Finding { problem: "drops", evidence, more });
                 }
+            }
+        }
+    }
+
+    async fn concerns(&mut self) {
+        for (node, health) in self.inquiry.ask_all(&GetHealth {}).await {
+            for concern in health.concerns {
+                let evidence = format!("{} of {node}: {}", concern.kind, concern.text);
+                self.findings.push(Finding { problem: "node", evidence, more: "nodes".to_owned() });
             }
         }
     }

@@ -113,11 +113,12 @@ impl Transport for ClusterNode {
             if node == self.name() {
                 return core.answer_own(&query).await.map_err(AttachError::Refused);
             }
-            let peer = core.reach_within(node, core.call_timeout).await.ok_or(AttachError::NoConnection)?;
-            let call = core.number();
+            let peer =
+                core.reach_within(node, core.awaited.call_timeout).await.ok_or(AttachError::NoConnection)?;
+            let call = core.awaited.number();
             let outcome = core.begin_call(call)?;
             core.with_engine(|now, engine, host| {
-                engine.query(now, peer.connection, call, &query, core.call_timeout, host);
+                engine.query(now, peer.connection, call, &query, core.awaited.call_timeout, host);
             });
             let CallOutcome::Queried(reply) = outcome.await.unwrap_or(Err(CallError::ConnectionLost))? else {
                 return Err(AttachError::BadReply);

@@ -17,4 +17,3 @@ mod trace;
 mod tree;
 
 pub use ask::RemoteProcess;
-pub(super) use serve::{Asker, AttachState};

@@ -7,10 +7,12 @@ use regatta_proto::id::{Name, Pid};
 
 use super::page::{cut, fill, nanos, rows_max};
 use crate::attach::{
-    Connection, Counter, Entry, EntryPage, EntryTable, ListEntries, ListPeers, Peer, PeerPage, Status,
+    Concern, Connection, Counter, Entry, EntryPage, EntryTable, Health, ListEntries, ListPeers, Peer,
+    PeerPage, Status,
 };
 use crate::cluster::core::Core;
-use crate::cluster::name_table::hash;
+use crate::cluster::state::concerns;
+use crate::cluster::state::name_table::hash;
 
 /// Members of a group that its entry lists.
 const MEMBERS_MAX: usize = 8;
@@ -22,7 +24,7 @@ impl Core {
             (self.identity(), self.runtime.stats(), self.read_engine(|engine| engine.stats()));
         let expires_in_s =
             identity.validity().1.saturating_sub_unsigned(self.runtime.clock().unix_us() / 1_000_000);
-        let expires_soon = expires_in_s <= self.expiry.lock().soon();
+        let expires_soon = expires_in_s <= self.guard.expiry.lock().soon();
         let windows = self.attach.windows.lock().len() as u64;
         let drops = [
             ("messages to full mailboxes", runtime.refused_full + runtime.dropped_overflow),
@@ -35,7 +37,7 @@ impl Core {
         Status {
             expires_in_s: expires_in_s.try_into().unwrap_or(0),
             expires_soon,
-            address: self.addr.to_string(),
+            address: self.addresses.bound.to_string(),
             uptime_ns: self.runtime.age(),
             processes: runtime.live,
             names: names.len() as u64,
@@ -44,9 +46,17 @@ impl Core {
             drops: drops.map(|(name, value)| Counter { name: name.to_owned(), value }).into(),
             traces: self.runtime.trace_count() as u64,
             windows,
-            draining: self.is_draining(),
+            draining: self.is_leaving(),
             ..identity.status()
         }
+    }
+
+    pub(super) fn health(&self) -> Health {
+        let concern = |(kind, text): (concerns::Concern, String)| Concern {
+            kind: kind.word().to_owned(),
+            text: cut(&text, 1_024),
+        };
+        Health { concerns: self.concerns.all().into_iter().map(concern).collect() }
     }
 
     pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {

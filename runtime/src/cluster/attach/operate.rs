@@ -11,15 +11,17 @@ use tracing::level_filters::LevelFilter;
 
 use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, row};
-use super::serve::{Asker, Body, ready};
+use super::serve::{Body, ready};
 use crate::actor::cell::ProcessCell;
 use crate::actor::timers::Deadline;
 use crate::actor::{ProcessHandle, foreign};
 use crate::attach::{Action, Operate, Operated, Process};
 use crate::cluster::access::Verb;
-use crate::cluster::conflict::OnConflict;
 use crate::cluster::core::Core;
+use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::state::attach::Asker;
+use crate::cluster::state::life::Stage;
 
 /// How long an answer waits for a process: less than its client waits by default.
 const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -37,10 +39,6 @@ impl ClusterNode {
 }
 
 impl Core {
-    pub(crate) fn is_draining(&self) -> bool {
-        self.attach.is_draining.load(Ordering::Relaxed)
-    }
-
     pub(super) fn operate(&self, asker: Option<&Asker>, request: Operate) -> Result<Body, String> {
         let action = format!("{:?}", request.action()).to_lowercase();
         let detail =
@@ -135,7 +133,7 @@ impl Core {
     }
 
     fn drain(&self, within: Duration) -> Result<(), &'static str> {
-        if self.attach.is_draining.swap(true, Ordering::Relaxed) {
+        if !self.life.advance(Stage::Leaving) {
             return Err("the node is already being drained");
         }
         let (this, runtime) = (self.this.clone(), self.runtime.clone());

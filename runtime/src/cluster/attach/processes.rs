@@ -17,20 +17,13 @@ use crate::attach::{
     Target,
 };
 use crate::cluster::core::Core;
+use crate::cluster::state::attach::Window;
 
 /// Names, links, monitors and groups that are shown of one process.
 pub(super) const RELATIONS_MAX: usize = 16;
 const MAILBOX_ENTRIES_MAX: u32 = 200;
 const WINDOWS_MAX: usize = 4;
 pub(super) const NO_PROCESS: &str = "no such process";
-
-/// How many messages each process had received at the start of a client's window.
-pub(super) struct Window {
-    pub(super) owner: u64,
-    /// The age of the runtime then.
-    begun: u64,
-    handled: FxHashMap<u64, u64>,
-}
 
 /// A key and a serial. The smallest comes first.
 type Place = (Reverse<u64>, u64);

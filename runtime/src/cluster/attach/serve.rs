@@ -3,59 +3,23 @@
 //! One blocking thread works through the queue. So a scan of all processes delays neither them nor the network, and a node
 //! whose workers are blocked can still be inspected.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-use parking_lot::Mutex;
 use prost::Message;
-use regatta_proto::host::PeerConnectionId;
 use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, QueryReply, QueryReplyKind};
-use tracing::level_filters::LevelFilter;
 
 use super::page::cut;
-use super::processes::Window;
 use crate::attach::{
     EntryTable, Inspect, ListEntries, ListProcesses, ProcessOrder, StartTrace, Target, VERSION,
 };
-use crate::cluster::access::{Audited, Principal, Verb};
+use crate::cluster::access::{Audited, Verb};
 use crate::cluster::core::Core;
+use crate::cluster::state::attach::Asker;
 
 /// Queries of one certificate that wait for their answer.
 const PENDING_MAX: usize = 64;
-
-type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
-
-/// A peer that waits for an answer.
-#[derive(Debug)]
-pub(crate) struct Asker {
-    pub(crate) connection: PeerConnectionId,
-    pub(crate) stream: u64,
-    pub(crate) peer: Principal,
-    /// The serial number of its certificate.
-    pub(crate) serial: Arc<str>,
-}
-
-/// What a node keeps for attach, besides the traces of its runtime.
-#[derive(Default)]
-pub(crate) struct AttachState {
-    queue: Mutex<Queue>,
-    pub(super) windows: Mutex<Vec<Window>>,
-    /// Held while supervisors are asked, which takes a worker.
-    pub(super) tree_walk: Arc<tokio::sync::Mutex<()>>,
-    pub(super) log_hook: Mutex<Option<LogHook>>,
-    pub(super) is_draining: AtomicBool,
-}
-
-#[derive(Default)]
-struct Queue {
-    waiting: VecDeque<(Asker, Query)>,
-    /// Includes queries that have left `waiting` and have no answer yet.
-    pending: BTreeMap<Principal, usize>,
-    has_worker: bool,
-}
 
 /// The body of an answer.
 pub(super) enum Body {
@@ -84,12 +48,6 @@ impl Core {
                 }
             }));
         }
-    }
-
-    /// Drops what the node keeps for a connection that has ended.
-    pub(crate) fn detach(&self, connection: PeerConnectionId) {
-        self.runtime.end_traces(connection.generation, None);
-        self.attach.windows.lock().retain(|window| window.owner != connection.generation);
     }
 
     /// Answers a query of the node's own program.
@@ -133,11 +91,6 @@ impl Core {
         }
     }
 
-    /// Starts a task. One type for all of them keeps the compiled code small.
-    pub(super) fn run_boxed(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        self.runtime.run(task);
-    }
-
     fn finish(&self, asker: &Asker, body: Result<Vec<u8>, String>, cost_ns: u64) {
         self.attach.queue.lock().pending.retain(|peer, pending| {
             *pending -= usize::from(*peer == asker.peer);
@@ -169,7 +122,9 @@ impl Core {
         let (begun, owner) = (self.runtime.age(), asker.map_or(0, |asker| asker.connection.generation));
         let body = match query.kind() {
             QueryKind::Unknown => return Err("this node does not know the request".to_owned()),
-            QueryKind::Status => ready(&self.status()),
+            QueryKind::Status => {
+                Body::Ready([self.status().encode_to_vec(), self.health().encode_to_vec()].concat())
+            }
             QueryKind::Peers => ready(&self.list_peers(&decode(query)?)),
             QueryKind::Entries => {
                 let request: ListEntries = decode(query)?;
@@ -222,7 +177,12 @@ impl Core {
             None => cut(&target.name, 255),
         };
         let line = Audited::Allowed { peer, serial, verb, target, detail };
-        if self.audit.as_ref().is_some_and(|log| !log.record(&self.id.name, &**self.runtime.clock(), &line)) {
+        if self
+            .guard
+            .audit
+            .as_ref()
+            .is_some_and(|log| !log.record(&self.id.name, &**self.runtime.clock(), &line))
+        {
             return Err(
                 "the audit log takes no more lines just now; nothing was done, try again later".to_owned()
             );

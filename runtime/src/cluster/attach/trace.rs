@@ -1,17 +1,11 @@
-//! Starts and reads traces, and shows them what is sent to other nodes.
+//! Starts and reads traces.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_proto::id::Pid;
-use regatta_proto::signal::TargetRef;
-
 use super::processes::RELATIONS_MAX;
-use crate::actor::message_kind::{MessageKind, Summary};
 use crate::actor::trace::{Record, TRACES_MAX, TraceSpec};
 use crate::attach::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
 use crate::cluster::core::Core;
-use crate::cluster::outbox::Outbox;
 
 /// Events of a page. With payloads, each has at most 150 bytes.
 const EVENTS_MAX: usize = 400;
@@ -49,45 +43,6 @@ impl Core {
             self.runtime.end_traces(owner, Some(request.id));
         }
         Ok(page)
-    }
-
-    /// To be called before a message is queued in order.
-    #[inline]
-    pub(crate) fn trace_message(&self, outbox: &Arc<Outbox>, from: u64, to: TargetRef<'_>, body: &[u8]) {
-        if self.runtime.is_tracing() {
-            self.trace_signal(outbox, from, to, &Summary::new(MessageKind::Message, None, body), true);
-        }
-    }
-
-    /// The same for a message that keeps no order. No mark can precede it, so traces do not follow it.
-    #[inline]
-    pub(crate) fn trace_unordered(&self, outbox: &Arc<Outbox>, from: u64, to: TargetRef<'_>, body: &[u8]) {
-        if self.runtime.is_tracing() {
-            self.trace_signal(outbox, from, to, &Summary::new(MessageKind::Message, None, body), false);
-        }
-    }
-
-    /// Records a signal that is about to be queued, and queues its marks.
-    #[cold]
-    pub(crate) fn trace_signal(
-        &self,
-        outbox: &Arc<Outbox>,
-        from: u64,
-        to: TargetRef<'_>,
-        signal: &Summary<'_>,
-        is_ordered: bool,
-    ) {
-        let (serial, name) = match to {
-            TargetRef::Serial(serial) => (serial, None),
-            TargetRef::Name(name) => (0, Some(name)),
-            TargetRef::Group(_) => (0, None),
-        };
-        let to = Pid::new(outbox.peer.incarnation, serial);
-        let marks = self.runtime.trace_sent(from, to, name, signal);
-        for mark in marks.into_iter().filter(|_| is_ordered && !outbox.peer.is_client()) {
-            // If the connection has ended, the signal fails too.
-            let _ = self.push(outbox, |outgoing| outgoing.signal(from, to, mark));
-        }
     }
 }
 

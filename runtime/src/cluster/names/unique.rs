@@ -12,10 +12,11 @@ use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
 use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
-use super::core::{Core, Life};
-use super::error::UniqueChildError;
-use super::node::ClusterNode;
 use crate::actor::{Context, IntoExitReason, ProcessHandle};
+use crate::cluster::core::Core;
+use crate::cluster::error::UniqueChildError;
+use crate::cluster::node::ClusterNode;
+use crate::cluster::state::life::Stage;
 use crate::server::{Server, ServerOptions};
 use crate::supervisor::{ChildSpec, Restart};
 
@@ -283,7 +284,7 @@ impl Candidate {
         };
         loop {
             let Some(core) = self.core.upgrade() else { return false };
-            if *core.life.borrow() != Life::Running {
+            if core.life.is_closing() {
                 return false;
             }
             if core.names.read().get(self.name.as_str()).is_none() {
@@ -300,7 +301,7 @@ impl Candidate {
     async fn wait_for_end(&self, child: &Child) -> Option<ExitReason> {
         let mut life = self.core.upgrade()?.life.subscribe();
         let mut ended = pin!(child.process.join());
-        let mut over = pin!(life.wait_for(|life| *life != Life::Running));
+        let mut over = pin!(life.wait_for(|life| *life >= Stage::Closing));
         poll_fn(|poller| match ended.as_mut().poll(poller) {
             Poll::Ready(reason) => Poll::Ready(Some(reason)),
             Poll::Pending => over.as_mut().poll(poller).map(|_| None),

@@ -5,11 +5,11 @@ use std::sync::{Arc, Weak};
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
-use super::core::Core;
-use super::error::SpawnError;
-use super::node::ClusterNode;
-use super::spawn::SpawnRemote;
+use super::factory::SpawnRemote;
 use crate::actor::SendError;
+use crate::cluster::core::Core;
+use crate::cluster::error::SpawnError;
+use crate::cluster::node::ClusterNode;
 use crate::server::StartError;
 use crate::supervisor::ChildSpec;
 
@@ -77,7 +77,7 @@ impl Placement {
             return Err(failed("no node is named to start the child on".to_owned()));
         }
         let (clock, mut errors, mut is_away) = (core.runtime.clock(), Vec::new(), false);
-        let until = clock.now() + core.call_timeout;
+        let until = clock.now() + core.awaited.call_timeout;
         for (at, place) in self.places.iter().enumerate() {
             let left = until.saturating_duration_since(clock.now());
             let share = left / u32::try_from(self.places.len() - at).unwrap_or(u32::MAX);

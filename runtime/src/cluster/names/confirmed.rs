@@ -13,9 +13,9 @@ pub use regatta_proto::registry::{FencingToken, Quorum};
 use thiserror::Error;
 use tokio::sync::oneshot;
 
-use super::core::Core;
-use super::node::ClusterNode;
 use crate::actor::{Received, RegisterError};
+use crate::cluster::core::Core;
+use crate::cluster::node::ClusterNode;
 
 /// Options of [`ClusterNode::register_global_confirmed`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -166,9 +166,9 @@ impl Core {
             RegisterError::Taken { .. } => ConfirmNameError::Taken { node: self.id.name.to_string() },
             _ => ConfirmNameError::NoProc,
         })?;
-        let call = self.number();
+        let call = self.awaited.number();
         let (done, outcome) = oneshot::channel();
-        self.confirms.lock().insert(call, done);
+        self.awaited.confirms.lock().insert(call, done);
         let mut attempt = Attempting { core: self, call, name: &name, pid, confirmed: false };
         let request = ConfirmRequest {
             call,
@@ -179,7 +179,7 @@ impl Core {
                 OnLoss::Notify => ConflictPolicy::NotifyLoser,
                 OnLoss::Kill => ConflictPolicy::KillLoser,
             },
-            deadline: deadline.unwrap_or(self.call_timeout),
+            deadline: deadline.unwrap_or(self.awaited.call_timeout),
         };
         self.confirm(request);
         // If the process has ended by now, that may have been handled before there was an attempt to
@@ -233,7 +233,7 @@ impl fmt::Debug for Attempting<'_> {
 
 impl Drop for Attempting<'_> {
     fn drop(&mut self) {
-        self.core.confirms.lock().remove(&self.call);
+        self.core.awaited.confirms.lock().remove(&self.call);
         if !self.confirmed {
             let (name, serial) = (self.name.as_str(), self.pid.serial());
             self.core.with_engine(|now, engine, host| engine.unregister(now, name, serial, host));

@@ -13,7 +13,7 @@ use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 use tokio::time::{Instant, timeout_at};
 
-use super::core::Core;
+use super::shared::Core;
 use crate::actor::message_kind::Summary;
 use crate::actor::{AckFuture, DeliveryMode, Remote, SendError};
 

@@ -20,9 +20,10 @@ use regatta_proto::host::ConnectError;
 use regatta_text::Source;
 use tokio::sync::watch;
 
-use super::core::{Core, Life};
 use crate::actor::foreign;
 use crate::clock::Timer;
+use crate::cluster::core::Core;
+use crate::cluster::state::life::Stage;
 
 /// First and longest pause between two searches while the node has no connection. Each pause is twice as long
 /// as the last.
@@ -139,7 +140,7 @@ impl Discovery for SeedFile {
 pub(crate) struct Search {
     core: Weak<Core>,
     discovery: Arc<dyn Discovery>,
-    life: watch::Receiver<Life>,
+    life: watch::Receiver<Stage>,
     timer: Box<dyn Timer>,
     /// The node's own addresses, including those found to be by dialling them.
     own: BTreeSet<SocketAddr>,
@@ -155,8 +156,8 @@ impl fmt::Debug for Search {
 
 impl Search {
     pub(crate) fn new(core: &Arc<Core>, discovery: Arc<dyn Discovery>) -> Self {
-        let mut own = BTreeSet::from([core.addr]);
-        own.extend(core.advertised.iter().copied());
+        let mut own = BTreeSet::from([core.addresses.bound]);
+        own.extend(core.addresses.advertised.iter().copied());
         let (life, timer) = (core.life.subscribe(), core.runtime.clock().timer());
         Self { core: Arc::downgrade(core), discovery, life, timer, own, failed: None }
     }
@@ -166,7 +167,7 @@ impl Search {
         loop {
             let found = tokio::select! {
                 biased;
-                _ = self.life.wait_for(|life| *life > Life::Running) => return,
+                _ = self.life.wait_for(|life| *life >= Stage::Closing) => return,
                 found = foreign::catch_async(async { self.discovery.addresses().await }) => found,
             };
             let found = found.unwrap_or_else(|panic| Err(io::Error::other(format!("it panicked: {panic}"))));
@@ -180,7 +181,8 @@ impl Search {
             let next = if is_connected { TOGETHER } else { pause };
             pause = if is_connected { ALONE.0 } else { (2 * pause).min(ALONE.1) };
             // Keeps nodes that were started together from searching at the same moments.
-            let jitter = fastrand::Rng::with_seed(core.id.incarnation.raw() ^ core.number()).u32(..256);
+            let jitter =
+                fastrand::Rng::with_seed(core.id.incarnation.raw() ^ core.awaited.number()).u32(..256);
             let until = core.runtime.clock().now() + next - next * jitter / 1_024;
             drop(core);
             if self.sleep(until).await {
@@ -194,7 +196,8 @@ impl Search {
         let connected: BTreeSet<SocketAddr> =
             core.read_engine(|engine| engine.connections().map(|connection| connection.addr).collect());
         let advertised: BTreeSet<SocketAddr> = core.read_engine(|engine| {
-            let connected = engine.members().filter(|member| member.status == super::node::MemberStatus::Up);
+            let connected =
+                engine.members().filter(|member| member.status == crate::cluster::node::MemberStatus::Up);
             connected.flat_map(|member| member.addrs).collect()
         });
         let known = |addr: &SocketAddr| {
@@ -235,7 +238,7 @@ impl Search {
         self.timer.set(until);
         tokio::select! {
             biased;
-            _ = self.life.wait_for(|life| *life > Life::Running) => true,
+            _ = self.life.wait_for(|life| *life >= Stage::Closing) => true,
             () = poll_fn(|cx| self.timer.poll(cx)) => false,
         }
     }

@@ -7,11 +7,9 @@ use std::sync::atomic::Ordering;
 use std::task::Context;
 use std::time::{Duration, Instant};
 
-use regatta_proto::id::Name;
-
-use super::core::{Core, Work};
-use super::outbox::Outbox;
+use super::shared::Core;
 use crate::actor::foreign;
+use crate::cluster::state::work::Work;
 use crate::net::Received;
 use crate::net::driven::Driven;
 
@@ -19,28 +17,20 @@ use crate::net::driven::Driven;
 const WOKEN_POLLS: u32 = 256;
 const WOKEN_TIME: Duration = Duration::from_micros(100);
 
-/// What one turn has taken from the node's queues.
-#[derive(Default)]
-pub(super) struct Batch {
-    outboxes: Vec<Arc<Outbox>>,
-    ended: Vec<u64>,
-    memberships: Vec<(Name, u64, u32)>,
-}
-
 /// The node, for its loop.
-pub(super) struct DrivenNode(pub(super) Arc<Core>);
+pub(crate) struct DrivenNode(pub(crate) Arc<Core>);
 
 impl DrivenNode {
     fn defer(&self, mut work: Vec<Work>) {
         if !work.is_empty() {
-            self.0.deferred.lock().append(&mut work);
+            self.0.queues.deferred.lock().append(&mut work);
         }
     }
 }
 
 impl Driven for DrivenNode {
     fn register(&self, cx: &Context<'_>) {
-        self.0.waker.register(cx.waker());
+        self.0.queues.waker.register(cx.waker());
     }
 
     fn receive(&self, now: Instant, datagrams: &mut VecDeque<Received>, max_signals: usize) -> usize {
@@ -66,7 +56,7 @@ impl Driven for DrivenNode {
 
     fn queued(&self) -> usize {
         // Counts connections, each with at least one frame: near enough.
-        self.0.scheduled.lock().len()
+        self.0.queues.scheduled.lock().len()
     }
 
     fn peers(&self) -> usize {
@@ -76,7 +66,7 @@ impl Driven for DrivenNode {
     fn prepare(&self, now: Instant) {
         let core = &*self.0;
         // Before the queues are taken: a sender that comes too late for them wakes the loop.
-        core.awake.store(false, Ordering::SeqCst);
+        core.queues.awake.store(false, Ordering::SeqCst);
         let mut engine = core.engine.lock();
         let is_due = engine.poll_timeout().is_some_and(|timeout| timeout <= now);
         let (resolvers, work) = core.drive(now, &mut engine, |_, engine, host| {
@@ -85,16 +75,16 @@ impl Driven for DrivenNode {
             }
             // Only what is queued now: senders that never pause would keep the loop here. They wake it again.
             // Swapping the lists lets both keep their memory.
-            let mut batch = core.batch.lock();
-            std::mem::swap(&mut batch.outboxes, &mut *core.scheduled.lock());
+            let mut batch = core.queues.batch.lock();
+            std::mem::swap(&mut batch.outboxes, &mut *core.queues.scheduled.lock());
             for outbox in batch.outboxes.drain(..) {
                 outbox.take(|outgoing| engine.flush(now, outbox.connection, outgoing, host));
             }
-            std::mem::swap(&mut batch.memberships, &mut *core.memberships.lock());
+            std::mem::swap(&mut batch.memberships, &mut *core.queues.memberships.lock());
             for (group, serial, count) in batch.memberships.drain(..) {
                 engine.set_membership(now, group, serial, count);
             }
-            std::mem::swap(&mut batch.ended, &mut *core.ended.lock());
+            std::mem::swap(&mut batch.ended, &mut *core.queues.ended.lock());
             let mut resolvers = Vec::new();
             for serial in batch.ended.drain(..) {
                 engine.process_ended(now, serial, host);
@@ -126,12 +116,12 @@ impl Driven for DrivenNode {
     }
 
     fn run_deferred(&self) {
-        let work = std::mem::take(&mut *self.0.deferred.lock());
+        let work = std::mem::take(&mut *self.0.queues.deferred.lock());
         self.0.perform(work);
     }
 
     fn run_woken<T>(&self, deliver: impl FnOnce() -> T) -> (T, bool) {
-        self.0.awake.store(true, Ordering::SeqCst);
+        self.0.queues.awake.store(true, Ordering::SeqCst);
         let mut inline = self.0.runtime.inline_scheduler();
         let delivered = deliver();
         let ran = inline.run(WOKEN_POLLS, WOKEN_TIME);
@@ -139,11 +129,11 @@ impl Driven for DrivenNode {
     }
 
     fn stay_awake(&self) {
-        self.0.awake.store(true, Ordering::SeqCst);
+        self.0.queues.awake.store(true, Ordering::SeqCst);
     }
 
     fn is_finished(&self) -> bool {
-        if !self.0.closing.load(Ordering::Acquire) {
+        if !self.0.life.is_closing() {
             return false;
         }
         // `shutdown` says goodbye on every connection under the engine's lock. So once there is no connection
@@ -165,7 +155,7 @@ impl Driven for DrivenNode {
     }
 
     fn fallback_started(&self) {
-        self.0.takeovers.fetch_add(1, Ordering::Relaxed);
+        self.0.handovers.takeovers.fetch_add(1, Ordering::Relaxed);
         tracing::warn!(
             node = %self.0.id.name,
             "processes are blocking every worker; a fallback thread drives the network until one is free"
@@ -173,7 +163,7 @@ impl Driven for DrivenNode {
     }
 
     fn spinner_started(&self) {
-        self.0.spins.fetch_add(1, Ordering::Relaxed);
+        self.0.handovers.spins.fetch_add(1, Ordering::Relaxed);
     }
 
     fn socket_failed(&self, error: &io::Error) {

@@ -23,7 +23,7 @@ use crate::actor::SendError;
 pub(crate) struct Outbox {
     pub(crate) peer: NodeId,
     pub(crate) connection: PeerConnectionId,
-    pub(super) budget: Arc<SendBudget>,
+    pub(crate) budget: Arc<SendBudget>,
     /// `None` once the connection has ended.
     outgoing: Mutex<Option<Outgoing>>,
     /// Whether the loop knows that there is something to take.

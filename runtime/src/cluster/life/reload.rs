@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::access::{Acl, read_acl};
-use super::core::{Core, Life};
-use super::debounce::Debounce;
-use super::expiry::Expiry;
-use super::node::ClusterNode;
-use super::trust::{FolderWatch, Identity, SetIdentityError};
+use crate::cluster::access::{Acl, read_acl};
+use crate::cluster::core::Core;
+use crate::cluster::debounce::Debounce;
+use crate::cluster::node::ClusterNode;
+use crate::cluster::state::expiry::Expiry;
+use crate::cluster::state::life::Stage;
+use crate::cluster::trust::{FolderWatch, Identity, SetIdentityError};
 
 /// Time between two reads of the files. A change takes effect at the second read.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -44,21 +45,21 @@ impl ClusterNode {
 }
 
 impl Core {
-    pub(super) fn set_acl(&self, acl: Acl) {
+    pub(crate) fn set_acl(&self, acl: Acl) {
         self.with_engine(|_, engine, host| engine.set_acl(acl, host));
         tracing::info!(node = %self.id.name, "ACL loaded");
     }
 
-    pub(super) fn identity(&self) -> Identity {
-        self.credentials.lock().identity().clone()
+    pub(crate) fn identity(&self) -> Identity {
+        self.guard.credentials.lock().identity().clone()
     }
 
     fn set_identity(&self, identity: &Identity) -> Result<(), SetIdentityError> {
         // The engine's lock orders concurrent calls.
         self.with_engine(|now, engine, host| {
-            let credentials = self.credentials.lock().replacement(identity)?;
-            *self.credentials.lock() = credentials.clone();
-            *self.expiry.lock() = Expiry::new(identity.validity());
+            let credentials = self.guard.credentials.lock().replacement(identity)?;
+            *self.guard.credentials.lock() = credentials.clone();
+            *self.guard.expiry.lock() = Expiry::new(identity.validity());
             engine.set_credentials(now, Box::new(credentials), host);
             Ok::<_, SetIdentityError>(())
         })?;
@@ -71,7 +72,7 @@ impl Core {
 }
 
 /// Reloads the node's identity whenever its files change.
-pub(super) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl Future<Output = ()> + use<> {
+pub(crate) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl Future<Output = ()> + use<> {
     let dir = folder.dir.clone();
     // An identity that was refused is tried again: this node's clock may be behind.
     let mut pending = None;
@@ -99,7 +100,7 @@ pub(super) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl 
 }
 
 /// Reloads the node's ACL whenever its file changes.
-pub(super) fn watch_acl(
+pub(crate) fn watch_acl(
     core: &Arc<Core>,
     path: PathBuf,
     in_use: Option<Acl>,
@@ -133,7 +134,7 @@ where
             timer.set(clock.now() + POLL_INTERVAL);
             tokio::select! {
                 biased;
-                _ = life.wait_for(|life| *life > Life::Running) => return,
+                _ = life.wait_for(|life| *life >= Stage::Closing) => return,
                 () = poll_fn(|cx| timer.poll(cx)) => {}
             }
             let polled = tokio::task::spawn_blocking(move || (read(), read)).await;

@@ -3,29 +3,24 @@
 //! A request starts, links, monitors and registers its child atomically. The child is held at its first poll
 //! until all of that is done and the reply is queued, so that nothing the child sends overtakes the reply.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::RwLock;
 use regatta_proto::host::{CallError, CallOutcome, PeerConnectionId};
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::spawn::{SpawnRefusal, SpawnRequest};
 use regatta_proto::wire::features::Feature;
-use rustc_hash::FxHashMap;
-use tokio::sync::oneshot;
 
-use super::access::{Child, Principal};
-use super::conflict::OnConflict;
-use super::core::{CallResult, Core};
-use super::error::SpawnError;
-use super::node::ClusterNode;
 use crate::actor::{Runtime, SendError, foreign};
-
-/// A factory: spawns one process from the caller's arguments and returns its pid.
-pub type Spawnable = Arc<dyn Fn(&Runtime, Vec<u8>) -> Pid + Send + Sync>;
+use crate::cluster::access::{Child, Principal};
+use crate::cluster::core::Core;
+use crate::cluster::error::SpawnError;
+use crate::cluster::names::conflict::OnConflict;
+use crate::cluster::node::ClusterNode;
+use crate::cluster::state::awaited::Relation;
+pub use crate::cluster::state::factories::Spawnable;
 
 /// Options of a remote spawn.
 #[derive(Debug, Clone, Default)]
@@ -98,42 +93,6 @@ impl ClusterNode {
     }
 }
 
-/// The factories of a node, and the requests of its processes to others.
-#[derive(Default)]
-pub(crate) struct Factories {
-    registered: RwLock<FxHashMap<Name, Spawnable>>,
-    /// Calls whose child is to be linked or monitored.
-    relations: parking_lot::Mutex<FxHashMap<u64, Relation>>,
-}
-
-/// How a caller will be related to its child.
-struct Relation {
-    caller: u64,
-    link: bool,
-    monitor: Option<Reference>,
-}
-
-impl Factories {
-    pub(super) fn find(&self, name: &str) -> Option<Spawnable> {
-        self.registered.read().get(name).cloned()
-    }
-
-    pub(super) fn names(&self) -> BTreeSet<Name> {
-        self.registered.read().keys().cloned().collect()
-    }
-
-    pub(crate) fn register(&self, name: Name, factory: Spawnable) {
-        let before = self.registered.write().insert(name, factory);
-        drop(before);
-    }
-}
-
-impl Drop for Factories {
-    fn drop(&mut self) {
-        foreign::discard(self.registered.get_mut().drain());
-    }
-}
-
 impl Core {
     /// Starts a process on `node` with `factory`.
     pub(crate) async fn spawn_remote(
@@ -143,7 +102,8 @@ impl Core {
         args: Vec<u8>,
         options: SpawnRemote,
     ) -> Result<RemoteChild, SpawnError> {
-        let (begun, within) = (tokio::time::Instant::now(), options.deadline.unwrap_or(self.call_timeout));
+        let (begun, within) =
+            (tokio::time::Instant::now(), options.deadline.unwrap_or(self.awaited.call_timeout));
         let outbox = self.reach_within(node, within).await.ok_or(SendError::NoConnection)?;
         if options.bound {
             let features = self.features_within(&outbox, within.saturating_sub(begun.elapsed())).await;
@@ -155,7 +115,7 @@ impl Core {
         let caller = self.caller();
         let monitor = (options.monitor && caller != 0).then(|| self.runtime.new_reference());
         let request = SpawnRequest {
-            call: self.number(),
+            call: self.awaited.number(),
             factory: Name::new(factory).map_err(SendError::from)?,
             register: options.register.map(Name::new).transpose().map_err(SendError::from)?,
             link: options.link && caller != 0,
@@ -168,7 +128,7 @@ impl Core {
         // From now on the call ends in `call_ended`, even if the caller stops waiting or is killed.
         let outcome = self.begin_call(call)?;
         if request.link || monitor.is_some() {
-            self.factories.relations.lock().insert(call, Relation { caller, link: request.link, monitor });
+            self.awaited.relations.lock().insert(call, Relation { caller, link: request.link, monitor });
         }
         if let Err(error) = self.push(&outbox, |outgoing| outgoing.spawn(caller, &request)) {
             self.call_ended(call, Err(CallError::NotSent));
@@ -178,44 +138,6 @@ impl Core {
             CallOutcome::Spawned(Ok(pid)) => Ok(RemoteChild { pid, monitor }),
             CallOutcome::Spawned(Err(refusal)) => Err(refusal.into()),
             CallOutcome::Queried(_) | CallOutcome::Delivery(_) => Err(SpawnError::BadReply),
-        }
-    }
-
-    /// Registers a pending call. Returns the receiver of its outcome.
-    ///
-    /// # Errors
-    /// [`CallError::TooMany`] if too many calls are pending, [`CallError::NotSent`] if the node has shut
-    /// down.
-    pub(crate) fn begin_call(&self, call: u64) -> Result<oneshot::Receiver<CallResult>, CallError> {
-        let (done, outcome) = oneshot::channel();
-        {
-            let mut calls = self.calls.lock();
-            if calls.len() >= self.calls_max {
-                return Err(CallError::TooMany);
-            }
-            calls.insert(call, done);
-        }
-        // Checked after the insertion: when the loop ends, it sets this first and then fails the calls that
-        // it finds.
-        if self.is_over() {
-            self.calls.lock().remove(&call);
-            return Err(CallError::NotSent);
-        }
-        Ok(outcome)
-    }
-
-    /// A call has ended. Links and monitors a new child before anything else from it is delivered, because
-    /// its exit may be the next frame. If the caller has ended, the child is notified.
-    pub(crate) fn call_ended(&self, call: u64, result: CallResult) {
-        let relation = self.factories.relations.lock().remove(&call);
-        if let (Some(Relation { caller, link, monitor }), Ok(CallOutcome::Spawned(Ok(child)))) =
-            (relation, &result)
-        {
-            self.runtime.adopt_remote(caller, *child, link, monitor);
-        }
-        if let Some(caller) = self.calls.lock().remove(&call) {
-            // Fails if the caller has stopped waiting.
-            let _ = caller.send(result);
         }
     }
 
@@ -249,29 +171,8 @@ impl Core {
         self.runtime.release(child);
     }
 
-    /// Queues the reply to a peer's spawn. Returns `false` if the connection has ended.
-    pub(super) fn reply_to_spawn(
-        &self,
-        connection: PeerConnectionId,
-        caller: Pid,
-        request: &SpawnRequest,
-        started: Result<Pid, SpawnRefusal>,
-    ) -> bool {
-        let Some(peer) = self.peers.by_connection(connection) else { return false };
-        let (child, result) = (started.as_ref().map_or(0, |child| child.serial()), started.map(drop));
-        self.answer(&peer, |outgoing| Ok(outgoing.spawn_reply(child, caller, request, &result))).is_ok()
-    }
-
-    /// Kills the children that are bound to a connection.
-    pub(super) fn kill_bound(&self, connection: PeerConnectionId) {
-        let bound = self.children.lock().bound_to(connection);
-        for serial in bound {
-            self.runtime.kill(Pid::new(self.id.incarnation, serial));
-        }
-    }
-
     /// Returns the factory's process, and whether that is new. A new one is held at its first poll.
-    pub(super) fn call_factory(
+    pub(crate) fn call_factory(
         &self,
         factory: Spawnable,
         args: Vec<u8>,
@@ -295,7 +196,7 @@ impl Core {
         request: &SpawnRequest,
         entry: Child,
     ) -> Result<Pid, SpawnRefusal> {
-        if self.is_draining() {
+        if self.is_leaving() {
             return Err(SpawnRefusal::Limited);
         }
         let factory = self.factories.find(request.factory.as_str()).ok_or(SpawnRefusal::NoFactory)?;

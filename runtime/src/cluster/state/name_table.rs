@@ -54,7 +54,7 @@ impl NameTable {
 }
 
 /// FNV-1a over name and owner, then mixed further, because sums of plain FNV hashes collide easily.
-pub(super) fn hash(name: &str, owner: Pid) -> u64 {
+pub(crate) fn hash(name: &str, owner: Pid) -> u64 {
     let numbers = [owner.incarnation().raw(), owner.serial()].map(u64::to_le_bytes);
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     for byte in name.bytes().chain(numbers.into_iter().flatten()) {

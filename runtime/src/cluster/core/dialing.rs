@@ -13,9 +13,10 @@ use regatta_proto::id::{Incarnation, NodeId, NodeName};
 use regatta_proto::wire::features::Features;
 use tokio::sync::oneshot;
 
-use super::core::{Core, Life, is_in_engine};
-use super::outbox::Outbox;
+use super::engine::is_in_engine;
+use super::shared::Core;
 use crate::actor::SendError;
+use crate::cluster::state::outbox::Outbox;
 
 impl Core {
     /// Starts a dial at once. The future resolves to its outcome, at the latest when the handshake times out.
@@ -25,14 +26,14 @@ impl Core {
         addr: SocketAddr,
     ) -> impl Future<Output = Result<NodeId, ConnectError>> + Send + use<> {
         let core = self.clone();
-        let token = core.number();
+        let token = core.awaited.number();
         let (done, outcome) = oneshot::channel();
-        core.dials.lock().insert(token, done);
+        core.awaited.dials.lock().insert(token, done);
         let dial = PendingDial { core, token };
-        if *dial.core.life.borrow() == Life::Running {
+        if !dial.core.life.is_closing() {
             dial.core.with_engine(|now, engine, host| engine.connect(now, addr, token, host));
         } else {
-            dial.core.dials.lock().remove(&token);
+            dial.core.awaited.dials.lock().remove(&token);
         }
         async move {
             let _until_the_end = dial;
@@ -71,7 +72,7 @@ impl Core {
     ///
     /// # Errors
     /// [`SendError::Busy`] while the dial is under way, and the errors of
-    /// [`Peers::find`](super::peers::Peers::find).
+    /// [`Peers::find`](crate::cluster::state::peers::Peers::find).
     pub(crate) fn outbox_to(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
         match self.peers.find(incarnation) {
             Err(SendError::NoConnection) if self.dial_member(|id| id.incarnation == incarnation) => {
@@ -146,9 +147,9 @@ impl Core {
 
     /// Dials the member for which `which` returns `true`, unless it is connected. Returns whether a dial is
     /// under way.
-    pub(super) fn dial_member(&self, which: impl Fn(&NodeId) -> bool) -> bool {
+    pub(crate) fn dial_member(&self, which: impl Fn(&NodeId) -> bool) -> bool {
         let may_dial = self.is_sparse.load(Ordering::Relaxed)
-            && !self.closing.load(Ordering::Acquire)
+            && !self.life.is_closing()
             // A delivery may drop a value whose destructor sends, with the engine locked. That send finds no
             // connection.
             && !is_in_engine();
@@ -168,6 +169,6 @@ struct PendingDial {
 
 impl Drop for PendingDial {
     fn drop(&mut self) {
-        self.core.dials.lock().remove(&self.token);
+        self.core.awaited.dials.lock().remove(&self.token);
     }
 }

@@ -8,10 +8,10 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::registry::ClaimError;
 
 use super::conflict::OnConflict;
-use super::core::Core;
-use super::error::RegisterGlobalError;
-use super::node::ClusterNode;
 use crate::actor::RegisterError;
+use crate::cluster::core::Core;
+use crate::cluster::error::RegisterGlobalError;
+use crate::cluster::node::ClusterNode;
 
 impl ClusterNode {
     /// Registers a process of this node under a name that the whole cluster sees. Returns whether it did;

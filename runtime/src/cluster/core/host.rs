@@ -11,12 +11,13 @@ use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 
-use super::access::Audited;
-use super::attach::Asker;
-use super::core::{Core, Work};
-use super::events::NodeEvent;
-use super::outbox::Outbox;
+use super::shared::Core;
 use crate::actor::{SendError, foreign};
+use crate::cluster::access::Audited;
+use crate::cluster::events::NodeEvent;
+use crate::cluster::state::attach::Asker;
+use crate::cluster::state::outbox::Outbox;
+use crate::cluster::state::work::Work;
 
 /// The host of one call into the engine.
 pub(crate) struct NodeHost<'a> {
@@ -42,13 +43,13 @@ impl<'a> NodeHost<'a> {
 
     /// Logs that this node or another one refused a connection, unless that happens too often.
     fn rejected(&self, what: std::fmt::Arguments<'_>, remedy: &str) {
-        if let Some(left_out) = self.core.rejections.lock().admit(self.now) {
+        if let Some(left_out) = self.core.guard.rejections.lock().admit(self.now) {
             tracing::warn!(node = %self.core.id.name, remedy, left_out, "{what}");
         }
     }
 
     fn denied(&self, denial: &Denial) {
-        if let Some(left_out) = self.core.denials.lock().admit(self.now) {
+        if let Some(left_out) = self.core.guard.denials.lock().admit(self.now) {
             let Denial { peer, verb, target, reason, .. } = denial;
             tracing::warn!(node = %self.core.id.name, left_out, "denied `{verb}` on {target:?} to {peer}: {reason}");
         }
@@ -56,13 +57,13 @@ impl<'a> NodeHost<'a> {
     }
 
     fn audit(&self, refusal: &Audited<'_>) {
-        if let Some(log) = &self.core.audit {
+        if let Some(log) = &self.core.guard.audit {
             log.record(&self.core.id.name, &**self.core.runtime.clock(), refusal);
         }
     }
 
     fn changed(&self) {
-        self.core.changes.send_modify(|count| *count += 1);
+        self.core.changed();
     }
 }
 
@@ -123,7 +124,7 @@ impl NodeHost<'_> {
         let core = self.core;
         match event {
             Event::DialEnded { token, result } => {
-                if let Some(dial) = core.dials.lock().remove(&token) {
+                if let Some(dial) = core.awaited.dials.lock().remove(&token) {
                     // Fails if the caller has stopped waiting.
                     let _ = dial.send(result);
                 }
@@ -202,7 +203,7 @@ impl NodeHost<'_> {
                 self.work.push(Work::NameConflict { name, serial, other, claimed_at });
             }
             Event::ConfirmEnded { call, result } => {
-                if let Some(confirm) = core.confirms.lock().remove(&call) {
+                if let Some(confirm) = core.awaited.confirms.lock().remove(&call) {
                     // Fails if the caller has stopped waiting. It then withdraws the name.
                     let _ = confirm.send(result);
                 }

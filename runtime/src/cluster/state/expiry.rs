@@ -1,8 +1,6 @@
-//! Warns before the node's own certificate expires, and when it is not valid.
+//! Tells when the node's own certificate is not valid, or not for long.
 
 use std::time::{Duration, Instant};
-
-use super::core::Core;
 
 /// A certificate expires soon in the last quarter of its validity, but not earlier than this.
 const SOON_MAX_S: i64 = 30 * DAY_S;
@@ -19,7 +17,7 @@ pub(crate) struct Expiry {
 
 /// What is wrong with the certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Problem {
+pub(crate) enum Problem {
     NotYetValid,
     Expired,
     ExpiresIn(Duration),
@@ -31,12 +29,12 @@ impl Expiry {
     }
 
     /// The seconds left from which the node warns.
-    pub(super) fn soon(&self) -> i64 {
+    pub(crate) fn soon(&self) -> i64 {
         (self.until.saturating_sub(self.from) / 4).min(SOON_MAX_S)
     }
 
     /// Checks the certificate if that is due: at first, then up to once a day, and more often towards its end.
-    fn check(&mut self, now: Instant, unix_s: impl FnOnce() -> i64) -> Option<Problem> {
+    pub(crate) fn check(&mut self, now: Instant, unix_s: impl FnOnce() -> i64) -> Option<Problem> {
         if self.next.is_some_and(|next| next > now) {
             return None;
         }
@@ -54,28 +52,6 @@ impl Expiry {
         };
         self.next = now.checked_add(Duration::from_secs(pause.clamp(60, DAY_S).unsigned_abs()));
         problem
-    }
-}
-
-impl Core {
-    /// Logs if the node's certificate is not valid, or not for long.
-    pub(super) fn check_certificate(&self, now: Instant) {
-        let unix_s = || i64::try_from(self.runtime.clock().unix_us() / 1_000_000).unwrap_or(i64::MAX);
-        let problem = self.expiry.lock().check(now, unix_s);
-        let (node, remedy) = (&self.id.name, "issue a new certificate and let the node reload it");
-        match problem {
-            None => {}
-            Some(Problem::ExpiresIn(time)) => {
-                tracing::warn!(%node, ?time, remedy, "this node's certificate expires soon; peers will then disconnect");
-            }
-            Some(Problem::Expired) => {
-                tracing::error!(%node, remedy, "this node's certificate has expired: peers disconnect and refuse it");
-            }
-            Some(Problem::NotYetValid) => {
-                let remedy = "check this node's clock";
-                tracing::error!(%node, remedy, "this node's certificate is not valid yet: peers refuse new connections");
-            }
-        }
     }
 }
 

@@ -1,0 +1,182 @@
+//! [`Core`]: what the parts of a node share.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::{Mutex, RwLock};
+use regatta_proto::connection::outgoing::Outgoing;
+use regatta_proto::engine::Engine;
+use regatta_proto::id::{Name, NodeId, Pid};
+use regatta_proto::limits::TooLarge;
+use tokio::sync::watch;
+
+use crate::actor::{Runtime, SendError, current};
+use crate::cluster::access::Children;
+use crate::cluster::events::Events;
+use crate::cluster::state::attach::AttachState;
+use crate::cluster::state::awaited::Awaited;
+use crate::cluster::state::concerns::Concerns;
+use crate::cluster::state::factories::Factories;
+use crate::cluster::state::guard::Guard;
+use crate::cluster::state::life::{Life, Stage};
+use crate::cluster::state::name_table::NameTable;
+use crate::cluster::state::outbox::Outbox;
+use crate::cluster::state::peers::Peers;
+use crate::cluster::state::queues::Queues;
+use crate::cluster::state::resolvers::Resolvers;
+use crate::cluster::state::work::Work;
+
+/// The shared state of one node.
+pub(crate) struct Core {
+    pub(crate) id: NodeId,
+    pub(crate) this: Weak<Self>,
+    pub(crate) runtime: Runtime,
+    pub(crate) addresses: Addresses,
+    pub(crate) life: Life,
+    pub(crate) guard: Guard,
+
+    pub(super) engine: Mutex<Engine>,
+    pub(super) queues: Queues,
+    /// Does the engine's [`Work`]. The capabilities that it calls lie above this module.
+    pub(super) worker: fn(&Self, Work),
+    pub(crate) handovers: Handovers,
+    pub(crate) awaited: Awaited,
+    pub(crate) peers: Peers,
+    /// Whether there may be members that are dialled only when a message is sent to them.
+    pub(super) is_sparse: AtomicBool,
+
+    /// Global names as this node sees them, readable without the engine's lock.
+    pub(crate) names: RwLock<NameTable>,
+    /// Resolvers of name conflicts, by the local process that holds the name.
+    pub(crate) resolvers: Resolvers,
+    pub(crate) factories: Factories,
+    pub(crate) children: Mutex<Children>,
+    pub(crate) attach: AttachState,
+
+    /// Counts changes to connections, members, global names, the cluster view, readiness and the identity.
+    pub(crate) changes: watch::Sender<u64>,
+    pub(crate) events: Events,
+    pub(crate) concerns: Concerns,
+}
+
+/// Where a node is.
+pub(crate) struct Addresses {
+    /// The address that the socket is bound to.
+    pub(crate) bound: SocketAddr,
+    /// The addresses at which other nodes can dial this one.
+    pub(crate) advertised: Vec<SocketAddr>,
+}
+
+/// How often another thread took over the network loop.
+#[derive(Default)]
+pub(crate) struct Handovers {
+    /// The fallback driver.
+    pub(crate) takeovers: AtomicU64,
+    /// The spinner.
+    pub(crate) spins: AtomicU64,
+}
+
+impl Core {
+    pub(crate) fn new(
+        id: NodeId,
+        runtime: Runtime,
+        engine: Engine,
+        addresses: Addresses,
+        guard: Guard,
+        worker: fn(&Self, Work),
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            concerns: Concerns::new(id.name.clone()),
+            id,
+            this: this.clone(),
+            runtime,
+            addresses,
+            life: Life::default(),
+            guard,
+            awaited: Awaited::new(engine.limits()),
+            is_sparse: AtomicBool::new(engine.is_sparse()),
+            engine: Mutex::new(engine),
+            queues: Queues::default(),
+            worker,
+            handovers: Handovers::default(),
+            peers: Peers::default(),
+            names: RwLock::default(),
+            resolvers: Resolvers::default(),
+            factories: Factories::default(),
+            children: Mutex::default(),
+            attach: AttachState::default(),
+            changes: watch::Sender::new(0),
+            events: Events::default(),
+        })
+    }
+
+    /// The serial of the process that this thread polls, as the sender of what is sent now. 0, the node
+    /// itself, outside of processes and in those of other runtimes.
+    pub(crate) fn caller(&self) -> u64 {
+        current().filter(|pid| pid.incarnation() == self.id.incarnation).map_or(0, Pid::serial)
+    }
+
+    /// Queues frames for a peer, and wakes the loop unless it is awake.
+    pub(crate) fn push(
+        &self,
+        outbox: &Arc<Outbox>,
+        put: impl FnOnce(&mut Outgoing) -> Result<usize, TooLarge>,
+    ) -> Result<(), SendError> {
+        if outbox.push(put)? {
+            self.queues.scheduled.lock().push(outbox.clone());
+            // Read after the push: a loop that is still awake then has yet to take the list.
+            if !self.queues.awake.load(Ordering::SeqCst) {
+                self.queues.waker.wake();
+            }
+        }
+        Ok(())
+    }
+
+    /// [`push`](Self::push) for a frame that the peer has caused. The engine limits how many of those may wait.
+    pub(crate) fn answer(
+        &self,
+        outbox: &Arc<Outbox>,
+        put: impl FnOnce(&mut Outgoing) -> Result<usize, TooLarge>,
+    ) -> Result<(), SendError> {
+        self.push(outbox, |outgoing| put(outgoing).inspect(|bytes| outbox.budget.add_answer(*bytes)))
+    }
+
+    /// Notes the end of a tracked process.
+    pub(crate) fn process_ended(&self, serial: u64) {
+        self.queues.ended.lock().push(serial);
+        self.wake();
+    }
+
+    /// Notes how often a local process is a member of a group from now on.
+    pub(crate) fn membership(&self, group: &Name, serial: u64, count: u32) {
+        self.queues.memberships.lock().push((group.clone(), serial, count));
+        self.wake();
+    }
+
+    /// Wakes the loop.
+    pub(crate) fn wake(&self) {
+        self.queues.waker.wake();
+    }
+
+    /// Tells the tasks that wait for a change.
+    pub(crate) fn changed(&self) {
+        self.changes.send_modify(|count| *count += 1);
+    }
+
+    /// Whether the node hands its work over, or has done so.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.life.stage() >= Stage::Leaving
+    }
+
+    /// Whether the loop has ended: nothing is sent or received any more.
+    pub(crate) fn is_over(&self) -> bool {
+        self.life.stage() == Stage::Over
+    }
+
+    /// Starts a task. One type for all of them keeps the compiled code small.
+    pub(crate) fn run_boxed(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        self.runtime.run(task);
+    }
+}

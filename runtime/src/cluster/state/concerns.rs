@@ -1,0 +1,55 @@
+//! What is wrong with a node for now. The log says it once, and `check` for as long as it lasts.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use regatta_proto::id::NodeName;
+
+/// A kind of problem. A node has at most one of each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Concern {
+    /// A name was confirmed without a known size of the cluster.
+    ConfirmedAlone,
+}
+
+impl Concern {
+    /// One word for the first column of `check`.
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::ConfirmedAlone => "quorum",
+        }
+    }
+}
+
+/// The problems of one node.
+#[derive(Debug)]
+pub(crate) struct Concerns {
+    node: NodeName,
+    raised: Mutex<BTreeMap<Concern, String>>,
+}
+
+impl Concerns {
+    pub(crate) fn new(node: NodeName) -> Self {
+        Self { node, raised: Mutex::default() }
+    }
+
+    /// Notes a problem, and logs it if it is new. `text` names the cause and the remedy.
+    pub(crate) fn raise(&self, concern: Concern, text: String) {
+        let is_new = self.raised.lock().insert(concern, text.clone()).is_none();
+        if is_new {
+            tracing::warn!(node = %self.node, "{text}");
+        }
+    }
+
+    /// Notes that a problem is over.
+    pub(crate) fn clear(&self, concern: Concern) {
+        let before = self.raised.lock().remove(&concern);
+        if let Some(text) = before {
+            tracing::info!(node = %self.node, "no longer so: {text}");
+        }
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<Concern, String> {
+        self.raised.lock().clone()
+    }
+}

@@ -1,0 +1,54 @@
+//! How far a node is on its way from start to end.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::watch;
+
+/// The stages of a node's life, in order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    #[default]
+    Running,
+    /// The node hands its work over. Its connections still carry everything.
+    Leaving,
+    /// The node is saying goodbye to its peers.
+    Closing,
+    /// The socket is closed.
+    Over,
+}
+
+/// A node's [`Stage`], which only advances.
+#[derive(Default)]
+pub(crate) struct Life {
+    stage: watch::Sender<Stage>,
+    /// For the loop, which asks at every turn.
+    is_closing: AtomicBool,
+}
+
+impl Life {
+    pub(crate) fn stage(&self) -> Stage {
+        *self.stage.borrow()
+    }
+
+    /// Whether the node has begun to say goodbye, or has ended.
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Stage> {
+        self.stage.subscribe()
+    }
+
+    /// Returns `false` if the node was at that stage or a later one already.
+    pub(crate) fn advance(&self, to: Stage) -> bool {
+        let has_advanced = self.stage.send_if_modified(|stage| {
+            let is_later = to > *stage;
+            *stage = to.max(*stage);
+            is_later
+        });
+        if to >= Stage::Closing {
+            self.is_closing.store(true, Ordering::Release);
+        }
+        has_advanced
+    }
+}

@@ -1,0 +1,28 @@
+//! The parts of a node's state. They know neither the node nor its engine.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `life` | the stage of the node, from start to end |
+//! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
+//! | `queues`, `work` | what waits for the network loop; what the engine leaves for later |
+//! | `awaited` | dials, calls and confirmations that are under way |
+//! | `name_table`, `resolvers` | global names as the node sees them; the resolvers of conflicts |
+//! | `factories` | the kinds of processes that peers can start |
+//! | `attach` | queries and windows of attached clients |
+//! | `guard`, `expiry`, `log_limit` | the identity and the audit log; when to warn of the certificate; how fast strangers can fill the log |
+//! | `concerns` | what is wrong with the node for now |
+
+pub(super) mod attach;
+pub(super) mod awaited;
+pub(super) mod concerns;
+pub(super) mod expiry;
+pub(super) mod factories;
+pub(super) mod guard;
+pub(super) mod life;
+pub(super) mod log_limit;
+pub(super) mod name_table;
+pub(super) mod outbox;
+pub(super) mod peers;
+pub(super) mod queues;
+pub(super) mod resolvers;
+pub(super) mod work;

@@ -76,6 +76,7 @@
 //! | send, receive, link, monitor; names, groups and timers | [`actor`], [`Context`] |
 //! | write typed servers, and restart them | [`server`], [`supervisor`] |
 //! | form a cluster; global names, remote spawn, certificates, access rights | [`cluster`] |
+//! | start a node from a file and from variables | [`NodeSettings`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
 //! | inspect, trace and operate running nodes | [`attach`] |
 //! | replace the socket or the clock | [`net`], [`clock`] |
@@ -87,6 +88,8 @@
 //!
 //! `generate`, on by default, adds what makes keys and certificates: [`ClusterCa`] and [`Identity::generate`].
 //! Nodes that only load their identity can be built without it.
+//!
+//! `http` adds `ClusterNode::serve_http` and the [setting](NodeSettings) `http`: probes and metrics on an HTTP port.
 
 /// Whether one of these bugs is planted. Always `false` without the feature `planted`.
 #[cfg(feature = "planted")]
@@ -107,6 +110,7 @@ pub mod attach;
 pub mod clock;
 pub mod cluster;
 mod compat;
+mod fatal;
 pub mod net;
 pub mod server;
 pub mod supervisor;
@@ -117,7 +121,7 @@ pub use bytes::Bytes;
 pub use clock::{Clock, SystemClock, Timer};
 #[cfg(feature = "generate")]
 pub use cluster::ClusterCa;
-pub use cluster::{ClusterClient, ClusterNode, Identity, RemoteNode, SpawnRemote};
+pub use cluster::{ClusterClient, ClusterNode, Identity, NodeSettings, RemoteNode, SpawnRemote};
 #[cfg(feature = "hostile")]
 #[doc(hidden)]
 pub use regatta_proto::hostile;

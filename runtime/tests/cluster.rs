@@ -17,13 +17,18 @@ mod cluster {
     mod detect;
     mod discovery;
     mod groups;
+    #[cfg(feature = "http")]
+    mod http;
     mod life;
     mod log;
     mod members;
     mod metrics;
+    #[cfg(feature = "http")]
+    mod monitoring;
     mod names;
     mod restart;
     mod send;
+    mod settings;
     mod spawn;
     mod spin;
     mod starved;

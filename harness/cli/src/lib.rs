@@ -79,11 +79,13 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             writeln!(terminal.err, "warning: {warning}");
         }
         let result = match &cli.verb {
-            Verb::Suite(verb) => match suite::of_project(&cli.choice) {
-                Ok(None) => return verb.run(terminal),
-                Ok(Some(suite)) => Err(hand_over::to(suite, &cli.choice, arguments)),
-                Err(error) => Err(error),
-            },
+            Verb::Suite(verb) => {
+                match suite::of_project_unless(&cli.choice, || suite::Stop::new(terminal.interruption())) {
+                    Ok(None) => return verb.run(terminal),
+                    Ok(Some(suite)) => Err(hand_over::to(suite, &cli.choice, arguments)),
+                    Err(error) => Err(error),
+                }
+            }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
             Verb::Node(node) => return node.run(),

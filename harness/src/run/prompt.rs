@@ -148,18 +148,23 @@ impl Prompt {
         let at_s = points.now().saturating_sub(points.first_step().unwrap_or_default()).as_secs_f64();
         (self.index, self.accounted) = (index, points.now());
         say(&format!("held {place}, {at_s:.3} s after the first; `help` lists the commands"));
+
+        let give_up = || {
+            let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
+            session.find(Finding { line: step.map(|step| step.line), ..found });
+            false
+        };
         while let Some(line) = self.ask().await {
             match self.command(&line).await {
                 Ok(Next::Say(text)) => say(&text),
                 Ok(Next::Go) => break,
-                Ok(Next::Quit) => {
-                    let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
-                    session.find(Finding { line: step.map(|step| step.line), ..found });
-                    return false;
-                }
+                Ok(Next::Quit) => return give_up(),
                 Err(error) if error.starts_with("error: ") => say(&error),
                 Err(error) => say(&format!("error: {error}")),
             }
+        }
+        if session.options.is_stopped() {
+            return give_up();
         }
         self.account(points.now());
         true
@@ -170,7 +175,9 @@ impl Prompt {
         let (reader, node) = (self.reader.clone(), self.console.node.clone());
         let is_by_hand = reader.lock().is_by_hand();
         let names = if is_by_hand { self.console.names("").await } else { Vec::new() };
-        let read = move || reader.lock().read(&node, Box::new(move |_| names.clone()));
+        let session = self.session.clone();
+        let is_stopped = move || session.options.is_stopped();
+        let read = move || reader.lock().read_unless(&node, Box::new(move |_| names.clone()), is_stopped);
         if self.session.world == World::Sim {
             return read();
         }

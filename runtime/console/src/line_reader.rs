@@ -3,9 +3,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::PathBuf;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use regatta::attach::state_dir;
 use regatta_text::Source;
+use rustix::termios::{OptionalActions, tcgetattr, tcsetattr};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
@@ -13,6 +17,11 @@ use rustyline::{CompletionType, Config, Editor};
 
 use super::command::Command;
 use super::table::one_line;
+
+/// How soon [`LineReader::read_unless`] notices that it has to stop.
+const STOPS_WITHIN: Duration = Duration::from_millis(50);
+/// Ends the bracketed paste mode that the editor turns on, and the prompt's line.
+const LEAVE_EDITOR: &str = "\x1b[?2004l\n";
 
 /// Returns names for a prefix. Others may be among them.
 type Names = Box<dyn Fn(&str) -> Vec<String> + Send>;
@@ -48,6 +57,50 @@ impl LineReader {
     #[must_use]
     pub const fn is_by_hand(&self) -> bool {
         self.editor.is_some()
+    }
+
+    /// As [`read`](Self::read), but returns `None` as soon as `is_stopped` returns `true`, with the terminal as it was.
+    ///
+    /// A read cannot be cancelled: it goes on in the background, and the program is to end without reading again.
+    pub fn read_unless(&mut self, node: &str, names: Names, is_stopped: impl Fn() -> bool) -> Option<String> {
+        if is_stopped() {
+            return None;
+        }
+        let modes = self.editor.as_ref().and_then(|_| tcgetattr(io::stdin()).ok());
+        let idle = Self {
+            editor: None,
+            history: None,
+            pasted: VecDeque::new(),
+            echoes: false,
+            own_commands: Vec::new(),
+        };
+
+        let mut reader = std::mem::replace(self, idle);
+        let node = node.to_owned();
+        let (done, read) = mpsc::channel();
+        thread::spawn(move || {
+            let line = reader.read(&node, names);
+            // Fails if the caller has stopped.
+            let _ = done.send((reader, line));
+        });
+
+        loop {
+            match read.recv_timeout(STOPS_WITHIN) {
+                Ok((reader, line)) => {
+                    *self = reader;
+                    return line;
+                }
+                Err(RecvTimeoutError::Timeout) if !is_stopped() => {}
+                Err(_) => break,
+            }
+        }
+
+        if let Some(modes) = modes {
+            // Both fail if the terminal has closed.
+            let _ = tcsetattr(io::stdin(), OptionalActions::Now, &modes);
+            let _ = io::stdout().write_all(LEAVE_EDITOR.as_bytes());
+        }
+        None
     }
 
     /// The next line; `quit` for Ctrl-D, and `None` at the end of a pipe. Lines from a pipe are echoed.

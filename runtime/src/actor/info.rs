@@ -69,6 +69,12 @@ pub struct ProcessInfo {
     pub waits_for: Option<CallInfo>,
 }
 
+/// Entries of the mailboxes of a runtime.
+pub(crate) struct MailboxDepths {
+    pub(crate) total: u64,
+    pub(crate) longest: u64,
+}
+
 impl Runtime {
     /// The pids of all live processes, in order of their start.
     #[must_use]
@@ -98,6 +104,19 @@ impl Runtime {
             // All of them have ended in the meantime. An empty page would mean the end of the list.
             after = last.serial();
         }
+    }
+
+    /// The entries in all mailboxes, and in the longest one. No process is locked.
+    pub(crate) fn mailbox_depths(&self) -> MailboxDepths {
+        let mut depths = MailboxDepths { total: 0, longest: 0 };
+        let note = |_, cell: &ProcessCell| {
+            let depth = cell.depth();
+            depths.total += depth;
+            depths.longest = depths.longest.max(depth);
+            false
+        };
+        self.inner.table.scan(note, &mut drop);
+        depths
     }
 
     /// Sets the label of a process. It is cut to 255 bytes. Returns whether the process was alive.

@@ -9,6 +9,7 @@ use regatta_proto::reason::ExitReason;
 use super::cell::ProcessCell;
 use super::exit;
 use super::join::Join;
+use super::runtime::Runtime;
 
 #[doc(hidden)]
 pub use crate::compat::actor_process::*;
@@ -64,6 +65,15 @@ impl<T> Returns for fn() -> T {
 #[derive(Clone)]
 pub struct ProcessHandle {
     pub(crate) cell: Arc<ProcessCell>,
+}
+
+impl Runtime {
+    /// A handle of a process of this runtime, for example to [wait for its end](ProcessHandle::join). Returns `None` if
+    /// it has ended.
+    #[must_use]
+    pub fn process_handle(&self, pid: Pid) -> Option<ProcessHandle> {
+        self.local(pid).map(|cell| ProcessHandle { cell })
+    }
 }
 
 impl ProcessHandle {

@@ -19,8 +19,9 @@ use tracing::{Instrument as _, Span};
 use super::access::{Acl, AuditLog, read_acl};
 use super::core::{Addresses, Core, DrivenNode, RemoteNodes};
 use super::error::BindError;
-use super::life::discovery::{self, Discovery};
+use super::life::discovery::Discovery;
 use super::life::reload;
+use super::life::search::Search;
 use super::node::ClusterNode;
 use super::state::guard::Guard;
 use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
@@ -74,7 +75,7 @@ pub struct ClusterNodeBuilder {
     announced: Option<String>,
     entropy: Option<[u8; 32]>,
     key_log: Arc<dyn KeyLog>,
-    discovery: Option<Search>,
+    discoveries: Discoveries,
     cryptography: CryptoProvider,
 }
 
@@ -95,7 +96,7 @@ impl ClusterNodeBuilder {
             announced: None,
             entropy: None,
             key_log: Arc::new(NoKeyLog),
-            discovery: None,
+            discoveries: Discoveries(Vec::new()),
             cryptography: trust::provider(),
         }
     }
@@ -157,7 +158,15 @@ impl ClusterNodeBuilder {
     /// has no connection, and every 30 s afterwards.
     #[must_use]
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
-        self.discovery = Some(Search(Arc::new(discovery)));
+        self.discoveries.0.clear();
+        self.add_discovery(discovery)
+    }
+
+    /// Adds a [`discovery`](Self::discovery) to those that are set. The node searches with each on its own, so one
+    /// that is slow or fails delays no other.
+    #[must_use]
+    pub fn add_discovery(mut self, discovery: impl Discovery) -> Self {
+        self.discoveries.0.push(Arc::new(discovery));
         self
     }
 
@@ -371,8 +380,8 @@ impl ClusterNodeBuilder {
         if let Some(path) = self.acl_file {
             runtime.run(reload::watch_acl(&core, path, acl).instrument(span.clone()));
         }
-        if let Some(Search(discovery)) = self.discovery {
-            runtime.run(discovery::Search::new(&core, discovery).run().instrument(span));
+        for search in Search::all(&core, self.discoveries.0) {
+            runtime.run(search.run().instrument(span.clone()));
         }
         Ok(ClusterNode::new(core))
     }
@@ -418,13 +427,13 @@ impl ClusterNodeBuilder {
 /// Starts the network loop of a node.
 type StartDriver = Box<dyn FnOnce(&Arc<Core>, &Handle, &Span) -> Result<(), BindError>>;
 
-/// A discovery with a `Debug`, for the builder.
+/// Discoveries with a `Debug`, for the builder.
 #[derive(Clone)]
-struct Search(Arc<dyn Discovery>);
+struct Discoveries(Vec<Arc<dyn Discovery>>);
 
-impl std::fmt::Debug for Search {
+impl std::fmt::Debug for Discoveries {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Discovery")
+        f.debug_list().entries(self.0.iter().map(|discovery| discovery.describe())).finish()
     }
 }
 

@@ -17,7 +17,7 @@ use crate::actor::{Runtime, SendError};
 use crate::attach::{Attach, AttachError};
 
 /// Why a client did not connect.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum ClientError {
     /// No address was given.

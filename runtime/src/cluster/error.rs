@@ -20,7 +20,7 @@ use crate::supervisor::Restart;
 pub use crate::compat::cluster_error::*;
 
 /// Why a node was not started.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum BindError {
     /// The text is not a valid node name.
@@ -187,7 +187,7 @@ impl From<CallError> for SpawnError {
 }
 
 /// Why a child cannot be the only one of its name in the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[derive(Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum UniqueChildError {
     /// The text is not a valid process name.

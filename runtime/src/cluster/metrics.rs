@@ -11,7 +11,7 @@ use crate::actor::RuntimeStats;
 impl ClusterNode {
     /// Passes all counters and gauges of the node and its runtime to the recorder of the [`metrics`] crate.
     /// Does nothing if there is no recorder. Call it before each export, or regularly: the example
-    /// `prometheus` does so every second.
+    /// `prometheus` does so every second. It reads the depth of every mailbox. `docs/SETTINGS.md` lists the metrics.
     ///
     /// Each has the label `node`, and those of single connections also have the label `peer`. Gauges of a
     /// connection keep their last value when the connection ends; configure the exporter to drop idle ones.
@@ -130,7 +130,16 @@ impl ClusterNode {
             |status| matches!(status, MemberStatus::Up | MemberStatus::Suspect | MemberStatus::Unreachable);
         let members = self.members().into_iter().filter(|member| is_member(member.status)).count();
         let connections = self.connections();
+        let mailboxes = self.runtime().mailbox_depths();
         for (name, value, about) in [
+            ("regatta_ready", self.readiness().is_ready().into(), "1 if the node is ready, otherwise 0"),
+            (
+                "regatta_concerns",
+                self.core().concerns.all().len() as u64,
+                "Things that are wrong with the node, which `regatta attach NODE check` lists",
+            ),
+            ("regatta_mailbox_messages", mailboxes.total, "Entries in all mailboxes"),
+            ("regatta_mailbox_messages_max", mailboxes.longest, "Entries in the longest mailbox"),
             ("regatta_connections", connections.len() as u64, "Connections to peers"),
             (
                 "regatta_members",

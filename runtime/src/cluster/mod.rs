@@ -5,6 +5,8 @@
 //!
 //! | File or folder | Its one job |
 //! |---|---|
+//! | `settings` | [`NodeSettings`]: a node from a file and from variables |
+//! | `http` | probes and metrics on an HTTP port |
 //! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
 //! | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
 //! | `metrics` | counters and gauges for exporters |
@@ -34,6 +36,8 @@ pub mod error;
 #[doc(hidden)]
 pub mod events;
 mod format;
+#[cfg(feature = "http")]
+mod http;
 mod life;
 mod messages;
 #[doc(hidden)]
@@ -41,6 +45,7 @@ pub mod metrics;
 mod names;
 #[doc(hidden)]
 pub mod node;
+mod settings;
 #[doc(hidden)]
 pub mod spawn;
 mod state;
@@ -70,6 +75,7 @@ pub use format::LaterFormat;
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};
+pub use settings::{NodeSettings, SettingsError, StartNodeError};
 pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
 #[doc(hidden)]
 pub use trust::NodeCredentials;

@@ -56,6 +56,21 @@ pub struct ClusterNode {
     handle: Arc<Handle>,
 }
 
+/// A node that this value does not keep running.
+#[cfg(feature = "http")]
+pub(super) struct WeakNode(std::sync::Weak<Handle>);
+
+#[cfg(feature = "http")]
+impl WeakNode {
+    pub(super) fn new(node: &ClusterNode) -> Self {
+        Self(Arc::downgrade(&node.handle))
+    }
+
+    pub(super) fn upgrade(&self) -> Option<ClusterNode> {
+        Some(ClusterNode { handle: self.0.upgrade()? })
+    }
+}
+
 /// Shuts the node down when the last clone is dropped.
 struct Handle {
     core: Arc<Core>,

@@ -65,7 +65,7 @@ impl CallError {
 }
 
 /// Why a server did not start. Its process has ended.
-#[derive(Debug, Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Error, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StartError {
     /// A live process has the name that the server was to register.

@@ -2,13 +2,18 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::cluster::{Discovery, DnsSeeds, Found, SeedFile, StaticSeeds};
 use regatta::{ClusterNode, Identity, Runtime};
+use tokio::net::UdpSocket;
+use tokio::sync::Semaphore;
 
+use super::log::logged;
 use super::world::{anywhere, bind, run, shared};
 
 fn search(name: &str, identity: &Identity, discovery: impl Discovery) -> ClusterNode {
@@ -96,12 +101,12 @@ fn a_seed_file_may_be_created_and_corrected_later() {
 #[derive(Clone)]
 struct Script {
     answers: Arc<Mutex<Vec<io::Result<Vec<SocketAddr>>>>>,
-    asked: Arc<tokio::sync::Semaphore>,
+    asked: Arc<Semaphore>,
 }
 
 impl Script {
     fn new() -> Self {
-        Self { answers: Arc::default(), asked: Arc::new(tokio::sync::Semaphore::new(0)) }
+        Self { answers: Arc::default(), asked: Arc::new(Semaphore::new(0)) }
     }
 }
 
@@ -146,5 +151,93 @@ fn a_node_that_discovers_itself_keeps_running() {
         script.asked.acquire_many(3).await.expect("it is asked").forget();
         assert_eq!(a.peers(), [""; 0]);
         assert_eq!(a.stats().handshakes_refused, 0);
+    });
+}
+
+/// Never answers.
+struct Silent;
+
+impl Discovery for Silent {
+    fn addresses(&self) -> Found<'_> {
+        Box::pin(std::future::pending())
+    }
+}
+
+#[test]
+fn a_slow_and_a_failing_source_are_logged_and_hold_up_no_other() {
+    logged(|log| async move {
+        let identity = shared();
+        let a = bind("a", &identity);
+        // Opening a pipe blocks until it has a writer.
+        let folder = tempfile::tempdir().expect("a folder");
+        let pipe = folder.path().join("pipe");
+        assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo").success());
+
+        let b = ClusterNode::builder("b", Runtime::new(), &identity)
+            .discovery(Silent)
+            .add_discovery(SeedFile::new(pipe))
+            .add_discovery(SeedFile::new(folder.path().join("missing")))
+            .add_discovery(StaticSeeds(vec![addr(&a)]))
+            .bind(anywhere())
+            .expect("it starts");
+        sees(&b, &["a"]).await;
+        log.has(&["WARN", "is slow", "Silent"]).await;
+        log.has(&["WARN", "is slow", "/pipe"]).await;
+        log.has(&["WARN", "has failed", "/missing", "No such file"]).await;
+        // The test ends although the pipe still blocks: a lookup does not keep the tokio runtime from shutting down.
+    });
+}
+
+#[test]
+fn a_source_that_never_answers_is_asked_again() {
+    struct Counted(Arc<Semaphore>);
+
+    impl Discovery for Counted {
+        fn addresses(&self) -> Found<'_> {
+            self.0.add_permits(1);
+            Silent.addresses()
+        }
+    }
+
+    let tokio = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    tokio.expect("a tokio runtime").block_on(async {
+        let asked = Arc::new(Semaphore::new(0));
+        let _a = search("a", &shared(), Counted(asked.clone()));
+        let twice = tokio::time::timeout(Duration::from_secs(600), asked.acquire_many(2)).await;
+        assert!(twice.is_ok());
+    });
+}
+
+/// A balancer in front of all nodes leads a node to itself at times.
+#[test]
+fn an_address_that_led_to_the_node_itself_is_dialled_again() {
+    run(async {
+        let identity = shared();
+        let a = bind("a", &identity);
+        let front = UdpSocket::bind(anywhere()).await.expect("a socket");
+        let back = UdpSocket::bind(anywhere()).await.expect("a socket");
+        let seed = front.local_addr().expect("bound");
+        let script = Script::new();
+        script.answers.lock().extend((0..100).map(|_| Ok(vec![seed])));
+        let b = search("b", &identity, script.clone());
+
+        let balance = async {
+            let mut request = [0; 65_536];
+            let mut reply = [0; 65_536];
+            loop {
+                let sent = tokio::select! {
+                    Ok(bytes) = front.recv(&mut request) => {
+                        let is_first_search = script.asked.available_permits() == 1;
+                        back.send_to(&request[..bytes], addr(if is_first_search { &b } else { &a })).await
+                    }
+                    Ok(bytes) = back.recv(&mut reply) => front.send_to(&reply[..bytes], addr(&b)).await,
+                };
+                sent.expect("it is sent");
+            }
+        };
+        tokio::select! {
+            () = sees(&b, &["a"]) => {}
+            () = Box::pin(balance) => {}
+        }
     });
 }

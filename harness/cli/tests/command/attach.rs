@@ -135,7 +135,6 @@ fn a_script_with_a_mistake_changes_nothing_and_operations_are_logged_at_any_leve
 fn mistakes_are_explained() {
     let home = tempfile::tempdir().expect("a folder");
     let files = [
-        "",
         "name = 'A'",
         "name = 'a'\nseed = []",
         "name = 'a'\nseeds = ['10.0.0.1']",

@@ -3,7 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -39,11 +39,18 @@ fn names(folder: &Path) -> Vec<OsString> {
     fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").file_name()).collect()
 }
 
-/// Starts a run, waits for a line of its output, sends the signal, and returns the exit code and the document.
-fn interrupted(folder: &Path, arguments: &[&str], line: &str, signal: &str) -> (Option<i32>, Value) {
+/// Starts a run with this input, waits for a line of its output, sends the signal, and returns the exit code and the document.
+fn interrupted(
+    folder: &Path,
+    arguments: &[&str],
+    input: &str,
+    line: &str,
+    signal: &str,
+) -> (Option<i32>, Value) {
     let mut command = Command::new(PROGRAM);
     command.args(["run", "--json", "r.json"]).args(arguments).current_dir(folder);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the command starts");
+    child.stdin.as_mut().expect("piped").write_all(input.as_bytes()).expect("it reads");
     let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines();
     assert!(lines.any(|found| found.expect("text").contains(line)), "`{line}` is missing");
     // As `timeout` does: once for the process, and once for its group.
@@ -65,7 +72,7 @@ fn a_run_that_is_terminated_writes_its_report() {
         fs::write(folder.path().join("a.toml"), PASSES).expect("written");
         let text = format!("timeout = \"2h\"\n{}{endless}", PASSES.replace("sim", "inproc"));
         fs::write(folder.path().join("b.toml"), text).expect("written");
-        let (code, document) = interrupted(folder.path(), &[".", "--jobs", "1"], "pass", signal);
+        let (code, document) = interrupted(folder.path(), &[".", "--jobs", "1"], "", "pass", signal);
         assert_eq!(code, Some(130), "{document:#}");
         assert_eq!(document["scenarios"][0]["outcome"], "pass", "{document:#}");
     }
@@ -74,9 +81,16 @@ fn a_run_that_is_terminated_writes_its_report() {
 #[test]
 fn a_run_that_does_not_end_after_an_interruption_is_in_the_report() {
     let folder = folder();
-    fs::write(folder.path().join("a.toml"), PASSES).expect("written");
-    // In `sim`, the prompt blocks the only thread.
-    let (code, document) = interrupted(folder.path(), &["a.toml", "--break-at", "s"], "held", "-TERM");
+    // In `sim`, the work for this call blocks the only thread.
+    let echo =
+        "[[process]]\non = 'n'\nbehaviour = 'echo'\nlabel = 'e'\nargs = { work_ns = 60_000_000_000 }\n";
+    fs::write(
+        folder.path().join("a.toml"),
+        format!("{PASSES}{echo}[[step]]\ncall = {{ from = 'n', to = 'e' }}"),
+    )
+    .expect("written");
+    let arguments = ["a.toml", "--break-at", "s"];
+    let (code, document) = interrupted(folder.path(), &arguments, "go\n", "> go", "-TERM");
     assert_eq!(
         (code, &document["scenarios"][0]["outcome"]),
         (Some(130), &"interrupted".into()),

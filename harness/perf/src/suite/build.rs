@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::{Sharing, Target};
+use super::{Sharing, Stop, Target, child};
 use crate::error::Error;
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
@@ -28,8 +28,8 @@ impl Target {
     /// Builds the suite. Cargo itself shows its progress, and what does not compile.
     ///
     /// # Errors
-    /// It does not build.
-    pub(super) fn build(&self, profile: Option<&str>) -> Result<Built, Error> {
+    /// It does not build, or the build was interrupted.
+    pub(super) fn build(&self, profile: Option<&str>, stop: &Stop) -> Result<Built, Error> {
         let mut cargo = cargo(&self.package);
         let kind = if self.is_test { "test" } else { "bin" };
         let verb: &[&str] = if self.is_test { &["test", "--no-run"] } else { &["build"] };
@@ -46,8 +46,7 @@ impl Target {
             cargo.env("CARGO_BUILD_BUILD_DIR", if is_template { within_tree } else { &self.build_folder });
         }
         cargo.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
-        let output =
-            cargo.output().map_err(|error| Error::Usage(format!("cannot start `cargo`: {error}")))?;
+        let output = child::output(&mut cargo, stop)?;
         let program = output.status.success().then(|| program(&output.stdout, &self.name, kind)).flatten();
         program.map(|program| Built { program, packages: packages(&output.stdout) }).ok_or_else(|| {
             let (name, package) = (&self.name, self.package.display());

@@ -6,9 +6,11 @@
 //! | `build` | builds it with Cargo |
 //! | `revision` | builds it as it was at another revision |
 //! | `outside` | path dependencies that lead out of the repository |
+//! | `child` | ends the programs that it has started when it is interrupted |
 //! | `program` | a copy of the built program, which no later build changes |
 
 mod build;
+pub(crate) mod child;
 mod outside;
 mod program;
 mod project;
@@ -26,7 +28,7 @@ pub use project::Choice;
 use project::{Sharing, Target};
 pub(crate) use revision::Base;
 
-use crate::error::Error;
+use crate::error::{Error, TrialError};
 use crate::results::Origin;
 
 /// The suite of this project, as built now.
@@ -66,11 +68,23 @@ const HEAD: &str = "head";
 /// # Errors
 /// The project is not clear about its suite, the suite does not build, or it is none.
 pub fn of_project(choice: &Choice) -> Result<Option<Command>, Error> {
+    of_project_unless(choice, Stop::default)
+}
+
+/// As [`of_project`], with a build that can be interrupted. `listen` is called only if there is something to build.
+///
+/// # Errors
+/// As [`of_project`], or the build was interrupted.
+pub fn of_project_unless(choice: &Choice, listen: impl FnOnce() -> Stop) -> Result<Option<Command>, Error> {
     let Some(target) = Target::find(choice)? else { return Ok(None) };
-    let program = target.build(choice.profile.as_deref())?.program;
+    let stop = listen();
+    let program = target.build(choice.profile.as_deref(), &stop)?.program;
     let command = || program::command(&program, target.is_test);
     // The test of another kind would take the verb for the name of a test, run none, and pass.
     program::info(command())?;
+    if stop.is_stopped() {
+        return Err(TrialError::Interrupted.into());
+    }
     Ok(Some(command()))
 }
 
@@ -97,7 +111,9 @@ impl Suite {
 
     fn of_target(target: Option<Target>, profile: &str, stop: Stop) -> Result<Self, Error> {
         let program = match &target {
-            Some(target) => Program::copy(&target.build(Some(profile))?.program, target.is_test, stop)?,
+            Some(target) => {
+                Program::copy(&target.build(Some(profile), &stop)?.program, target.is_test, stop)?
+            }
             None => Program::copy(&std::env::current_exe()?, false, stop)?,
         };
         let info = Arc::new(program::info(program.command())?);

@@ -1,13 +1,14 @@
 //! Builds a suite as it was at another revision, in a second working tree of the repository.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::thread;
 
 use regatta_text::name_text;
 
-use super::{Program, Stop, Target, outside};
-use crate::error::Error;
+use super::{Program, Stop, Target, child, outside};
+use crate::error::{Error, TrialError};
 
 /// The suite at another revision.
 #[derive(Debug, Clone)]
@@ -30,7 +31,13 @@ impl Target {
         let gate = &self.gate_folder;
         fs::create_dir_all(gate)?;
         let lock = File::create(gate.join("lock"))?;
-        lock.lock()?;
+        while let Err(error) = lock.try_lock() {
+            match error {
+                TryLockError::Error(error) => return Err(error.into()),
+                TryLockError::WouldBlock if stop.is_stopped() => return Err(TrialError::Interrupted.into()),
+                TryLockError::WouldBlock => thread::sleep(child::STOPS_WITHIN),
+            }
+        }
         let tree = gate.join("tree");
         check_out(&root, &tree, &commit)?;
         let manifests = git(&tree, &["ls-files", "-z", "--", "Cargo.toml", "*/Cargo.toml"])?;
@@ -56,7 +63,10 @@ impl Target {
             return Err(failed(format!("it has no package in `{}`", name_text(&self.package))));
         }
         let base = Self { package, workspace, ..self.in_gate_folder("build") };
-        let built = base.build(Some(profile)).map_err(|error| failed(error.to_string()))?;
+        let built = base.build(Some(profile), stop).map_err(|error| match error {
+            Error::Trial(TrialError::Interrupted) => error,
+            _ => failed(error.to_string()),
+        })?;
 
         let changed = changed_sources(&root, &commit)?;
         if let Some(package) = built.packages.iter().find(|package| {
@@ -118,8 +128,9 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
     // The user's hooks are meant for the user's checkouts.
     git.args(["-c", "core.hooksPath=/dev/null"]);
 
-    let output = git.current_dir(folder).args(arguments).output();
-    let output = output.map_err(|error| Error::Usage(format!("cannot start `git`: {error}")))?;
+    // Git is not told to stop: it is quick, and a checkout that ends halfway would have to be repeated.
+    let output =
+        child::output(git.current_dir(folder).args(arguments).stderr(Stdio::piped()), &Stop::default())?;
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     } else {

@@ -14,12 +14,11 @@ use regatta_scenario::document::{FORMAT, GO, Outcome, READY, ScenarioResult};
 use serde::Deserialize;
 
 use crate::error::TrialError;
+use crate::suite::child::{self, STOPS_WITHIN};
 use crate::suite::{Program, Stop};
 
 /// How long a trial, or one of its turns, may take.
 pub(crate) const TRIAL_TIMEOUT: Duration = Duration::from_secs(120);
-/// How soon a trial ends after an interruption.
-const STOPS_WITHIN: Duration = Duration::from_millis(100);
 /// The option of `run` that makes a trial take turns.
 pub(super) const IN_TURNS: &str = "--in-turns";
 
@@ -81,7 +80,7 @@ pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialErro
     Ok(named.collect())
 }
 
-/// A trial that runs. Dropping it kills its process.
+/// A trial that runs. Dropping it ends its process.
 pub(crate) struct Trial {
     child: Child,
     stop: Stop,
@@ -168,9 +167,9 @@ impl Trial {
 
 impl Drop for Trial {
     fn drop(&mut self) {
-        // Both fail if the process has ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        // A trial that waits for its turn reads this.
+        drop(self.child.stdin.take());
+        child::end(&mut self.child);
     }
 }
 

@@ -1,12 +1,18 @@
 //! The behaviours of a node without code. All are servers whose requests and replies are strings.
 
+use std::fmt::Display;
 use std::time::Duration;
 
+use regatta::cluster::RegisterGlobalError;
 use regatta::{ClusterNode, Context, ExitReason, Name, Next, Received, ReplyTo, Server, ServerRef};
 use serde::Deserialize;
 
-/// How often a ticker calls, and a watcher looks for its process.
+use crate::inquiry::word;
+
+/// How often a ticker calls, a watcher looks for its process, and a standby for its name.
 const TICK_EVERY: Duration = Duration::from_millis(100);
+/// The message with which a standby reminds itself to try its global name again. No UTF-8 text is equal to it.
+const CLAIM: &[u8] = b"\xffclaim";
 /// Long enough to look at a deadlock.
 const CALL_WITHIN: Duration = Duration::from_secs(60);
 
@@ -42,6 +48,7 @@ pub(super) struct ProcessSpec {
 pub(super) struct BuiltIn {
     node: ClusterNode,
     behaviour: Behaviour,
+    global: Option<Name>,
     to: String,
     /// Requests of a counter, or calls of a ticker.
     count: u64,
@@ -57,19 +64,20 @@ impl Server for BuiltIn {
         if spec.behaviour.needs_target() && spec.to.is_none() {
             return Err(ExitReason::custom("this behaviour needs a global name as the argument of `spawn`"));
         }
-        if let Some(name) = &spec.global {
-            // After a restart, the node may not have withdrawn the name yet.
-            if ctx.runtime().whereis(name).is_none() {
-                node.unregister_global(name.as_str());
-            }
-            let registered = node.try_register_global(name.as_str(), ctx.pid());
-            registered.map_err(|error| ExitReason::custom(error.to_string()))?;
+        // After a restart, the node may not have withdrawn the name yet.
+        if let Some(name) = spec.global.as_ref().filter(|name| ctx.runtime().whereis(*name).is_none()) {
+            node.unregister_global(name.as_str());
         }
         if let Some(group) = &spec.group {
             ctx.join_group(group).map_err(|error| ExitReason::custom(error.to_string()))?;
         }
         let to = spec.to.as_ref().map(Name::to_string).unwrap_or_default();
-        let this = Self { node, behaviour: spec.behaviour, to, count: 0 };
+        let this = Self { node, behaviour: spec.behaviour, global: spec.global, to, count: 0 };
+        match this.claim(ctx) {
+            Ok(()) => {}
+            Err(error @ RegisterGlobalError::Taken { .. }) => this.stand_by(error, ctx),
+            Err(error) => return Err(ExitReason::custom(error.to_string())),
+        }
         this.schedule(ctx);
         Ok(this)
     }
@@ -87,6 +95,10 @@ impl Server for BuiltIn {
 
     async fn info(&mut self, received: Received, ctx: &mut Context) -> Next {
         match (self.behaviour, received) {
+            (_, Received::NameConflict { kept: false, .. }) => {
+                self.stand_by("another node registered the name first", ctx);
+            }
+            (_, Received::Message(text)) if text == CLAIM => self.take_over(ctx),
             (Behaviour::Counter, Received::Message(_)) => self.count += 1,
             (Behaviour::Relay, Received::Message(text)) => {
                 self.forward(String::from_utf8_lossy(&text).into(), ctx).await;
@@ -109,6 +121,31 @@ impl Server for BuiltIn {
 }
 
 impl BuiltIn {
+    /// Registers its global name, if it has one.
+    fn claim(&self, ctx: &Context) -> Result<(), RegisterGlobalError> {
+        self.global.as_ref().map_or(Ok(()), |name| self.node.try_register_global(name.as_str(), ctx.pid()))
+    }
+
+    /// Runs on without its global name. Failing instead would restart it until its supervisor gives up.
+    fn stand_by(&self, why: impl Display, ctx: &Context) {
+        let Some(name) = &self.global else { return };
+        tracing::warn!("`{name}` stands by until its global name is free: {why}");
+        ctx.runtime().set_label(ctx.pid(), format!("{} (standby for {name})", word(self.behaviour)));
+        ctx.runtime().send_after(ctx.pid(), CLAIM, TICK_EVERY);
+    }
+
+    fn take_over(&self, ctx: &Context) {
+        let Some(name) = &self.global else { return };
+        match self.node.whereis_global_pid(name.as_str()) {
+            Some(holder) if holder == ctx.pid() => {}
+            None if self.claim(ctx).is_ok() => {
+                tracing::info!("`{name}` has taken over its global name");
+                ctx.runtime().set_label(ctx.pid(), word(self.behaviour));
+            }
+            _ => drop(ctx.runtime().send_after(ctx.pid(), CLAIM, TICK_EVERY)),
+        }
+    }
+
     /// Sets the next tick, or a watcher's monitor.
     fn schedule(&self, ctx: &Context) {
         match (self.behaviour, self.node.whereis_global_pid(&self.to)) {

@@ -2,14 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use regatta::attach::{Listing, LocalNode};
-use regatta::cluster::AuditLog;
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
-use regatta::{ClusterNode, Identity, Name, Runtime};
+use regatta::{ClusterNode, Name, ProcessHandle, Runtime};
 
 use super::built_in::{Behaviour, BuiltIn, ProcessSpec};
 use super::file::NodeFile;
@@ -19,34 +16,16 @@ use crate::inquiry::word;
 const RESTARTS_MAX: u32 = 100;
 
 impl NodeFile {
-    pub(crate) async fn start(self) -> Result<(ClusterNode, Option<Listing>), Box<dyn Error>> {
-        let identity = self.identity.as_ref().map_or_else(Identity::development, Identity::watch)?;
+    /// Returns the node and the supervisor of its processes.
+    pub(crate) async fn start(&self) -> Result<(ClusterNode, ProcessHandle), Box<dyn Error>> {
         let runtime = Runtime::builder().on_abnormal_exit(|exit| {
             tracing::warn!("process #{} has ended: {}", exit.pid.serial(), exit.reason);
         });
-        let mut builder = ClusterNode::builder(self.name.as_str(), runtime.build(), &identity);
-        if let Some(addr) = self.advertise {
-            builder = builder.advertise(addr);
-        }
-        if let Some(seeds) = self.seeds {
-            builder = builder.discovery(seeds);
-        }
-        if let Some(path) = self.acl {
-            builder = builder.acl_file(path);
-        }
-        if let Some(path) = self.audit {
-            builder = builder.audit(AuditLog::open(path)?);
-        }
-        let node = builder.bind(self.address.unwrap_or((Ipv4Addr::LOCALHOST, 0).into()))?;
+        let node = self.settings.start(runtime.build()).await?;
+
         register_factories(&node);
-        supervise(&node, self.process).await?;
-        let listed = LocalNode { name: self.name, addr: node.local_addr()?, identity: self.identity }.list();
-        Ok((
-            node,
-            listed
-                .inspect_err(|error| tracing::warn!(%error, "`regatta attach` will need this node's address"))
-                .ok(),
-        ))
+        let supervisor = supervise(&node, self.processes.clone()).await?;
+        Ok((node, supervisor))
     }
 }
 
@@ -65,7 +44,7 @@ fn register_factories(node: &ClusterNode) {
     }
 }
 
-async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<(), Box<dyn Error>> {
+async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<ProcessHandle, Box<dyn Error>> {
     let mut supervisor =
         SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, Duration::from_secs(1));
     let globals: BTreeSet<String> =
@@ -82,8 +61,11 @@ async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<()
         supervisor = supervisor
             .child(ChildSpec::server::<BuiltIn>(id, labelled(label), move || (node.clone(), spec.clone())));
     }
-    node.runtime().start_with::<Supervisor>(labelled("supervisor".to_owned()), supervisor).await?;
-    Ok(())
+
+    let started =
+        node.runtime().start_with::<Supervisor>(labelled("supervisor".to_owned()), supervisor).await?;
+    let process = started.pid().and_then(|pid| node.runtime().process_handle(pid));
+    Ok(process.ok_or("the supervisor of the processes has ended")?)
 }
 
 fn labelled(label: String) -> ServerOptions {

@@ -1,12 +1,15 @@
 //! `regatta attach`
 
 use std::io::{self, Write};
+use std::time::Duration;
 
 use clap::Args;
 use regatta::attach::LocalNode;
 use regatta_text::{exit, plural, printable};
 use tokio::runtime::Runtime;
+use tokio::sync::watch;
 
+use super::signals::StopSignals;
 use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
 use crate::command::{Command, Console};
 use crate::connect::{Destination, NO_NODES};
@@ -14,11 +17,15 @@ use crate::line_reader::LineReader;
 use crate::response::Response;
 use crate::table::{Table, row};
 
+/// How long the program may take to end after a signal.
+const ENDS_WITHIN: Duration = Duration::from_secs(3);
+
 /// Inspect, trace and operate a running cluster.
 #[derive(Debug, Args)]
 #[command(args = without_suite_options(), after_help = "\
 Without arguments, lists your nodes on this machine. With a node, opens a prompt. With a command, runs only that.
-Exit codes: 0 no findings, 1 findings, 2 partial or no answer, 64 wrong command line, 69 no connection.")]
+Exit codes: 0 no findings, 1 findings, 2 partial or no answer, 64 wrong command line, 69 no connection,
+130 ended by a signal.")]
 pub struct AttachArgs {
     #[command(flatten)]
     destination: Destination,
@@ -52,7 +59,7 @@ impl AttachArgs {
                 Err(error) => return self.unavailable(error),
             };
             let code = match &self.command {
-                Some(command) => self.show(&tokio.block_on(run_interruptibly(&mut console, command))),
+                Some(command) => self.once(tokio, &mut console, command),
                 None => self.prompt(tokio, console),
             };
             tokio.block_on(client.close());
@@ -60,27 +67,45 @@ impl AttachArgs {
         })
     }
 
+    fn once(&self, tokio: &Runtime, console: &mut Console, command: &Command) -> u8 {
+        let ending = Ending::listen(tokio, CtrlC::EndsWait);
+        self.execute(tokio, console, command, &ending)
+    }
+
+    /// Runs a command and shows its result, unless a signal ends the program first.
+    fn execute(&self, tokio: &Runtime, console: &mut Console, command: &Command, ending: &Ending) -> u8 {
+        let running = async {
+            match ending.ctrl_c {
+                CtrlC::EndsWait => run_interruptibly(console, command).await,
+                CtrlC::EndsProgram => console.run(command).await,
+            }
+        };
+        tokio.block_on(ending.or(running)).map_or(exit::INTERRUPTED, |response| self.show(&response))
+    }
+
     /// For commands from a pipe, returns the highest of their exit codes.
     fn prompt(&self, tokio: &Runtime, mut console: Console) -> u8 {
         let (mut reader, mut code) = (LineReader::new(&["quit"]), exit::PASS);
         reader.echoes = !self.json;
+        let ending =
+            Ending::listen(tokio, if reader.is_by_hand() { CtrlC::EndsWait } else { CtrlC::EndsProgram });
         if reader.is_by_hand() {
             let nodes = plural(console.attach.nodes().len(), "node");
             write(&format!("Attached to {nodes}. Try `check` or `help`; `quit` or Ctrl-D ends.\n"));
         }
         loop {
             let (handle, other) = (tokio.handle().clone(), console.clone());
-            let line =
-                reader.read(&console.node, Box::new(move |prefix| handle.block_on(other.names(prefix))));
+            let names = Box::new(move |prefix: &str| handle.block_on(other.names(prefix)));
+            let line = reader.read_unless(&console.node, names, || ending.has_come());
+            if ending.has_come() {
+                return exit::INTERRUPTED;
+            }
             let Some(line) = line.filter(|line| line != "quit") else {
                 return if reader.is_by_hand() { exit::PASS } else { code };
             };
             let result = match Command::parse(&line) {
                 _ if line.is_empty() || line.starts_with('#') => exit::PASS,
-                Ok(command) if reader.is_by_hand() => {
-                    self.show(&tokio.block_on(run_interruptibly(&mut console, &command)))
-                }
-                Ok(command) => self.show(&tokio.block_on(console.run(&command))),
+                Ok(command) => self.execute(tokio, &mut console, &command, &ending),
                 Err(text) => text
                     .strip_prefix("error: ")
                     .map_or_else(|| write(&printable(&text)), |error| fail(exit::USAGE, error)),
@@ -106,6 +131,54 @@ impl AttachArgs {
             self.show(&Response { failures: vec![error.clone().into()], ..Response::default() });
         }
         fail(UNAVAILABLE, error)
+    }
+}
+
+/// What SIGINT does.
+#[derive(Clone, Copy)]
+enum CtrlC {
+    EndsWait,
+    EndsProgram,
+}
+
+/// The signal that ends the program. It then restores the terminal and closes its connections, which ends its traces.
+struct Ending {
+    has_come: watch::Receiver<bool>,
+    ctrl_c: CtrlC,
+}
+
+impl Ending {
+    fn listen(tokio: &Runtime, ctrl_c: CtrlC) -> Self {
+        let (come, has_come) = watch::channel(false);
+        let _inside = tokio.enter();
+        // Without handlers, the signals end the program as they do by default.
+        if let Ok(mut signals) = StopSignals::listen() {
+            tokio.spawn(async move {
+                match ctrl_c {
+                    CtrlC::EndsWait => signals.terminated().await,
+                    CtrlC::EndsProgram => signals.received().await,
+                }
+                come.send_replace(true);
+                // The program may be writing to a reader that stalls.
+                tokio::time::sleep(ENDS_WITHIN).await;
+                std::process::exit(exit::INTERRUPTED.into());
+            });
+        }
+        Self { has_come, ctrl_c }
+    }
+
+    fn has_come(&self) -> bool {
+        *self.has_come.borrow()
+    }
+
+    /// The result of `work`, or `None` if the signal comes first.
+    async fn or<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut has_come = self.has_come.clone();
+        tokio::select! {
+            biased;
+            Ok(_) = has_come.wait_for(|has_come| *has_come) => None,
+            result = work => Some(result),
+        }
     }
 }
 

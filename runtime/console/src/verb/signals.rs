@@ -1,6 +1,7 @@
 //! The signals that end a command that serves until it is stopped.
 
 use std::io::{self, IsTerminal};
+use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -40,4 +41,23 @@ impl StopSignals {
             _ = self.hang_up.recv(), if self.has_terminal => {}
         }
     }
+
+    /// Waits for one of them but SIGINT, which the caller handles itself.
+    pub(crate) async fn terminated(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.hang_up.recv(), if self.has_terminal => {}
+        }
+    }
+
+    /// Waits for a second signal, after one has just been [received](Self::received).
+    pub(crate) async fn repeated(&mut self) {
+        let first = Instant::now();
+        while first.elapsed() < SAME_SIGNAL {
+            self.received().await;
+        }
+    }
 }
+
+/// Signals that follow the first one this closely belong to it: `timeout` signals the process, and then its group.
+const SAME_SIGNAL: Duration = Duration::from_millis(500);

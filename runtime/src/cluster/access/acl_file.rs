@@ -8,7 +8,7 @@ use regatta_text::Source;
 use thiserror::Error;
 
 /// Why a file cannot be used as an ACL.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum AclFileError {
     /// The file cannot be read.

@@ -20,7 +20,7 @@ const PREFIX: &str = r#"{"prev":""#;
 const HASH_DIGITS: usize = 64;
 
 /// Why an audit log cannot be opened or is not intact.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum AuditError {
     /// The file cannot be opened or read.

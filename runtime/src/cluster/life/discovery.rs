@@ -1,39 +1,17 @@
-//! Finds the first nodes to connect to: by a list, a DNS name, a file, or a program's own [`Discovery`].
-//!
-//! The node asks its discovery for addresses, dials those that it does not know, and repeats that: often
-//! while it has no connection, rarely afterwards, so that two halves of a cluster that started apart find
-//! each other eventually. Further members are learnt from connected nodes, and lost members are dialled again
-//! without any discovery.
+//! Sources of the first nodes to connect to: a list, a DNS name, a file, or a program's own [`Discovery`].
 
-use std::collections::BTreeSet;
-use std::fmt;
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use regatta_proto::host::ConnectError;
 use regatta_text::Source;
-use tokio::sync::watch;
 
-use crate::actor::foreign;
-use crate::clock::Timer;
-use crate::cluster::core::Core;
-use crate::cluster::state::life::Stage;
+use super::lookup::Lookup;
 
-/// First and longest pause between two searches while the node has no connection. Each pause is twice as long
-/// as the last.
-const ALONE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
-/// Pause between two searches while it has connections.
-const TOGETHER: Duration = Duration::from_secs(30);
-/// How many addresses of one result are used.
-const ADDRS_MAX: usize = 1_024;
-/// How many errors a log line about a search has.
-const ERRORS_MAX: usize = 5;
 /// How many skipped lines of a file are logged.
 const SKIPPED_MAX: usize = 10;
 
@@ -45,8 +23,14 @@ pub trait Discovery: Send + Sync + 'static {
     /// Returns the addresses as of now. They may include the node's own, and those of nodes that are not
     /// running.
     ///
-    /// Errors are logged, and the node asks again later.
+    /// Errors are logged, and the node asks again later. So is an answer that takes more than 2 s; after a minute,
+    /// the future is dropped.
     fn addresses(&self) -> Found<'_>;
+
+    /// What the log calls this source. Default: the name of its type.
+    fn describe(&self) -> String {
+        std::any::type_name::<Self>().to_owned()
+    }
 }
 
 /// A fixed list of addresses.
@@ -57,47 +41,58 @@ impl Discovery for StaticSeeds {
     fn addresses(&self) -> Found<'_> {
         Box::pin(async { Ok(self.0.clone()) })
     }
+
+    fn describe(&self) -> String {
+        "a list of addresses".to_owned()
+    }
 }
 
 /// All IPv4 and IPv6 addresses of a DNS name, for example of a headless Kubernetes service.
 ///
-/// The name is looked up before each search, by the system's resolver on one of tokio's blocking threads.
+/// The name is looked up before each search, by the system's resolver on a thread of its own.
 #[derive(Debug, Clone)]
 pub struct DnsSeeds {
     name: String,
     port: u16,
+    lookup: Lookup,
 }
 
 impl DnsSeeds {
     /// The addresses of `name`, each with `port`.
     #[must_use]
     pub fn new(name: impl Into<String>, port: u16) -> Self {
-        Self { name: name.into(), port }
+        Self { name: name.into(), port, lookup: Lookup::default() }
     }
 }
 
 impl Discovery for DnsSeeds {
     fn addresses(&self) -> Found<'_> {
-        Box::pin(async { Ok(tokio::net::lookup_host((self.name.as_str(), self.port)).await?.collect()) })
+        let host = (self.name.clone(), self.port);
+        Box::pin(self.lookup.run(move || Ok(host.to_socket_addrs()?.collect())))
+    }
+
+    fn describe(&self) -> String {
+        format!("{}:{}", self.name, self.port)
     }
 }
 
 /// A file with one address and port per line, in UTF-8 or UTF-16, of at most 16 MiB. Empty lines and everything
 /// after a `#` are ignored, whatever its encoding. Lines that are no address are skipped and logged.
 ///
-/// The file may change: it is read before each search, on one of tokio's blocking threads.
+/// The file may change: it is read before each search, on a thread of its own.
 #[derive(Debug, Clone)]
 pub struct SeedFile {
     path: PathBuf,
     /// The lines that were logged last, each with its number.
     skipped: Arc<Mutex<Vec<(usize, String)>>>,
+    lookup: Lookup,
 }
 
 impl SeedFile {
     /// The file at `path`, which need not exist yet.
     #[must_use]
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), skipped: Arc::default() }
+        Self { path: path.into(), skipped: Arc::default(), lookup: Lookup::default() }
     }
 
     /// The addresses, and the lines that are none, each with its number.
@@ -128,119 +123,15 @@ impl Discovery for SeedFile {
     fn addresses(&self) -> Found<'_> {
         Box::pin(async {
             let path = self.path.clone();
-            let read = tokio::task::spawn_blocking(move || Source::read(&path, Source::BYTES_MAX));
-            let (addrs, skipped) = Self::parse(&read.await.map_err(io::Error::other)??);
+            let read = self.lookup.run(move || Source::read(&path, Source::BYTES_MAX));
+            let (addrs, skipped) = Self::parse(&read.await?);
             self.note(skipped);
             Ok(addrs)
         })
     }
-}
 
-/// Searches for other nodes as long as the node runs.
-pub(crate) struct Search {
-    core: Weak<Core>,
-    discovery: Arc<dyn Discovery>,
-    life: watch::Receiver<Stage>,
-    timer: Box<dyn Timer>,
-    /// The node's own addresses, including those found to be by dialling them.
-    own: BTreeSet<SocketAddr>,
-    /// Why the last search found no node, so that it is logged only once.
-    failed: Option<String>,
-}
-
-impl fmt::Debug for Search {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Search").finish_non_exhaustive()
-    }
-}
-
-impl Search {
-    pub(crate) fn new(core: &Arc<Core>, discovery: Arc<dyn Discovery>) -> Self {
-        let mut own = BTreeSet::from([core.addresses.bound]);
-        own.extend(core.addresses.advertised.iter().copied());
-        let (life, timer) = (core.life.subscribe(), core.runtime.clock().timer());
-        Self { core: Arc::downgrade(core), discovery, life, timer, own, failed: None }
-    }
-
-    pub(crate) async fn run(mut self) {
-        let mut pause = ALONE.0;
-        loop {
-            let found = tokio::select! {
-                biased;
-                _ = self.life.wait_for(|life| *life >= Stage::Closing) => return,
-                found = foreign::catch_async(async { self.discovery.addresses().await }) => found,
-            };
-            let found = found.unwrap_or_else(|panic| Err(io::Error::other(format!("it panicked: {panic}"))));
-            let Some(core) = self.core.upgrade() else { return };
-            let cause = match found {
-                Ok(addrs) => self.dial(&core, addrs).await.filter(|_| !core.peers.has_member()),
-                Err(error) => Some(format!("discovery failed: {error}")),
-            };
-            self.note(&core, cause);
-            let is_connected = core.peers.has_member();
-            let next = if is_connected { TOGETHER } else { pause };
-            pause = if is_connected { ALONE.0 } else { (2 * pause).min(ALONE.1) };
-            // Keeps nodes that were started together from searching at the same moments.
-            let jitter =
-                fastrand::Rng::with_seed(core.id.incarnation.raw() ^ core.awaited.number()).u32(..256);
-            let until = core.runtime.clock().now() + next - next * jitter / 1_024;
-            drop(core);
-            if self.sleep(until).await {
-                return;
-            }
-        }
-    }
-
-    /// Dials all addresses that are not known yet, concurrently. Returns why none of them led to a node.
-    async fn dial(&mut self, core: &Arc<Core>, addrs: Vec<SocketAddr>) -> Option<String> {
-        let connected: BTreeSet<SocketAddr> =
-            core.read_engine(|engine| engine.connections().map(|connection| connection.addr).collect());
-        let advertised: BTreeSet<SocketAddr> = core.read_engine(|engine| {
-            let connected =
-                engine.members().filter(|member| member.status == crate::cluster::node::MemberStatus::Up);
-            connected.flat_map(|member| member.addrs).collect()
-        });
-        let known = |addr: &SocketAddr| {
-            connected.contains(addr) || advertised.contains(addr) || self.own.contains(addr)
-        };
-        let wanted: BTreeSet<SocketAddr> =
-            addrs.into_iter().take(ADDRS_MAX).filter(|addr| !known(addr)).collect();
-        let dials: Vec<_> = wanted.into_iter().map(|addr| (addr, core.dial(addr))).collect();
-        let (mut is_found, mut errors) = (false, Vec::new());
-        for (addr, dial) in dials {
-            match dial.await {
-                Ok(_) => is_found = true,
-                Err(ConnectError::SelfDial(_)) => {
-                    self.own.insert(addr);
-                }
-                Err(error) => errors.push(format!("{addr}: {error}")),
-            }
-        }
-        if errors.is_empty() {
-            errors.push("discovery returned no address of another node".to_owned());
-        }
-        errors.truncate(ERRORS_MAX);
-        (!is_found).then(|| errors.join("; "))
-    }
-
-    /// Logs why no node was found, if that has changed.
-    fn note(&mut self, core: &Core, cause: Option<String>) {
-        if let Some(cause) = cause.as_ref().filter(|cause| self.failed.as_ref() != Some(cause)) {
-            let remedy = "none for the first node; otherwise check that a node runs at a discovered address and that \
-                          UDP packets reach it";
-            tracing::warn!(node = %core.id.name, cause, remedy, "the search for other nodes found none and goes on");
-        }
-        self.failed = cause;
-    }
-
-    /// Sleeps. Returns `true` at once if the node shuts down.
-    async fn sleep(&mut self, until: Instant) -> bool {
-        self.timer.set(until);
-        tokio::select! {
-            biased;
-            _ = self.life.wait_for(|life| *life >= Stage::Closing) => true,
-            () = poll_fn(|cx| self.timer.poll(cx)) => false,
-        }
+    fn describe(&self) -> String {
+        self.path.display().to_string()
     }
 }
 

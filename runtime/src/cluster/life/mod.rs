@@ -2,8 +2,11 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `discovery` | finds the first nodes to connect to |
+//! | `discovery`, `lookup` | sources of the first nodes to connect to; their calls that block |
+//! | `search` | asks each source again and again, and dials |
 //! | `reload` | replaces the identity or the ACL |
 
 pub mod discovery;
+pub(super) mod lookup;
 pub(super) mod reload;
+pub(super) mod search;

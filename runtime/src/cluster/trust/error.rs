@@ -10,7 +10,7 @@ use super::certificate::CertificateError;
 use crate::cluster::format::LaterFormat;
 
 /// Why an identity or a CA could not be created, saved or loaded.
-#[derive(Debug, Error)]
+#[derive(Error)]
 #[non_exhaustive]
 pub enum IdentityError {
     /// The text is not a valid node name.

@@ -1,0 +1,116 @@
+# Alert rules for Prometheus. Add this file to `rule_files`, and scrape the nodes in a job called `regatta`.
+groups:
+  - name: regatta
+    rules:
+      - alert: RegattaNodeDown
+        expr: up{job="regatta"} == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes"
+          description: "Check that the program runs, and that its setting `http` is this address."
+
+      - alert: RegattaNotReady
+        expr: regatta_ready == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} is not ready"
+          description: "Its path /ready gives the reasons."
+
+      - alert: RegattaLeaseLost
+        expr: increase(regatta_leases_lost_total[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} has lost a confirmed name"
+          description: "The node did not reach a majority for a whole lease. Its log tells which name."
+
+      - alert: RegattaCertificateExpiring
+        expr: regatta_certificate_expiry_timestamp_seconds - time() < 6 * 3600
+        labels: { severity: critical }
+        annotations:
+          summary: "The certificate of {{ $labels.node }} expires within six hours"
+          description: "The node is disconnected when it does. Check the renewal with `regatta ca status`."
+
+      - alert: RegattaMessagesUndecodable
+        expr: increase(regatta_messages_refused_typed_total[15m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.node }} refuses typed messages"
+          description: "Two builds probably disagree about a message type. The log names server, sender and cause."
+
+      - alert: RegattaCaExpiring
+        expr: regatta_ca_expiry_timestamp_seconds - time() < 90 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The CA of {{ $labels.node }} expires within 90 days"
+          description: "Rotate the CA."
+
+      - alert: RegattaConcern
+        expr: regatta_concerns > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} reports that something is wrong"
+          description: "`regatta attach NODE check` and the node's log tell what."
+
+      - alert: RegattaPartition
+        expr: regatta_cut_pairs > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} sees members that cannot reach each other"
+          description: "`regatta attach NODE diff` shows who sees whom."
+
+      - alert: RegattaNodesLost
+        expr: increase(regatta_nodes_down_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has found another node to be down"
+          description: "`regatta attach NODE why-down OTHER` gives the evidence."
+
+      - alert: RegattaPeersRefused
+        expr: rate(regatta_handshakes_refused_total[5m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} keeps refusing handshakes"
+          description: "Its log names the peer and the cause, often an expired certificate."
+
+      - alert: RegattaCallsFailing
+        expr: sum without (kind) (rate(regatta_call_errors_total[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls of {{ $labels.node }} keep failing"
+          description: "The label `kind` of the metric tells why."
+
+      - alert: RegattaCallsSlow
+        expr: histogram_quantile(0.99, rate(regatta_call_duration_seconds_bucket[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "One in a hundred calls of {{ $labels.node }} to other nodes takes more than a second"
+          description: "`regatta attach NODE check` finds long mailboxes, deadlocks and packet loss."
+
+      - alert: RegattaMailboxBacklog
+        expr: regatta_mailbox_messages_max > 10000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A process of {{ $labels.node }} does not keep up"
+          description: "`regatta attach NODE ps --sort mailbox` shows which."
+
+      - alert: RegattaMailboxFull
+        expr: increase(regatta_messages_refused_full_total[5m]) + increase(regatta_messages_dropped_full_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Full mailboxes of {{ $labels.node }} turn messages away"
+          description: "`regatta attach NODE ps --sort mailbox` shows which."
+
+      - alert: RegattaWorkerBlocked
+        expr: increase(regatta_workers_blocked_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A process of {{ $labels.node }} has blocked its thread"
+          description: "The log names it. Move the work to `spawn_blocking`."

@@ -1,0 +1,104 @@
+//! Programs that a measurement starts: Cargo, Git and trials. None outlives an interruption.
+//!
+//! They stay in the process group of the command, so the terminal reaches them. A signal for the command alone does not.
+
+use std::fs;
+use std::io::{self, Read};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::Stop;
+use crate::error::{Error, TrialError};
+
+/// How soon a wait ends after an interruption.
+pub(crate) const STOPS_WITHIN: Duration = Duration::from_millis(100);
+/// How long a program may take to clean up after SIGTERM.
+const ENDS_WITHIN: Duration = Duration::from_secs(3);
+
+/// As [`Command::output`], but the standard error is captured only if the command pipes it.
+///
+/// # Errors
+/// The program cannot be started, or the measurement was interrupted.
+pub(super) fn output(command: &mut Command, stop: &Stop) -> Result<Output, Error> {
+    let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn();
+    let mut child = started.map_err(|error| {
+        Error::Usage(format!("cannot start `{}`: {error}", command.get_program().display()))
+    })?;
+
+    // Each pipe has its own reader, since a full one would block the program.
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
+    let messages = thread::spawn(move || read_all(stderr));
+    let (done, read) = mpsc::channel();
+    thread::spawn(move || drop(done.send(read_all(stdout))));
+
+    let stdout = loop {
+        match read.recv_timeout(STOPS_WITHIN) {
+            Ok(stdout) => break stdout?,
+            Err(RecvTimeoutError::Timeout) if !stop.is_stopped() => {}
+            Err(_) => {
+                end(&mut child);
+                return Err(TrialError::Interrupted.into());
+            }
+        }
+    };
+
+    // Ctrl-C may end the program before this one has noted it.
+    let status = child.wait()?;
+    if stop.is_stopped() || status.signal() == Some(Signal::INT.as_raw()) {
+        return Err(TrialError::Interrupted.into());
+    }
+    Ok(Output { status, stdout, stderr: messages.join().expect("reading does not panic")? })
+}
+
+/// Ends a program and all that it has started. SIGTERM comes first, so that a run removes its folders.
+pub(crate) fn end(child: &mut Child) {
+    let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
+    for signal in [Signal::TERM, Signal::KILL] {
+        if !is_running(child) {
+            return;
+        }
+        for pid in family(Pid::from_child(child)) {
+            // Fails if it has just ended.
+            let _ = kill_process(pid, signal);
+        }
+
+        let sent = Instant::now();
+        while is_running(child) && sent.elapsed() < ENDS_WITHIN {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+/// A process and its descendants, parents first. Without `/proc`, only the process.
+fn family(ancestor: Pid) -> Vec<Pid> {
+    let pid = |text: &str| Pid::from_raw(text.parse().ok()?);
+    let with_parent = |entry: io::Result<fs::DirEntry>| {
+        let entry = entry.ok()?;
+        let process = pid(entry.file_name().to_str()?)?;
+        let stat = fs::read(entry.path().join("stat")).ok()?;
+        // The name, in parentheses, may hold anything. The state and the parent follow it.
+        let parent = pid(String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(1)?)?;
+        Some((process, parent))
+    };
+    let all: Vec<(Pid, Pid)> = fs::read_dir("/proc").into_iter().flatten().filter_map(with_parent).collect();
+
+    let mut family = vec![ancestor];
+    let mut next = 0;
+    while let Some(&member) = family.get(next) {
+        family.extend(all.iter().filter(|(_, parent)| *parent == member).map(|(process, _)| *process));
+        next += 1;
+    }
+    family
+}
+
+fn read_all(pipe: Option<impl Read>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    pipe.map(|mut pipe| pipe.read_to_end(&mut bytes)).transpose()?;
+    Ok(bytes)
+}

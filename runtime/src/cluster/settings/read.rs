@@ -1,0 +1,212 @@
+//! The keys, and how each is read from a file and from a variable. Both become texts first, so they cannot differ.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use regatta_text::diagnostic::{Diagnostic, Problem, nearest, suggestion};
+use regatta_text::paths::expand_home;
+use regatta_text::{Source, TomlFormat, units};
+use toml::Spanned;
+use toml::de::DeValue;
+
+use super::error::SettingsError;
+use super::values::NodeSettings;
+
+/// The variable that names the file.
+pub(super) const FILE_VARIABLE: &str = "REGATTA_SETTINGS";
+
+/// A setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Key {
+    Name,
+    Address,
+    Advertise,
+    Seeds,
+    Identity,
+    Issuer,
+    Development,
+    Acl,
+    Audit,
+    ExpectNodes,
+    Http,
+    LeaveWithin,
+}
+
+impl Key {
+    const ALL: [Self; 12] = [
+        Self::Name,
+        Self::Address,
+        Self::Advertise,
+        Self::Seeds,
+        Self::Identity,
+        Self::Issuer,
+        Self::Development,
+        Self::Acl,
+        Self::Audit,
+        Self::ExpectNodes,
+        Self::Http,
+        Self::LeaveWithin,
+    ];
+
+    /// Its key in a file.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Name => "name",
+            Self::Address => "address",
+            Self::Advertise => "advertise",
+            Self::Seeds => "seeds",
+            Self::Identity => "identity",
+            Self::Issuer => "issuer",
+            Self::Development => "development",
+            Self::Acl => "acl",
+            Self::Audit => "audit",
+            Self::ExpectNodes => "expect_nodes",
+            Self::Http => "http",
+            Self::LeaveWithin => "leave_within",
+        }
+    }
+
+    pub(super) fn variable(self) -> String {
+        format!("{PREFIX}{}", self.name().to_uppercase())
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|key| key.name() == name)
+    }
+
+    const fn is_list(self) -> bool {
+        matches!(self, Self::Advertise | Self::Seeds)
+    }
+
+    /// A value of a file as the text that a variable would have.
+    fn text(self, value: &DeValue<'_>) -> Result<String, String> {
+        let text = match self {
+            Self::ExpectNodes => value
+                .as_integer()
+                .and_then(|number| i64::from_str_radix(number.as_str(), number.radix()).ok())
+                .map(|number| number.to_string())
+                .ok_or("a whole number"),
+            Self::Development => value.as_bool().map(|yes| yes.to_string()).ok_or("true or false"),
+            _ => value.as_str().map(str::to_owned).ok_or("a string"),
+        };
+        text.map_err(|expected| format!("`{}` takes {expected}, not this {}", self.name(), value.type_str()))
+    }
+}
+
+impl NodeSettings {
+    /// Takes the keys of a file in `folder`. The caller reads `other_key` itself.
+    pub(super) fn read_file(
+        &mut self,
+        source: &Source,
+        folder: &Path,
+        other_key: Option<&str>,
+    ) -> Result<(), Problem> {
+        for (name, value) in FORMAT.parse(source)?.get_ref() {
+            let word: &str = name.get_ref();
+            if Some(word) == other_key {
+                continue;
+            }
+            let Some(key) = Key::named(word) else {
+                let known = Key::ALL.map(Key::name);
+                let help = suggestion(word, known.into_iter().chain(other_key), "fields");
+                return Err(Problem::new(name.span(), format!("unknown field `{word}`")).help(help));
+            };
+
+            let items: &[Spanned<DeValue<'_>>] = match value.get_ref().as_array() {
+                Some(items) if key.is_list() => items,
+                _ => std::slice::from_ref(value),
+            };
+            for item in items {
+                key.text(item.get_ref())
+                    .and_then(|text| self.set(key, &text, folder))
+                    .map_err(|message| Problem::new(item.span(), message))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the variables. Others with the prefix are no mistake: the harness has some, and Kubernetes sets
+    /// `REGATTA_PORT` and more for a service that is called `regatta`.
+    pub(super) fn read_variables(
+        &mut self,
+        variables: &BTreeMap<OsString, OsString>,
+    ) -> Result<(), SettingsError> {
+        for (variable, value) in variables {
+            let Some(variable) = variable.to_str() else { continue };
+            let Some(word) = variable.strip_prefix(PREFIX) else { continue };
+
+            if let Some(key) = Key::ALL.into_iter().find(|key| key.variable() == variable) {
+                let text = value.to_str().ok_or_else(|| "its value is not UTF-8".to_owned());
+                text.and_then(|text| self.read_variable(key, text))
+                    .map_err(|message| SettingsError::new(Diagnostic::whole_file(variable, message)))?;
+            } else if let Some(key) = nearest(word, Key::ALL.map(Key::name)).and_then(Key::named) {
+                self.misspelt.push((variable.to_owned(), key));
+            }
+        }
+        Ok(())
+    }
+
+    fn read_variable(&mut self, key: Key, text: &str) -> Result<(), String> {
+        match key {
+            // Tests with random faults take the number of their seeds from this variable.
+            Key::Seeds if text.parse::<u64>().is_ok() => return Ok(()),
+            Key::Seeds => self.seeds.clear(),
+            Key::Advertise => self.advertise.clear(),
+            Key::Address => self.is_address_of_command = false,
+            _ => {}
+        }
+
+        let here = Path::new("");
+        if !key.is_list() {
+            return self.set(key, text.trim(), here);
+        }
+        let items = text.split(|letter: char| letter == ',' || letter.is_whitespace());
+        items.filter(|item| !item.is_empty()).try_for_each(|item| self.set(key, item, here))
+    }
+
+    /// Sets a value, or adds one to a list. Paths are relative to `folder`.
+    fn set(&mut self, key: Key, text: &str, folder: &Path) -> Result<(), String> {
+        match key {
+            Key::Name => self.name = Some(text.parse().map_err(|error| format!("{error}"))?),
+            Key::Address => self.address = address(text)?,
+            Key::Advertise => self.advertise.push(text.parse()?),
+            Key::Seeds => self.seeds.push(text.parse()?),
+            Key::Identity => self.identity = Some(path(text, folder)?),
+            Key::Issuer => self.issuer = text.parse().map_err(|error| format!("{error}"))?,
+            Key::Development => self.development = Some(flag(text)?),
+            Key::Acl => self.acl = Some(path(text, folder)?),
+            Key::Audit => self.audit = Some(path(text, folder)?),
+            Key::ExpectNodes => self.expect_nodes = Some(count(text)?),
+            Key::Http if cfg!(feature = "http") => self.http = Some(address(text)?),
+            Key::Http => {
+                return Err("this program was built without the feature `http` of regatta".to_owned());
+            }
+            Key::LeaveWithin => self.leave_within = units::duration(text)?,
+        }
+        Ok(())
+    }
+}
+
+fn address(text: &str) -> Result<SocketAddr, String> {
+    text.parse().map_err(|_| {
+        format!("invalid socket address {text:?}: write IP:PORT, as in 0.0.0.0:4370 or [::]:4370")
+    })
+}
+
+fn path(text: &str, folder: &Path) -> Result<PathBuf, String> {
+    Ok(folder.join(expand_home(text)?))
+}
+
+fn flag(text: &str) -> Result<bool, String> {
+    text.parse().map_err(|_| format!("{text:?} is neither true nor false"))
+}
+
+fn count(text: &str) -> Result<usize, String> {
+    let count = text.parse().ok().filter(|count| *count > 0);
+    count.ok_or_else(|| format!("{text:?} is no number of nodes: write a whole number from 1"))
+}
+
+const PREFIX: &str = "REGATTA_";
+const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

@@ -1,0 +1,168 @@
+//! [`NodeSettings`]: what is set, and where it is read from.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use regatta_proto::id::NodeName;
+use regatta_text::diagnostic::Diagnostic;
+use regatta_text::{Source, name_text};
+
+use super::error::SettingsError;
+use super::host::HostPort;
+use super::read::{FILE_VARIABLE, Key};
+use super::seeds::Seed;
+use crate::cluster::trust::Issuer;
+
+/// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/SETTINGS.md` lists them.
+///
+/// Without any setting, the node has the name of its host and the user's development identity, and listens on a free
+/// port of the loopback address.
+///
+/// ```no_run
+/// use regatta::{NodeSettings, Runtime};
+///
+/// #[tokio::main]
+/// async fn main() -> Result<(), Box<dyn std::error::Error>> {
+///     let settings = NodeSettings::load()?;
+///     let node = settings.start(Runtime::new()).await?;
+///     node.ready().await;
+///     // Start your processes here.
+///     node.leave_on_signal(settings.leave_within()).await;
+///     Ok(())
+/// }
+/// ```
+#[derive(Debug, Clone)]
+pub struct NodeSettings {
+    pub(super) name: Option<NodeName>,
+    pub(super) address: SocketAddr,
+    pub(super) advertise: Vec<HostPort>,
+    pub(super) seeds: Vec<Seed>,
+    pub(super) identity: Option<PathBuf>,
+    pub(super) issuer: Issuer,
+    /// Whether the development identity may be used beyond loopback, if that is set.
+    pub(super) development: Option<bool>,
+    pub(super) acl: Option<PathBuf>,
+    pub(super) audit: Option<PathBuf>,
+    pub(super) expect_nodes: Option<usize>,
+    pub(super) http: Option<SocketAddr>,
+    pub(super) leave_within: Duration,
+    /// Whether `address` stands in a file of `regatta node`. Those have always had the development identity anywhere.
+    pub(super) is_address_of_command: bool,
+    /// Variables that are no setting but look like one. They are logged at the start, when the program has a log.
+    pub(super) misspelt: Vec<(String, Key)>,
+}
+
+impl NodeSettings {
+    /// Reads the file that the variable `REGATTA_SETTINGS` names, if it is set, and then the other variables, which
+    /// override the file.
+    ///
+    /// # Errors
+    /// The file cannot be read, or it or a variable has a mistake. The error tells where.
+    pub fn load() -> Result<Self, SettingsError> {
+        Self::from_sources(None, std::env::vars_os())
+    }
+
+    /// As [`load`](Self::load), with this file in place of the one in `REGATTA_SETTINGS`.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load).
+    pub fn read(file: impl AsRef<Path>) -> Result<Self, SettingsError> {
+        Self::from_sources(Some(file.as_ref()), std::env::vars_os())
+    }
+
+    /// As [`read`](Self::read) or, without a file, as [`load`](Self::load), with these variables in place of the
+    /// environment.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// let settings = regatta::NodeSettings::from_sources(None, [("REGATTA_LEAVE_WITHIN", "1min")])?;
+    /// assert_eq!(settings.leave_within(), Duration::from_secs(60));
+    /// # Ok::<(), regatta::cluster::SettingsError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`load`](Self::load).
+    pub fn from_sources(
+        file: Option<&Path>,
+        variables: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
+    ) -> Result<Self, SettingsError> {
+        let variables = variables.into_iter().map(|(name, value)| (name.into(), value.into()));
+        Ok(Self::combine(file, variables.collect(), None)?.0)
+    }
+
+    /// The settings of `regatta node`, and its file, in which the command reads `own_key` itself.
+    #[doc(hidden)]
+    pub fn of_command(
+        file: Option<&Path>,
+        own_key: &str,
+    ) -> Result<(Self, Option<(PathBuf, Source)>), SettingsError> {
+        Self::combine(file, std::env::vars_os().collect(), Some(own_key))
+    }
+
+    /// How long the node may take to [leave](crate::ClusterNode::leave): the setting `leave_within`. Default 25 s.
+    #[must_use]
+    pub const fn leave_within(&self) -> Duration {
+        self.leave_within
+    }
+
+    /// The file of the ACL: the setting `acl`.
+    #[must_use]
+    pub fn acl_file(&self) -> Option<&Path> {
+        self.acl.as_deref()
+    }
+
+    fn combine(
+        file: Option<&Path>,
+        mut variables: BTreeMap<OsString, OsString>,
+        command_key: Option<&str>,
+    ) -> Result<(Self, Option<(PathBuf, Source)>), SettingsError> {
+        // Templates such as `${ACL:-}` leave an empty variable for one that is not set.
+        variables.retain(|_, value| !value.is_empty());
+        let named = variables.remove(&OsString::from(FILE_VARIABLE)).map(PathBuf::from);
+
+        let mut settings = Self::unset();
+        let mut read = None;
+        if let Some(path) = file.map(Path::to_owned).or(named) {
+            let source = Source::read(&path, Source::BYTES_MAX).map_err(|error| {
+                SettingsError::new(Diagnostic::whole_file(
+                    name_text(&path),
+                    format!("cannot be read: {error}"),
+                ))
+            })?;
+            settings
+                .read_file(&source, path.parent().unwrap_or(&path), command_key)
+                .map_err(|problem| SettingsError::new(source.diagnostic(&path, problem)))?;
+            settings.is_address_of_command = command_key.is_some();
+            read = Some((path, source));
+        }
+
+        settings.read_variables(&variables)?;
+        Ok((settings, read))
+    }
+
+    fn unset() -> Self {
+        Self {
+            name: None,
+            address: (Ipv4Addr::LOCALHOST, 0).into(),
+            advertise: Vec::new(),
+            seeds: Vec::new(),
+            identity: None,
+            issuer: Issuer::default(),
+            development: None,
+            acl: None,
+            audit: None,
+            expect_nodes: None,
+            http: None,
+            leave_within: LEAVE_WITHIN,
+            is_address_of_command: false,
+            misspelt: Vec::new(),
+        }
+    }
+}
+
+/// Below the 30 s after which Kubernetes kills a pod.
+const LEAVE_WITHIN: Duration = Duration::from_secs(25);

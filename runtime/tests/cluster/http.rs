@@ -1,0 +1,146 @@
+//! Probes and metrics on the HTTP port.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::sync::mpsc;
+
+use regatta::{ClusterNode, Runtime};
+
+use super::world::{Apart, anywhere, bind, connect, pair, park, run, shared};
+
+pub(crate) fn serve(node: &ClusterNode) -> SocketAddr {
+    let listener = TcpListener::bind(anywhere()).expect("a port");
+    let addr = listener.local_addr().expect("bound");
+    node.serve_http(listener).expect("it is served");
+    addr
+}
+
+/// The status code and the body of the response to these bytes.
+fn exchange(addr: SocketAddr, request: &[u8]) -> (u16, String) {
+    let mut stream = TcpStream::connect(addr).expect("it accepts");
+    stream.write_all(request).expect("it reads");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("it answers");
+
+    let (head, body) = response.split_once("\r\n\r\n").expect("a response");
+    assert!(request.starts_with(b"HEAD") || head.contains(&format!("Content-Length: {}\r\n", body.len())));
+    (head["HTTP/1.1 ".len()..][..3].parse().expect("a status"), body.to_owned())
+}
+
+pub(crate) fn get(addr: SocketAddr, path: &str) -> (u16, String) {
+    exchange(addr, format!("GET {path} HTTP/1.1\r\nHost: node\r\n\r\n").as_bytes())
+}
+
+/// The value of a series, such as `regatta_ready{node="a"}`.
+pub(crate) fn sample(addr: SocketAddr, series: &str) -> Option<f64> {
+    let (_, text) = get(addr, "/metrics");
+    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok())
+}
+
+#[test]
+fn a_node_is_live_at_once_and_ready_with_a_majority() {
+    run(async {
+        let identity = shared();
+        let a = ClusterNode::builder("a", Runtime::new(), &identity).expect_nodes(2).bind(anywhere());
+        let a = a.expect("it starts");
+        let http = serve(&a);
+        assert_eq!(get(http, "/live"), (200, "live\n".to_owned()));
+        let (status, reasons) = get(http, "/ready?verbose");
+        assert!(status == 503 && reasons.contains("1 of the 2 nodes"), "{status} {reasons}");
+        assert_eq!(sample(http, r#"regatta_ready{node="a"}"#), Some(0.0));
+
+        let b = bind("b", &identity);
+        connect(&a, &b).await;
+        a.ready().await;
+        assert_eq!(get(http, "/ready").0, 200);
+        assert_eq!(sample(http, r#"regatta_ready{node="a"}"#), Some(1.0));
+    });
+}
+
+#[test]
+fn other_requests_are_refused_and_counted() {
+    run(async {
+        let a = bind("a", &shared());
+        let http = serve(&a);
+        assert_eq!(exchange(http, b"HEAD /live HTTP/1.0\r\n\r\n"), (200, String::new()));
+        assert_eq!(get(http, "/").0, 404);
+        assert_eq!(exchange(http, b"POST /live HTTP/1.1\r\nContent-Length: 2\r\n\r\nhi").0, 405);
+        assert_eq!(exchange(http, b"\x16\x03\x01 the start of TLS").0, 400);
+        assert_eq!(get(http, &"/long".repeat(2_000)).0, 431);
+        assert_eq!(sample(http, r#"regatta_http_refused_total{node="a"}"#), Some(3.0));
+    });
+}
+
+#[test]
+fn idle_connections_are_closed_and_keep_no_probe_out() {
+    run(async {
+        let a = bind("a", &shared());
+        let http = serve(&a);
+        let idle: Vec<_> = (0..100).map(|_| TcpStream::connect(http).expect("it accepts")).collect();
+        assert_eq!(get(http, "/live").0, 200);
+
+        // The oldest have given way, and the others time out.
+        for mut stream in idle {
+            assert_eq!(stream.read(&mut [0]).expect("it is closed"), 0);
+        }
+        assert_eq!(sample(http, r#"regatta_http_refused_total{node="a"}"#), Some(100.0));
+    });
+}
+
+#[test]
+fn the_port_answers_while_a_process_blocks_the_only_worker() {
+    let a = Apart::bind("a", &shared());
+    let http = serve(&a.node);
+    let (blocks, is_blocked) = mpsc::channel();
+    let (release, released) = mpsc::channel::<()>();
+    a.node.runtime().spawn(move |_| async move {
+        blocks.send(()).expect("the test waits");
+        released.recv().expect_err("nothing is sent");
+    });
+
+    is_blocked.recv().expect("it runs");
+    assert_eq!(get(http, "/live").0, 200);
+    assert_eq!(sample(http, r#"regatta_processes{node="a"}"#), Some(1.0));
+    drop(release);
+}
+
+#[test]
+fn the_gauges_of_a_connection_end_with_it_and_the_port_with_the_node() {
+    run(async {
+        let (a, b) = pair().await;
+        let http = serve(&a);
+        let series = r#"regatta_connection_rtt_seconds{node="a",peer="b"}"#;
+        assert!(sample(http, series) > Some(0.0));
+        drop(b);
+        a.settled(|a| a.connections().is_empty()).await;
+        assert_eq!(sample(http, series), None);
+
+        // The server is no handle of the node.
+        let ended = a.ended();
+        drop(a);
+        ended.await;
+        while TcpStream::connect(http).is_ok() {
+            tokio::task::yield_now().await;
+        }
+    });
+}
+
+#[test]
+fn the_depth_of_mailboxes_is_exported() {
+    run(async {
+        let a = bind("a", &shared());
+        for messages in [2, 5] {
+            let unread = a.runtime().spawn(|ctx| async move {
+                park().await;
+                drop(ctx);
+            });
+            for _ in 0..messages {
+                a.runtime().send(unread.pid(), "hello").await.expect("it is alive");
+            }
+        }
+
+        let http = serve(&a);
+        assert_eq!(sample(http, r#"regatta_mailbox_messages{node="a"}"#), Some(7.0));
+        assert_eq!(sample(http, r#"regatta_mailbox_messages_max{node="a"}"#), Some(5.0));
+    });
+}

@@ -1,0 +1,199 @@
+//! Nodes that start from a file and from variables.
+
+use std::error::Error;
+use std::fs;
+use std::net::{SocketAddr, UdpSocket};
+use std::path::Path;
+use std::time::Duration;
+
+use regatta::cluster::{AuditLog, StartNodeError, read_acl};
+use regatta::{ClusterCa, ClusterClient, ClusterNode, Identity, Limits, NodeSettings, Runtime};
+use tempfile::TempDir;
+
+use super::log::logged;
+use super::world::{anywhere, bind, run, shared};
+
+/// A folder with the identities `london` and `tokyo` of one CA.
+fn folder() -> TempDir {
+    let folder = tempfile::tempdir().expect("a folder");
+    let ca = ClusterCa::generate().expect("a CA");
+    for name in ["london", "tokyo"] {
+        ca.issue(name).and_then(|identity| identity.save(folder.path().join(name))).expect("it is saved");
+    }
+    folder
+}
+
+/// Reads a file with this text, and the variables. A mistake is returned as `main` prints it.
+fn read(folder: &Path, text: &str, variables: &[(&str, &str)]) -> Result<NodeSettings, String> {
+    let file = folder.join("node.toml");
+    fs::write(&file, text).expect("written");
+    NodeSettings::from_sources(Some(&file), variables.iter().copied()).map_err(printed)
+}
+
+async fn start(folder: &Path, text: &str, variables: &[(&str, &str)]) -> Result<ClusterNode, String> {
+    read(folder, text, variables)?.start(Runtime::new()).await.map_err(printed)
+}
+
+/// What Rust prints behind `Error: ` when `main` returns this.
+fn printed(error: impl Error + 'static) -> String {
+    format!("{:?}", Box::<dyn Error>::from(error))
+}
+
+fn addr(node: &ClusterNode) -> SocketAddr {
+    node.local_addr().expect("it runs")
+}
+
+#[test]
+fn a_node_from_a_file_and_one_from_variables_form_a_cluster() {
+    run(async {
+        let folder = folder();
+        let path = |name| folder.path().join(name).display().to_string();
+        fs::write(path("acl.toml"), "grant = []").expect("written");
+        let text = "identity = 'london'\nexpect_nodes = 2\nacl = 'acl.toml'\naudit = 'audit.log'";
+        let london = start(folder.path(), text, &[]).await.expect("it starts");
+        assert!(!london.readiness().is_ready(), "one of two nodes is no majority");
+
+        let seeds = format!("localhost:{}, {}", addr(&london).port(), addr(&london));
+        let variables = [("REGATTA_IDENTITY", path("tokyo")), ("REGATTA_SEEDS", seeds)];
+        let settings = NodeSettings::from_sources(None, variables).expect("they are valid");
+        let tokyo = settings.start(Runtime::new()).await.expect("it starts");
+        london.ready().await;
+        assert_eq!((london.name(), tokyo.name()), ("london", "tokyo"), "the certificates name them");
+
+        tokyo.settled(|tokyo| tokyo.peers() == ["london"]).await;
+        tokyo.remote_pids("london").await.expect_err("the ACL denies it");
+        assert!(Path::new(&path("audit.log")).exists());
+    });
+}
+
+#[test]
+fn a_variable_overrides_the_file_unless_it_is_empty() {
+    let folder = folder();
+    let within =
+        |variables| read(folder.path(), "leave_within = '7s'", variables).map(|read| read.leave_within());
+    assert_eq!(within(&[]), Ok(Duration::from_secs(7)));
+    assert_eq!(within(&[("REGATTA_LEAVE_WITHIN", "1min")]), Ok(Duration::from_secs(60)));
+    assert_eq!(within(&[("REGATTA_LEAVE_WITHIN", "")]), Ok(Duration::from_secs(7)));
+
+    let named = NodeSettings::from_sources(None, [("REGATTA_SETTINGS", folder.path().join("node.toml"))]);
+    assert_eq!(named.expect("it is valid").leave_within(), Duration::from_secs(7));
+    assert_eq!(read(folder.path(), "", &[]).map(|read| read.leave_within()), Ok(Duration::from_secs(25)));
+}
+
+#[test]
+fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() {
+    logged(|log| async move {
+        let folder = folder();
+        let london = start(folder.path(), "identity = 'london'", &[]).await.expect("it starts");
+        let variables = [
+            ("REGATTA_NODE", "4711"),
+            ("REGATTA_SEEDS", "200"),
+            ("REGATTA_PORT", "tcp://127.0.0.1:1"),
+            ("REGATTA_EXPECTNODES", "3"),
+        ];
+        let text = format!("identity = 'tokyo'\nseeds = ['{}']", addr(&london));
+        let tokyo = start(folder.path(), &text, &variables).await.expect("it starts");
+
+        tokyo.settled(|tokyo| tokyo.peers() == ["london"]).await;
+        log.has(&["WARN", "REGATTA_EXPECTNODES", "REGATTA_EXPECT_NODES"]).await;
+        assert_eq!(log.count("is no setting"), 1);
+    });
+}
+
+#[test]
+fn the_builder_can_be_reached() {
+    run(async {
+        let folder = folder();
+        let settings = read(folder.path(), "identity = 'london'", &[]).expect("they are valid");
+        let limits = Limits { message_bytes_max: usize::MAX, ..Limits::default() };
+        let started = settings.start_with(Runtime::new(), |builder| builder.limits(limits)).await;
+        assert!(matches!(started, Err(StartNodeError::Bind(_))), "{started:?}");
+    });
+}
+
+#[test]
+fn an_advertised_host_gets_the_port_of_the_node() {
+    run(async {
+        let folder = folder();
+        let london = start(folder.path(), "identity = 'london'", &[]).await.expect("it starts");
+        let text = "identity = 'tokyo'\nadvertise = ['localhost', '127.0.0.2', '127.0.0.3:9']";
+        let tokyo = start(folder.path(), text, &[]).await.expect("it starts");
+        tokyo.connect(addr(&london)).await.expect("they connect");
+
+        london.settled(|london| london.members().iter().any(|member| member.addrs.len() >= 3)).await;
+        let port = addr(&tokyo).port();
+        let expected = [([127, 0, 0, 1], port), ([127, 0, 0, 2], port), ([127, 0, 0, 3], 9)];
+        assert_eq!(london.members()[0].addrs, expected.map(SocketAddr::from));
+    });
+}
+
+#[test]
+fn a_mistake_is_printed_with_its_place() {
+    let folder = folder();
+    for (text, expected) in [
+        ("adress = 'x'", "node.toml:1:1: unknown field `adress`; did you mean `address`?"),
+        ("\naddress = '4370'", "node.toml:2:11: invalid socket address \"4370\": write IP:PORT"),
+        ("seeds = ['a', '10.0.0.1']", "node.toml:1:15: \"10.0.0.1\" is neither HOST:PORT nor"),
+        ("expect_nodes = '3'", "node.toml:1:16: `expect_nodes` takes a whole number, not this string"),
+        ("expect_nodes = 0", "node.toml:1:16: \"0\" is no number of nodes"),
+        ("name = ['a']", "node.toml:1:8: `name` takes a string, not this array"),
+        ("advertise = 'a:b'", "node.toml:1:13: \"a:b\" is neither HOST nor HOST:PORT"),
+        ("[[process]]", "node.toml:1:3: unknown field `process`"),
+    ] {
+        let mistake = read(folder.path(), text, &[]).expect_err(text);
+        assert!(mistake.contains(expected), "{mistake}");
+    }
+
+    for (variable, value, expected) in [
+        ("REGATTA_NAME", "Web", "REGATTA_NAME: \"Web\" is not a node name"),
+        ("REGATTA_DEVELOPMENT", "yes", "REGATTA_DEVELOPMENT: \"yes\" is neither true nor false"),
+        ("REGATTA_ISSUER", "vault", "REGATTA_ISSUER: "),
+        ("REGATTA_LEAVE_WITHIN", "30", "REGATTA_LEAVE_WITHIN: "),
+    ] {
+        let mistake = read(folder.path(), "", &[(variable, value)]).expect_err(value);
+        assert!(mistake.starts_with(expected), "{mistake}");
+    }
+}
+
+#[test]
+fn a_node_that_cannot_start_says_what_to_set() {
+    run(async {
+        let folder = folder();
+        let taken = UdpSocket::bind(anywhere()).expect("a socket");
+        let taken = format!("identity = 'london'\naddress = '{}'", taken.local_addr().expect("bound"));
+        for (text, expected) in [
+            ("address = '0.0.0.0:0'", "other hosts can reach 0.0.0.0:0; set `identity` or REGATTA_IDENTITY"),
+            ("development = false", "no identity is set, and `development` is false"),
+            ("issuer = 'other'", "no identity is set, and `issuer` is"),
+            ("identity = 'paris'", "cannot load the node's identity: "),
+            (
+                "identity = 'london'\nname = 'paris'",
+                "was issued to \"london\" and cannot be used by \"paris\"",
+            ),
+            ("identity = 'london'\nacl = 'missing'", "cannot read the ACL "),
+            ("identity = 'london'\naudit = 'london'", "cannot use the audit log "),
+            (&taken, "cannot bind 127.0.0.1:"),
+        ] {
+            let error = start(folder.path(), text, &[]).await.expect_err(text);
+            assert!(error.contains(expected), "{error}");
+        }
+    });
+}
+
+#[test]
+fn the_errors_of_a_start_without_settings_are_printed_as_their_messages() {
+    fn check<T>(result: Result<T, impl Error + 'static>) {
+        let error = result.err().expect("it fails");
+        assert_eq!(error.to_string(), printed(error));
+    }
+
+    run(async {
+        let identity = shared();
+        let node = bind("a", &identity);
+        check(Identity::load("missing"));
+        check(read_acl("missing"));
+        check(AuditLog::open("missing/audit.log"));
+        check(ClusterNode::bind("b", Runtime::new(), addr(&node), &identity));
+        check(ClusterClient::connect([], &identity).await);
+    });
+}

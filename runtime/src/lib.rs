@@ -107,6 +107,7 @@ pub mod attach;
 pub mod clock;
 pub mod cluster;
 mod compat;
+mod log_limit;
 pub mod net;
 pub mod server;
 pub mod supervisor;

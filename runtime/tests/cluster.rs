@@ -11,6 +11,7 @@ mod cluster {
     mod calls;
     mod certificates;
     mod client;
+    mod codec;
     mod confirmed;
     mod conflict;
     mod delivery;
@@ -29,5 +30,6 @@ mod cluster {
     mod starved;
     mod supervise;
     mod unique;
+    mod versions;
     mod watch;
 }

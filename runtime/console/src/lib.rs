@@ -33,6 +33,7 @@ pub mod arguments;
 mod command;
 mod connect;
 mod inquiry;
+mod json;
 mod line_reader;
 mod node;
 mod payload;

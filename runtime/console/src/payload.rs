@@ -1,6 +1,8 @@
 //! Payloads as words at the prompt.
 
-use regatta::attach::MessageKind;
+use regatta::attach::{CBOR_PREFIX, MessageKind};
+
+use crate::json::Json;
 
 /// Parses a word of the command line. Refuses one that starts like bytes but is none.
 pub(crate) fn checked(word: &str) -> Result<String, &'static str> {
@@ -15,7 +17,7 @@ pub(crate) fn raw(word: &str) -> Vec<u8> {
     from_hex(word).unwrap_or_else(|| word.into())
 }
 
-/// Values in postcard, the default encoding of servers: unsigned numbers, `0x…` as it is, and anything else as a string.
+/// Values in postcard: unsigned numbers, `0x…` as it is, and anything else as a string.
 pub(crate) fn encode(words: &[String]) -> Vec<u8> {
     let value = |word: &String| {
         let encoded = word
@@ -32,7 +34,7 @@ fn show_raw(bytes: &[u8]) -> String {
     text.map_or_else(|| to_hex(bytes), |text| format!("{text:?}"))
 }
 
-/// Shows a request or reply. Postcard does not name types, so this guesses one number or one string.
+/// Shows a request or reply in postcard. That does not name types, so this guesses one number or one string.
 pub(crate) fn show_encoded(bytes: &[u8]) -> String {
     match (postcard::take_from_bytes::<u64>(bytes), postcard::take_from_bytes::<&str>(bytes)) {
         (Ok((number, [])), _) => number.to_string(),
@@ -52,6 +54,10 @@ fn from_hex(word: &str) -> Option<Vec<u8>> {
 
 /// Shows a payload by the kind of its message. `None` if there is none.
 pub(crate) fn show(kind: MessageKind, bytes: &[u8]) -> Option<String> {
-    let show = if kind == MessageKind::Message { show_raw } else { show_encoded };
-    (!bytes.is_empty()).then(|| show(bytes))
+    (!bytes.is_empty()).then(|| match bytes.strip_prefix(&CBOR_PREFIX) {
+        _ if kind == MessageKind::Message => show_raw(bytes),
+        // A payload that was cut cannot be decoded.
+        Some(cbor) => Json::from_cbor(cbor).map_or_else(|| to_hex(cbor), |json| json.to_string()),
+        None => show_encoded(bytes),
+    })
 }

@@ -17,6 +17,7 @@ use crate::id::{Name, NodeId, NodeName, Pid, Reference};
 use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner};
 use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::wire::mark::Mark;
 use crate::wire::query::{Query, QueryReply};
 
 pub use crate::cluster::evidence::{DownCause, Evidence, ProbeResult};
@@ -35,6 +36,13 @@ pub trait Host {
     /// Delivers a signal to a local process. It was sent by a remote process, or the loss of a connection
     /// caused it. The result matters only for messages.
     fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery;
+
+    /// [`deliver`](Self::deliver) for a request or reply with a mark. Peers send those only after
+    /// [`Engine::announce_encodings`](crate::engine::Engine::announce_encodings). The default drops the mark.
+    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
+        drop(mark);
+        self.deliver(from, to, signal);
+    }
 
     /// Handles an event.
     fn event(&mut self, event: Event);

@@ -15,6 +15,7 @@ use crate::spawn::SpawnRequest;
 use crate::wire::control::{self, ControlBody};
 use crate::wire::frame::{self, BulkKind};
 use crate::wire::heartbeat::{Heartbeat, ProbeReply};
+use crate::wire::mark::Encoding;
 
 /// The start of every body, so that a test can tell it from a damaged message of an honest process.
 pub const BODY_START: &[u8] = b"hostile";
@@ -132,6 +133,15 @@ impl Hostile {
                 };
                 frame::put_spawn(&mut out, from, &request);
             }
+            6 => frame::put_request(
+                &mut out,
+                from,
+                target,
+                Some(Reference::from_raw(number)),
+                Some(Encoding::Cbor),
+                &body,
+            ),
+            7 => frame::put_refusal(&mut out, from, to, Reference::from_raw(number), name.as_str()),
             _ => frame::put_signal(&mut out, from, to, &self.signal(number, body)),
         }
         out

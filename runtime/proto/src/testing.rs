@@ -15,6 +15,7 @@ use crate::engine::{Engine, EngineConfig};
 use crate::host::{ConnectError, Event, Host, NodeChange, PeerConnectionId};
 use crate::id::{Name, NodeId, Pid};
 use crate::signal::{Delivery, Signal, Target, TargetRef};
+use crate::wire::mark::Mark;
 
 /// A host that records everything.
 #[derive(Debug, Default)]
@@ -30,9 +31,30 @@ pub struct RecordingHost {
     /// State changes of other nodes as this node sees them, in order, with the elapsed time.
     pub node_changes: Vec<(Duration, NodeId, NodeChange)>,
     elapsed: Duration,
+    marks: Vec<Mark>,
+}
+
+impl RecordingHost {
+    /// The marks of the delivered requests and replies that had one, in order.
+    #[must_use]
+    pub fn marks(&self) -> &[Mark] {
+        &self.marks
+    }
+}
+
+/// An engine with all features.
+fn engine(config: EngineConfig) -> Engine {
+    let mut engine = Engine::new(config);
+    engine.announce_encodings();
+    engine
 }
 
 impl Host for RecordingHost {
+    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
+        self.marks.push(mark);
+        self.deliver(from, to, signal);
+    }
+
     fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
         let to = match to {
             TargetRef::Serial(serial) => Target::Serial(serial),
@@ -237,7 +259,7 @@ impl Mesh {
             config.membership.addrs.push(addr);
         }
         self.nodes.push(Node {
-            engine: Engine::new(config),
+            engine: engine(config),
             host: RecordingHost { elapsed: self.elapsed(), ..RecordingHost::default() },
             addr,
             state: State::Running,
@@ -254,7 +276,7 @@ impl Mesh {
         let elapsed = self.elapsed();
         let entry = &mut self.nodes[node];
         config.membership.addrs = vec![entry.addr];
-        entry.engine = Engine::new(config);
+        entry.engine = engine(config);
         entry.host = RecordingHost { elapsed, ..RecordingHost::default() };
         entry.state = State::Running;
         entry.backlog.clear();

@@ -44,7 +44,7 @@ impl State {
     pub(super) fn note_arrival(&mut self, cell: &ProcessCell, from: Option<Pid>) {
         let entry = from.and(self.mailbox.inbox().back()).map(|last| {
             let Summary { kind, bytes, .. } = last.summary();
-            Summary { kind, from, bytes, payload: &[] }
+            Summary { kind, from, bytes, payload: &[], is_cbor: false }
         });
         let (pushed, is_sampled) = (self.mailbox.pushed(), self.mailbox.is_sampled());
         let Some(relations) = self.relations_mut() else { return };

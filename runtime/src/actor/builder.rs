@@ -101,6 +101,8 @@ impl RuntimeBuilder {
             remote: OnceLock::new(),
             timers: Default::default(),
             pending_calls: Default::default(),
+            calls: Default::default(),
+            refusals: Default::default(),
             registry: Default::default(),
             aliases: Default::default(),
             groups: Default::default(),

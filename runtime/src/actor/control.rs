@@ -28,6 +28,12 @@ pub struct RuntimeStats {
     pub dropped_overflow: u64,
     /// Messages so far to processes or names that did not exist. Their local senders got an error.
     pub refused_no_proc: u64,
+    /// Requests and replies of servers refused so far: they could not be decoded, a reply could not be sent, or the process
+    /// is no server of that type. The log has a warning with server, sender and cause for ten of them a second.
+    pub refused_typed: u64,
+    /// Requests so far that were sent or received as postcard, although the server's [codec](crate::Server::CODEC) is CBOR:
+    /// the other node runs an older release, or has chosen postcard. A changed type may be misread while this grows.
+    pub postcard_fallbacks: u64,
     /// Live processes.
     pub live: u64,
     /// Registered local names.
@@ -109,6 +115,8 @@ impl Runtime {
             refused_full: self.inner.drops.full.load(Ordering::Relaxed),
             dropped_overflow: self.inner.drops.overflow.load(Ordering::Relaxed),
             refused_no_proc: self.inner.drops.no_proc.load(Ordering::Relaxed),
+            refused_typed: self.inner.refusals.count(),
+            postcard_fallbacks: self.inner.calls.postcard_fallbacks(),
             live,
             names: self.inner.registry.len() as u64,
             groups: self.inner.groups.len() as u64,

@@ -5,16 +5,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use regatta_proto::id::{Pid, Reference};
 use regatta_proto::reason::ExitReason;
-use regatta_proto::signal::{ReplyError, Signal};
+use regatta_proto::signal::{ReplyError, Signal, TargetRef};
+use regatta_proto::wire::mark::Mark;
 
 use super::cell::{IS_SERVER, ProcessCell};
 use super::error::SendError;
 use super::mailbox::{Envelope, Other};
 use super::pending_calls::CallEnd;
 use super::received::Received;
+use super::refusals::Refusal;
 use super::remote_request::RemoteRequest;
 use super::runtime::Runtime;
-use super::typed_message::PendingMessage;
+use super::typed_message::{Encoded, PendingMessage};
 use super::{exit, links, monitors};
 
 impl Runtime {
@@ -28,7 +30,7 @@ impl Runtime {
     pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
             Signal::Message(payload) => self.deliver_message(&from, to, payload),
-            signal => self.take(from, to, self.inner.table.find(to), signal),
+            signal => self.take(from, to, self.inner.table.find(to), signal, None),
         }
     }
 
@@ -48,7 +50,26 @@ impl Runtime {
                 .count(cell.map_or(Err(SendError::NoProc), |cell| take_message(&cell, &from, payload)));
         }
         let serial = cell.as_ref().map_or(0, |cell| cell.serial());
-        self.take(from, serial, cell, signal)
+        self.take(from, serial, cell, signal, None)
+    }
+
+    /// Delivers a request or reply, which may have a mark.
+    pub(crate) fn deliver_typed(
+        &self,
+        from: Pid,
+        to: TargetRef<'_>,
+        signal: Signal,
+        mark: Option<Mark>,
+    ) -> Result<(), SendError> {
+        let (serial, cell) = match to {
+            TargetRef::Serial(serial) => (serial, self.inner.table.find(serial)),
+            TargetRef::Name(name) => {
+                let cell = self.inner.registry.find(name);
+                (cell.as_ref().map_or(0, |cell| cell.serial()), cell)
+            }
+            TargetRef::Group(_) => return Err(SendError::NoProc),
+        };
+        self.take(from, serial, cell, signal, mark)
     }
 
     /// A remote spawn of the local process `caller` has started `child`, with the child's half of a link or
@@ -106,7 +127,9 @@ impl Runtime {
         to: u64,
         cell: Option<Arc<ProcessCell>>,
         signal: Signal,
+        mark: Option<Mark>,
     ) -> Result<(), SendError> {
+        let encoding = if let Some(Mark::Encoding(encoding)) = mark { Some(encoding) } else { None };
         let signal = match signal {
             Signal::Down { reference, reason } => {
                 match self.inner.pending_calls.end(reference, CallEnd::Down(reason)) {
@@ -119,14 +142,18 @@ impl Runtime {
         let alive = match (signal, cell) {
             (Signal::Message(payload), cell) => return self.push(cell.as_ref(), payload),
             (Signal::Request { reference, body }, cell) => {
-                return self.take_request(from, to, cell, reference, body);
+                return self.take_request(from, to, cell, reference, Encoded { encoding, bytes: body });
             }
             // A reply to a call that is over is dropped.
             (Signal::Reply { reference, result }, _) => {
                 if self.is_tracing() {
-                    self.trace_reply(from, to, result.as_deref().unwrap_or_default());
+                    self.trace_reply(from, to, result.as_deref().unwrap_or_default(), encoding);
                 }
-                let ended = result.map_or_else(CallEnd::ReplyError, CallEnd::Reply);
+                let ended = match (result, mark) {
+                    (Ok(bytes), _) => CallEnd::Reply(Encoded { encoding, bytes }),
+                    (Err(_), Some(Mark::Cause(cause))) => CallEnd::Refused(cause),
+                    (Err(why), _) => CallEnd::ReplyError(why),
+                };
                 return self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc);
             }
             (Signal::TraceMark { trace, number }, _) => {
@@ -182,7 +209,7 @@ impl Runtime {
         to: u64,
         cell: Option<Arc<ProcessCell>>,
         reference: Option<Reference>,
-        body: Bytes,
+        Encoded { encoding, bytes }: Encoded,
     ) -> Result<(), SendError> {
         let refuse = |why| {
             if let Some(reference) = reference {
@@ -194,14 +221,16 @@ impl Runtime {
             return self.count(Err(SendError::NoProc));
         };
         if !cell.has(IS_SERVER) {
+            let what = Refusal::of_request(reference.is_some());
+            self.refused(what, None, cell.pid(), from, "the process is not a server");
             refuse(ReplyError::NoServer);
             return Ok(());
         }
-        let wrap = |body| {
-            let request = RemoteRequest::new(Arc::clone(&cell), from, reference, body);
+        let wrap = |bytes| {
+            let request = RemoteRequest::new(Arc::clone(&cell), from, reference, Encoded { encoding, bytes });
             Envelope::Other(Other::Typed(PendingMessage::new(Arc::new(request))))
         };
-        let Err((error, refused)) = cell.deliver(&from, body, wrap) else { return Ok(()) };
+        let Err((error, refused)) = cell.deliver(&from, bytes, wrap) else { return Ok(()) };
         let message = refused.received().expect_err("it is the typed message that was put");
         match error {
             SendError::MailboxFull => message.refuse(ReplyError::MailboxFull),

@@ -3,9 +3,13 @@
 use prost::Enumeration;
 use regatta_proto::id::Pid;
 use regatta_proto::signal::Signal;
+use regatta_proto::wire::mark::Encoding;
 
 /// Bytes at the start of a payload that mailbox listings and traces show.
 const PAYLOAD_BYTES_MAX: usize = 64;
+
+/// Precedes the payload of a request or reply in mailbox listings and traces if it is CBOR (RFC 8949, section 3.4.6).
+pub const CBOR_PREFIX: [u8; 3] = [0xd9, 0xd9, 0xf7];
 
 /// The kind of a message in a mailbox or a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
@@ -35,12 +39,29 @@ pub(crate) struct Summary<'a> {
     pub(crate) bytes: u64,
     /// The start of its payload. Empty for a value that was moved within a node.
     pub(crate) payload: &'a [u8],
+    pub(crate) is_cbor: bool,
 }
 
 impl<'a> Summary<'a> {
     pub(crate) fn new(kind: MessageKind, from: Option<Pid>, payload: &'a [u8]) -> Self {
         let bytes = payload.len();
-        Self { kind, from, bytes: bytes as u64, payload: &payload[..bytes.min(PAYLOAD_BYTES_MAX)] }
+        Self {
+            kind,
+            from,
+            bytes: bytes as u64,
+            payload: &payload[..bytes.min(PAYLOAD_BYTES_MAX)],
+            is_cbor: false,
+        }
+    }
+
+    pub(crate) fn encoded_as(self, encoding: Option<Encoding>) -> Self {
+        Self { is_cbor: encoding == Some(Encoding::Cbor), ..self }
+    }
+
+    /// The payload as operators get it.
+    pub(crate) fn shown_payload(&self) -> Vec<u8> {
+        let prefix: &[u8] = if self.is_cbor { &CBOR_PREFIX } else { &[] };
+        [prefix, self.payload].concat()
     }
 
     pub(crate) fn of_request(is_call: bool, from: Option<Pid>, body: &'a [u8]) -> Self {

@@ -23,6 +23,7 @@
 //! | `timers` | deadlines, delayed messages, intervals |
 //! | `blocking` | work on threads that may block |
 //! | `typed_message`, `remote_request`, `pending_calls` | what typed servers need of the core |
+//! | `call_stats`, `refusals` | counting calls; counting and logging the typed messages that are refused |
 //! | `remote`, `deliver`, `hold` | signals to and from other nodes, and remote spawns |
 //! | `foreign` | catching the panics of closures, destructors and wakers of the program |
 //! | `current` | which process a thread polls |
@@ -44,6 +45,7 @@ mod alias;
 pub(crate) mod arrivals;
 mod blocking;
 mod builder;
+pub(crate) mod call_stats;
 pub(crate) mod calling;
 pub(crate) mod cell;
 pub mod context;
@@ -72,6 +74,7 @@ pub mod process;
 mod receive_marker;
 pub mod received;
 mod receiver;
+pub(crate) mod refusals;
 pub mod registry;
 mod relations;
 pub mod remote;
@@ -92,6 +95,7 @@ pub(crate) mod typed_message;
 pub use abnormal_exit::AbnormalExit;
 pub use blocking::{BlockingError, BlockingTask};
 pub use builder::RuntimeBuilder;
+pub use call_stats::CallStats;
 pub use calling::CallInfo;
 pub use context::Context;
 pub use control::{RuntimeStats, ShutdownReport};

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use bytes::Bytes;
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
 use rustc_hash::FxHashMap;
 
 use super::foreign;
+use super::typed_message::Encoded;
 use crate::sync::Mutex;
 use crate::sync::atomic::{AtomicUsize, Ordering};
 
@@ -27,7 +27,9 @@ pub(crate) struct PendingCalls {
 /// How a call to another node ended.
 #[derive(Debug)]
 pub(crate) enum CallEnd {
-    Reply(Bytes),
+    Reply(Encoded),
+    /// The server's node could not decode the request, for this cause.
+    Refused(String),
     /// The server did not reply.
     ReplyError(ReplyError),
     /// The server ended, or the connection to its node was lost.

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
+use regatta_proto::wire::mark::Mark;
 
 use super::cell::TRACKED;
 use super::error::{AckError, SendError};
@@ -63,6 +64,41 @@ pub trait Remote: Send + Sync + 'static {
         reference: Option<Reference>,
         body: Bytes,
     ) -> Result<(), SendError>;
+
+    /// Whether the node of `to` reads [marks](Mark). The default says no, so that servers use postcard.
+    ///
+    /// # Errors
+    /// [`SendError::Busy`] while the node is dialled, and the errors of a node that cannot be reached.
+    fn reads_marks(&self, to: Pid) -> Result<bool, SendError> {
+        let _ = to;
+        Ok(false)
+    }
+
+    /// Queues a request or reply with a mark, as [`request`](Self::request) and [`signal`](Self::signal) do. A request
+    /// has one only if the node [reads marks](Self::reads_marks). The default drops the mark.
+    ///
+    /// # Errors
+    /// [`SendError`]; the signal was not queued.
+    fn marked(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        signal: Signal,
+        mark: Mark,
+    ) -> Result<(), SendError> {
+        drop(mark);
+        match signal {
+            Signal::Request { reference, body } => self.request(from, to, name, reference, body),
+            signal => self.signal(from, to, signal),
+        }
+    }
+
+    /// The name of the connected node with this incarnation, for the log. The default knows none.
+    fn node_name(&self, incarnation: Incarnation) -> Option<NodeName> {
+        let _ = incarnation;
+        None
+    }
 
     /// The current incarnation of a node: of this one, of a connected one, or of one that is dialled on
     /// demand.

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use regatta_proto::id::{Pid, Reference};
-use regatta_proto::signal::{ReplyError, Signal};
+use regatta_proto::signal::{ReplyError, Signal, TargetRef};
+use regatta_proto::wire::mark::Mark;
 
 use super::cell::{ENDING, ProcessCell, STOP};
 use super::error::SendError;
 use super::message_kind::Summary;
 use super::monitors;
-use super::typed_message::TypedMessage;
+use super::runtime::Runtime;
+use super::typed_message::{Encoded, TypedMessage};
 use crate::sync::atomic::{AtomicU64, Ordering};
 
 /// An encoded request. If it is dropped without a reply, its caller gets an error.
@@ -20,7 +22,7 @@ pub(crate) struct RemoteRequest {
     pub(crate) from: Pid,
     /// The reference of the call. 0 for a cast, and after the reply.
     reference: AtomicU64,
-    pub(crate) body: Bytes,
+    pub(crate) body: Encoded,
 }
 
 impl RemoteRequest {
@@ -28,7 +30,7 @@ impl RemoteRequest {
         server: Arc<ProcessCell>,
         from: Pid,
         reference: Option<Reference>,
-        body: Bytes,
+        body: Encoded,
     ) -> Self {
         let reference = AtomicU64::new(reference.map_or(0, Reference::raw));
         Self { server, from, reference, body }
@@ -39,10 +41,39 @@ impl RemoteRequest {
         self.reference.load(Ordering::Relaxed) != 0
     }
 
+    pub(crate) fn runtime(&self) -> &Runtime {
+        self.server.runtime()
+    }
+
+    pub(crate) fn server(&self) -> Pid {
+        self.server.pid()
+    }
+
+    /// Whether the node has made the call for an operator.
+    pub(crate) fn is_from_operator(&self) -> bool {
+        self.runtime().is_here(self.from)
+    }
+
     /// Sends the reply. Only the first one counts.
-    pub(crate) fn reply(&self, result: Result<Bytes, ReplyError>) {
+    ///
+    /// # Errors
+    /// It is too large. The caller was told.
+    pub(crate) fn reply(&self, Encoded { encoding, bytes }: Encoded) -> Result<(), SendError> {
+        let Some(reference) = self.take_reference() else { return Ok(()) };
+        match self.send(reference, Ok(bytes), encoding.map(Mark::Encoding)) {
+            Err(error @ SendError::TooLarge { .. }) => {
+                let _lost = self.send(reference, Err(ReplyError::BadReply), None);
+                Err(error)
+            }
+            // The loss of a connection has ended the call.
+            _ => Ok(()),
+        }
+    }
+
+    /// Tells the caller, if there is one, that the request could not be decoded.
+    pub(crate) fn refuse(&self, cause: Option<String>) {
         if let Some(reference) = self.take_reference() {
-            self.send(reference, result);
+            let _lost = self.send(reference, Err(ReplyError::BadRequest), cause.map(Mark::Cause));
         }
     }
 
@@ -51,16 +82,22 @@ impl RemoteRequest {
         (reference != 0).then(|| Reference::from_raw(reference))
     }
 
-    fn send(&self, reference: Reference, result: Result<Bytes, ReplyError>) {
-        let (rt, from) = (self.server.runtime(), self.server.serial());
-        if rt.is_here(self.from) {
-            // The node has made the call for an operator.
-            let _late = rt.deliver(self.server.pid(), 0, Signal::Reply { reference, result });
-            return;
+    fn send(
+        &self,
+        reference: Reference,
+        result: Result<Bytes, ReplyError>,
+        mark: Option<Mark>,
+    ) -> Result<(), SendError> {
+        let rt = self.runtime();
+        let reply = Signal::Reply { reference, result };
+        if self.is_from_operator() {
+            return rt.deliver_typed(self.server(), TargetRef::Serial(0), reply, mark);
         }
-        let sent = rt.try_signal(from, self.from, Signal::Reply { reference, result });
-        if let Err(SendError::TooLarge { .. }) = sent {
-            rt.signal(from, self.from, Signal::Reply { reference, result: Err(ReplyError::BadReply) });
+
+        let remote = rt.remote().ok_or(SendError::NoConnection)?;
+        match mark {
+            Some(mark) => remote.marked(self.server.serial(), self.from, None, reply, mark),
+            None => remote.signal(self.server.serial(), self.from, reply),
         }
     }
 
@@ -78,11 +115,11 @@ impl RemoteRequest {
 
 impl TypedMessage for RemoteRequest {
     fn bytes(&self) -> u64 {
-        self.body.len() as u64
+        self.body.bytes.len() as u64
     }
 
     fn summary(&self) -> Summary<'_> {
-        Summary::of_request(self.is_call(), Some(self.from), &self.body)
+        Summary::of_request(self.is_call(), Some(self.from), &self.body.bytes).encoded_as(self.body.encoding)
     }
 
     fn unanswered(&self, why: ReplyError) {
@@ -92,7 +129,7 @@ impl TypedMessage for RemoteRequest {
         if why == ReplyError::NoReply && server_ends {
             self.reply_with_exit_reason(reference);
         } else {
-            self.send(reference, Err(why));
+            let _lost = self.send(reference, Err(why), None);
         }
     }
 }

@@ -14,11 +14,13 @@ use super::abnormal_exit::ExitHook;
 use super::alias::Aliases;
 #[doc(hidden)]
 pub use super::builder::RuntimeBuilder;
+use super::call_stats::CallCounters;
 use super::cell::ProcessCell;
 use super::executor::Executor;
 use super::group_table::Groups;
 use super::mailbox::MailboxLimits;
 use super::pending_calls::PendingCalls;
+use super::refusals::Refusals;
 use super::registry::Registry;
 use super::remote::Remote;
 use super::scheduler::{InlineScheduler, Schedulers};
@@ -70,6 +72,8 @@ pub(crate) struct Inner {
     pub(super) aliases: Aliases,
     pub(crate) groups: Groups,
     pub(crate) pending_calls: PendingCalls,
+    pub(crate) calls: CallCounters,
+    pub(super) refusals: Refusals,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,
     pub(super) next_reference: AtomicU64,
     pub(super) next_unlink: AtomicU64,

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use prost::Enumeration;
 use regatta_proto::id::Pid;
 use regatta_proto::signal::Signal;
+use regatta_proto::wire::mark::Encoding;
 
 use super::alias::Aliases;
 use super::message_kind::{MessageKind, Summary};
@@ -154,7 +155,7 @@ impl Trace {
             self.lost += 1;
             return;
         }
-        let payload = if self.spec.payloads { message.payload.into() } else { Box::default() };
+        let payload = if self.spec.payloads { message.shown_payload().into() } else { Box::default() };
         let Summary { kind, bytes, .. } = *message;
         self.events.push_back(Record { stage, unix_us: self.now_us, number, from, to, kind, bytes, payload });
     }
@@ -283,8 +284,13 @@ impl Runtime {
 
     /// The local process `to` gets the reply to its call.
     #[cold]
-    pub(crate) fn trace_reply(&self, from: Pid, to: u64, payload: &[u8]) {
-        self.trace_delivered(from, to, &Summary::new(MessageKind::Reply, None, payload), None);
+    pub(crate) fn trace_reply(&self, from: Pid, to: u64, payload: &[u8], encoding: Option<Encoding>) {
+        self.trace_delivered(
+            from,
+            to,
+            &Summary::new(MessageKind::Reply, None, payload).encoded_as(encoding),
+            None,
+        );
     }
 
     /// A message was put into the mailbox of `to`.

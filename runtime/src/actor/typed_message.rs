@@ -7,7 +7,9 @@ use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use regatta_proto::signal::ReplyError;
+use regatta_proto::wire::mark::Encoding;
 
 use super::message_kind::{MessageKind, Summary};
 
@@ -18,11 +20,19 @@ pub(crate) trait TypedMessage: Any + Send + Sync {
 
     /// What operators see of it.
     fn summary(&self) -> Summary<'_> {
-        Summary { kind: MessageKind::Cast, from: None, bytes: self.bytes(), payload: &[] }
+        Summary { kind: MessageKind::Cast, from: None, bytes: self.bytes(), payload: &[], is_cbor: false }
     }
 
     /// Tells the caller, if there is one, that there will be no reply.
     fn unanswered(&self, why: ReplyError);
+}
+
+/// A request or reply between nodes.
+#[derive(Debug, Clone)]
+pub(crate) struct Encoded {
+    /// What its frame says. Without a mark, the bytes are those of the server's `encode`.
+    pub(crate) encoding: Option<Encoding>,
+    pub(crate) bytes: Bytes,
 }
 
 /// A typed message that its server has not read yet.

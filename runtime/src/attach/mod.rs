@@ -48,7 +48,7 @@ pub use node::{
     Concern, Connection, Counter, Entry, EntryPage, EntryTable, GetHealth, GetStatus, Health, ListEntries,
     ListPeers, Peer, PeerPage, Status,
 };
-pub use operation::{Action, Operate, Operated};
+pub use operation::{Action, JsonCall, Operate, Operated};
 pub use process::{
     Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessOrder,
     ProcessPage, Rank, TreePage, TreeRow,
@@ -57,5 +57,5 @@ pub use regatta_proto::wire::query::{Query, QueryAnswer, QueryKind};
 pub use request::{ProcessId, Request, Target, VERSION};
 pub use trace::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
 
-pub use crate::actor::message_kind::MessageKind;
+pub use crate::actor::message_kind::{CBOR_PREFIX, MessageKind};
 pub use crate::actor::trace::{TraceStage, TraceState};

@@ -48,6 +48,8 @@ messages! {
     Health {
         /// What it finds wrong with itself.
         15 concerns: Vec<Concern> = (message, repeated),
+        /// The [version of its application](crate::cluster::ClusterNodeBuilder::version).
+        18 version: Option<String> = (string, optional),
     }
 
     /// A problem that a node has for now.

@@ -22,6 +22,21 @@ messages! {
         6 dry_run: bool = (bool),
     }
 
+    /// Calls a server with a request that was written as JSON. The [reply](Operated::reply) is CBOR.
+    ///
+    /// It has the tags of an [`Operate`] without an action, which a node of an earlier release refuses.
+    #[non_exhaustive]
+    JsonCall: Operate -> Operated {
+        /// The server.
+        2 target: Target = (message, required),
+        /// How long to wait for the reply, at most 4 s.
+        5 timeout_ms: u64 = (uint64),
+        /// Only checks the right and finds the target.
+        6 dry_run: bool = (bool),
+        /// The JSON value, encoded with [`Codec::Cbor`](crate::server::Codec::Cbor).
+        7 cbor: Option<Vec<u8>> = (bytes = "vec", optional),
+    }
+
     /// The result of an operation.
     Operated {
         /// The target before the operation, or the process that was spawned.

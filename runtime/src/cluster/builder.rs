@@ -70,6 +70,7 @@ pub struct ClusterNodeBuilder {
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
     goodbye: bool,
+    version: String,
     /// The name that the node announces, if not its own.
     announced: Option<String>,
     entropy: Option<[u8; 32]>,
@@ -92,6 +93,7 @@ impl ClusterNodeBuilder {
             spin: None,
             fallback_driver: None,
             goodbye: true,
+            version: String::new(),
             announced: None,
             entropy: None,
             key_log: Arc::new(NoKeyLog),
@@ -230,6 +232,14 @@ impl ClusterNodeBuilder {
         self
     }
 
+    /// The version of your application, such as `env!("CARGO_PKG_VERSION")`. The node announces its first 64 bytes:
+    /// `nodes` in `regatta attach` shows them, and peers read them with [`ClusterNode::version_of`].
+    #[must_use]
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.version = version.into();
+        self
+    }
+
     /// Announces another name than the identity's, which peers refuse. For tests of that refusal.
     #[doc(hidden)]
     #[must_use]
@@ -333,7 +343,7 @@ impl ClusterNodeBuilder {
             .map_err(|error| BindError::Tls(error.to_string()))?;
         let id = NodeId { name, incarnation: runtime.incarnation() };
         let credentials = NodeCredentials::new(tls, entropy);
-        let engine = Engine::new(EngineConfig {
+        let mut engine = Engine::new(EngineConfig {
             id: id.clone(),
             cluster: identity.cluster().clone(),
             membership: self.membership,
@@ -343,6 +353,8 @@ impl ClusterNodeBuilder {
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !may_fragment,
         });
+        engine.announce_encodings();
+        engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);

@@ -154,6 +154,13 @@ impl ClusterNode {
         self.core().read_engine(|engine| outbox.accounted_and_held(engine))
     }
 
+    /// The [version of the application](super::ClusterNodeBuilder::version) on this node or a connected one. `None` without a
+    /// connection, or if the node has set none.
+    #[must_use]
+    pub fn version_of(&self, node: &str) -> Option<String> {
+        self.core().read_engine(|engine| engine.version_of(node).map(str::to_owned))
+    }
+
     /// The other nodes of the cluster that this one knows, connected or not, sorted by name.
     #[must_use]
     pub fn members(&self) -> Vec<MemberInfo> {

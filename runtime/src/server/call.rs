@@ -6,20 +6,20 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
-use regatta_proto::signal::{ReplyError, Signal};
+use regatta_proto::signal::{ReplyError, Signal, TargetRef};
+use regatta_proto::wire::mark::Mark;
 
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reference::{ServerAddress, ServerRef};
-use super::{CallError, Server};
+use super::{CallError, CodecError, Server, encoding};
 use crate::actor::calling::CallId;
 use crate::actor::cell::{ENDING, IS_SERVER, ProcessCell, STOP};
 use crate::actor::pending_calls::CallEnd;
 use crate::actor::timers::Deadline;
-use crate::actor::typed_message::PendingMessage;
-use crate::actor::{Context, ProcessHandle, Runtime, SendError, TimerRef};
+use crate::actor::typed_message::{Encoded, PendingMessage};
+use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError, TimerRef};
 
 /// Where a request goes.
 enum Route<'a> {
@@ -27,6 +27,43 @@ enum Route<'a> {
     Local(Arc<ProcessCell>),
     /// To a process of another node, or to the one that is registered there under the name.
     Remote(Pid, Option<&'a Name>),
+}
+
+/// A request to another node. It is encoded only when the connection is up, because the encoding depends on that node.
+struct Outbound<'a> {
+    from: u64,
+    to: Pid,
+    name: Option<&'a Name>,
+    /// Called once, with whether the node reads marks.
+    encode: &'a mut (dyn FnMut(bool) -> Result<Encoded, CodecError> + Send),
+    /// Kept while the queue has no room.
+    encoded: Option<Encoded>,
+}
+
+impl Outbound<'_> {
+    /// Queues the request. Returns `false` if it has to wait for a dial or for room.
+    fn try_send(&mut self, remote: &dyn Remote, reference: Option<Reference>) -> Result<bool, CallError> {
+        let Self { from, to, name, .. } = *self;
+        let encoded = match &mut self.encoded {
+            Some(encoded) => encoded,
+            empty => match remote.reads_marks(to) {
+                Err(SendError::Busy) => return Ok(false),
+                reads_marks => empty.insert((self.encode)(reads_marks?).map_err(CallError::Encode)?),
+            },
+        };
+
+        let body = encoded.bytes.clone();
+        let sent = match encoded.encoding {
+            Some(encoding) => {
+                remote.marked(from, to, name, Signal::Request { reference, body }, Mark::Encoding(encoding))
+            }
+            None => remote.request(from, to, name, reference, body),
+        };
+        match sent {
+            Err(SendError::Busy) => Ok(false),
+            sent => Ok(sent.map(|()| true)?),
+        }
+    }
 }
 
 impl Runtime {
@@ -111,15 +148,18 @@ impl Runtime {
         request: S::Call,
         timeout: Duration,
     ) -> Result<S::Reply, CallError> {
-        match self.counted(self.route(server))? {
-            Route::Local(cell) => self.call_local::<S>(caller, cell, request, timeout).await,
-            Route::Remote(to, name) => {
-                let body = S::encode(&request).map_err(CallError::Encode)?;
-                drop(request);
-                let reply = self.call_remote(caller, to, name, body.into(), timeout).await?;
-                S::decode(&reply).map_err(|_| CallError::BadReply)
+        let result = match self.counted(self.route(server)) {
+            Ok(Route::Local(cell)) => self.call_local::<S>(caller, cell, request, timeout).await,
+            Ok(Route::Remote(to, name)) => {
+                let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
+                let mut encode = encoding::encoder::<S, _>(self, request);
+                let request = Outbound { from, to, name, encode: &mut encode, encoded: None };
+                let reply = self.call_remote(caller, request, timeout).await;
+                reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply))
             }
-        }
+            Err(error) => Err(error.into()),
+        };
+        result.map_err(|error| self.failed(error))
     }
 
     async fn call_local<S: Server>(
@@ -145,7 +185,7 @@ impl Runtime {
         let NoReply { why, panicking } = match lost.await {
             Ok(reply) => {
                 if self.is_tracing() {
-                    self.trace_reply(cell.pid(), from, &[]);
+                    self.trace_reply(cell.pid(), from, &[], None);
                 }
                 return Ok(reply);
             }
@@ -168,25 +208,18 @@ impl Runtime {
     async fn call_remote(
         &self,
         caller: Option<&Arc<ProcessCell>>,
-        to: Pid,
-        name: Option<&Name>,
-        body: Bytes,
+        mut request: Outbound<'_>,
         timeout: Duration,
-    ) -> Result<Bytes, CallError> {
-        let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
+    ) -> Result<Encoded, CallError> {
+        let Outbound { from, to, name, .. } = request;
         let remote = self.remote().ok_or(SendError::NoConnection)?;
+        let started = self.clock().now();
         let reference = self.new_reference();
         let slot = self.inner.pending_calls.begin(reference, to, name).ok_or(CallError::TooManyCalls)?;
         let mut guard = PendingGuard { rt: self, from, to, reference, sent: false };
         let mut deadline = pin!(Deadline::of_call(self, caller, timeout, CallId::remote(reference)));
-        loop {
-            match remote.request(from, to, name, Some(reference), body.clone()) {
-                Err(SendError::Busy) => {}
-                sent => {
-                    sent?;
-                    break;
-                }
-            }
+
+        while !request.try_send(&**remote, Some(reference))? {
             let mut room = pin!(remote.ready(to));
             let waited = poll_fn(|poller| match room.as_mut().poll(poller) {
                 Poll::Ready(()) => Poll::Ready(Ok(())),
@@ -195,20 +228,23 @@ impl Runtime {
             waited.await?;
         }
         guard.sent = true;
+
         let ended = poll_fn(|poller| match slot.poll(poller.waker()) {
             Poll::Ready(ended) => Poll::Ready(Some(ended)),
             Poll::Pending => deadline.as_mut().poll(poller).map(|()| None),
         });
-        result_of(ended.await.ok_or(CallError::Timeout)?)
+        let ended = ended.await;
+        self.inner.calls.took(self.clock().now().saturating_duration_since(started));
+        result_of(ended.ok_or(CallError::Timeout)?)
     }
 
     /// Calls a local server with an encoded request, as another node would.
     pub(crate) async fn call_encoded(
         &self,
         server: Pid,
-        body: Bytes,
+        Encoded { encoding, bytes: body }: Encoded,
         timeout: Duration,
-    ) -> Result<Bytes, CallError> {
+    ) -> Result<Encoded, CallError> {
         let process = self.process(server).ok_or(SendError::NoProc)?;
         if !process.cell.has(IS_SERVER) {
             return Err(CallError::NoServer);
@@ -216,7 +252,13 @@ impl Runtime {
         let reference = self.new_reference();
         let slot = self.inner.pending_calls.begin(reference, server, None).ok_or(CallError::TooManyCalls)?;
         let _guard = PendingGuard { rt: self, from: 0, to: server, reference, sent: false };
-        self.deliver(self.node_pid(), server.serial(), Signal::Request { reference: Some(reference), body })?;
+        let request = Signal::Request { reference: Some(reference), body };
+        self.deliver_typed(
+            self.node_pid(),
+            TargetRef::Serial(server.serial()),
+            request,
+            encoding.map(Mark::Encoding),
+        )?;
         tokio::select! {
             biased;
             ended = poll_fn(|poller| slot.poll(poller.waker())) => result_of(ended),
@@ -231,20 +273,23 @@ impl Runtime {
         server: &ServerRef<S>,
         request: S::Cast,
     ) -> Result<(), CallError> {
-        match self.counted(self.route(server))? {
-            Route::Local(cell) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
-            Route::Remote(to, name) => {
-                let body = Bytes::from(S::encode(&request).map_err(CallError::Encode)?);
-                drop(request);
-                let remote = self.remote().ok_or(SendError::NoConnection)?;
-                loop {
-                    match remote.request(from, to, name, None, body.clone()) {
-                        Err(SendError::Busy) => remote.ready(to).await,
-                        sent => return Ok(sent?),
-                    }
-                }
+        let result = match self.counted(self.route(server)) {
+            Ok(Route::Local(cell)) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
+            Ok(Route::Remote(to, name)) => {
+                let mut encode = encoding::encoder::<S, _>(self, request);
+                self.cast_remote(Outbound { from, to, name, encode: &mut encode, encoded: None }).await
             }
+            Err(error) => Err(error.into()),
+        };
+        result.map_err(|error| self.failed(error))
+    }
+
+    async fn cast_remote(&self, mut request: Outbound<'_>) -> Result<(), CallError> {
+        let remote = self.remote().ok_or(SendError::NoConnection)?;
+        while !request.try_send(&**remote, None)? {
+            remote.ready(request.to).await;
         }
+        Ok(())
     }
 
     /// Casts to a local server after `delay`, and again after each `delay` while its mailbox is full.
@@ -274,6 +319,13 @@ impl Runtime {
             let _counted = self.count(Err(error.clone()));
             CallError::NotDelivered(error)
         })
+    }
+
+    /// Counts a failed call or cast.
+    #[cold]
+    fn failed(&self, error: CallError) -> CallError {
+        self.inner.calls.failed(error.failure());
+        error
     }
 
     fn counted<T>(&self, route: Result<T, SendError>) -> Result<T, SendError> {
@@ -352,9 +404,10 @@ impl Drop for PendingGuard<'_> {
 }
 
 #[inline]
-fn result_of(ended: CallEnd) -> Result<Bytes, CallError> {
+fn result_of(ended: CallEnd) -> Result<Encoded, CallError> {
     match ended {
         CallEnd::Reply(reply) => Ok(reply),
+        CallEnd::Refused(cause) => Err(CallError::UnreadableRequest(CodecError::new(cause).bounded())),
         CallEnd::ReplyError(why) => Err(unanswered(why)),
         CallEnd::Down(ExitReason::NoConnection) => Err(CallError::ConnectionLost),
         CallEnd::Down(reason) => Err(CallError::Down(reason)),

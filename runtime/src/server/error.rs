@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::codec::CodecError;
 use crate::actor::SendError;
+use crate::actor::call_stats::Failure;
 
 /// Why a call or cast failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -27,7 +28,8 @@ pub enum CallError {
     /// The request cannot be encoded, and was not sent.
     #[error("the request cannot be encoded: {0}")]
     Encode(CodecError),
-    /// The server's node could not decode the request: the two nodes disagree about its type. The server did not see it.
+    /// The server's node could not decode the request: it is postcard, or the server has its own encoding. The server
+    /// did not see it. The log of its node has the cause.
     #[error("the server's node could not decode the request")]
     BadRequest,
     /// The server dropped the [`ReplyTo`](super::ReplyTo) without replying. It may have acted on the request.
@@ -46,6 +48,14 @@ pub enum CallError {
     /// No reply arrived in time. The server may have acted on the request, or may still do so. A late reply is dropped.
     #[error("no reply in time")]
     Timeout,
+    /// The server's node could not decode the request, for this cause: the two builds disagree about its type. The server
+    /// did not see it.
+    #[error("the server's node could not decode the request: {0}")]
+    UnreadableRequest(CodecError),
+    /// The reply could not be decoded, for this cause: the two builds disagree about its type. The server has acted on the
+    /// request.
+    #[error("the server has replied, but the reply could not be decoded: {0}")]
+    UnreadableReply(CodecError),
 }
 
 impl CallError {
@@ -58,8 +68,31 @@ impl CallError {
             | Self::CallingSelf
             | Self::TooManyCalls
             | Self::Encode(_)
-            | Self::BadRequest => false,
-            Self::NoReply | Self::BadReply | Self::Down(_) | Self::ConnectionLost | Self::Timeout => true,
+            | Self::BadRequest
+            | Self::UnreadableRequest(_) => false,
+            Self::NoReply
+            | Self::BadReply
+            | Self::UnreadableReply(_)
+            | Self::Down(_)
+            | Self::ConnectionLost
+            | Self::Timeout => true,
+        }
+    }
+
+    /// What it is counted as.
+    pub(super) const fn failure(&self) -> Failure {
+        match self {
+            Self::NotDelivered(_) => Failure::NotDelivered,
+            Self::NoServer => Failure::NoServer,
+            Self::CallingSelf => Failure::CallingSelf,
+            Self::TooManyCalls => Failure::TooManyCalls,
+            Self::Encode(_) => Failure::Encode,
+            Self::BadRequest | Self::UnreadableRequest(_) => Failure::BadRequest,
+            Self::NoReply => Failure::NoReply,
+            Self::BadReply | Self::UnreadableReply(_) => Failure::BadReply,
+            Self::Down(_) => Failure::Down,
+            Self::ConnectionLost => Failure::ConnectionLost,
+            Self::Timeout => Failure::Timeout,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Typed servers: processes that handle calls and casts (OTP's `gen_server`).
 //!
 //! A [`Server`] defines its requests, and a [`ServerRef`] refers to one. Within a node, requests and replies are **moved**.
-//! Between nodes they are encoded by the server's codec.
+//! Between nodes they are encoded by the server's [`Codec`], so that builds with different message types work together.
 //!
 //! ```text
 //!  caller                                             server
@@ -16,7 +16,8 @@
 //! | `start`, `run` | starting and stopping a server, and its process |
 //! | `call`, `local_call` | the caller's side of calls and casts |
 //! | `reply` | the server's side |
-//! | `codec` | encoding messages for other nodes |
+//! | `codec`, `cbor` | the codecs; the default one |
+//! | `encoding` | which encoding a request or reply gets, and which ones a server accepts |
 //!
 //! # Invariants
 //! - **A call ends once**: with its reply, with the end of its server, with the loss of the connection, or at its deadline.
@@ -24,7 +25,9 @@
 //! - **Dropping a [`ReplyTo`] is a reply**: the call fails at once.
 
 mod call;
+mod cbor;
 mod codec;
+mod encoding;
 mod error;
 mod local_call;
 mod reference;
@@ -42,7 +45,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use call::CALL_TIMEOUT;
-pub use codec::{CodecError, LocalOnly};
+pub use codec::{Codec, CodecError, LocalOnly};
 pub use error::{CallError, StartError};
 pub use reference::{ServerAddress, ServerRef};
 pub use reply::ReplyTo;
@@ -113,6 +116,12 @@ pub trait Server: Sized + Send + 'static {
     /// A request without a reply. Use `()` if there is none.
     type Cast: Message;
 
+    /// How requests and replies are encoded for other nodes. A node of a release without CBOR gets postcard in any case.
+    ///
+    /// Set it to [`Codec::Postcard`] for the smallest messages, if their types never change. It has no effect if the
+    /// server overrides [`encode`](Self::encode) or [`decode`](Self::decode).
+    const CODEC: Codec = Codec::Cbor;
+
     /// Creates the server, within its process. [`Runtime::start`](crate::Runtime::start) waits for this.
     ///
     /// # Errors
@@ -152,14 +161,16 @@ pub trait Server: Sized + Send + 'static {
         async {}
     }
 
-    /// Encodes a message for another node. The default is
-    /// [postcard](https://postcard.jamesmunns.com/wire-format), a compact format that does not describe
-    /// itself. Both nodes must use the same format.
+    /// Encodes a message for another node. Override this and [`decode`](Self::decode) for a format of your own: all
+    /// requests and replies then go through them, whatever [`CODEC`](Self::CODEC) says. Both nodes need the override.
+    /// To detect it, each thread calls it once with a `u8`, and discards the result.
+    ///
+    /// The default is [postcard](Codec::Postcard).
     ///
     /// # Errors
     /// The message cannot be encoded.
     fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, CodecError> {
-        codec::encode(message)
+        encoding::default_encode::<Self, T>(message)
     }
 
     /// Decodes what [`encode`](Self::encode) has encoded. The bytes come from another node and may be
@@ -168,7 +179,7 @@ pub trait Server: Sized + Send + 'static {
     /// # Errors
     /// The bytes are not such a message.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-        codec::decode(bytes)
+        encoding::default_decode::<Self, T>(bytes)
     }
 }
 

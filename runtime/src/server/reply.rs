@@ -3,12 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use regatta_proto::id::Pid;
 use regatta_proto::signal::ReplyError;
 
-use super::Server;
 use super::local_call::LocalCall;
+use super::{Server, encoding};
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::TypedMessage;
 
@@ -37,9 +36,7 @@ impl<S: Server> ReplyTo<S> {
     pub fn reply(mut self, reply: S::Reply) {
         match self.0.take() {
             Some(Origin::Local(call)) => call.reply(Ok(reply)),
-            Some(Origin::Remote(request)) => {
-                request.reply(S::encode(&reply).map(Bytes::from).map_err(|_| ReplyError::BadReply));
-            }
+            Some(Origin::Remote(request)) => encoding::reply::<S>(&request, &reply),
             None => {}
         }
     }

@@ -1,6 +1,6 @@
 //! The server's process: a loop that handles one mailbox entry after the other.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::sync::Arc;
 
 use regatta_proto::reason::ExitReason;
@@ -9,7 +9,8 @@ use tokio::sync::oneshot;
 
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reply::ReplyTo;
-use super::{Next, Server, StartError};
+use super::{Next, Server, StartError, encoding};
+use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::{PendingMessage, TypedMessage};
 use crate::actor::{Context, Received, RegisterError, foreign, links};
@@ -54,7 +55,7 @@ pub(super) async fn serve<S: Server>(
                 Some(reason) => break reason,
                 None => server.info(received, &mut ctx).await,
             },
-            Err(message) => match Incoming::<S>::of(message) {
+            Err(message) => match Incoming::<S>::of(message, &ctx) {
                 Incoming::Call(request, caller) => server.call(request, caller, &mut ctx).await,
                 Incoming::Cast(request) => server.cast(request, &mut ctx).await,
                 Incoming::Stop(reason) => Next::Stop(reason),
@@ -118,7 +119,7 @@ enum Incoming<S: Server> {
 }
 
 impl<S: Server> Incoming<S> {
-    fn of(message: PendingMessage) -> Self {
+    fn of(message: PendingMessage, ctx: &Context) -> Self {
         let message: Arc<dyn TypedMessage> = message.open();
         let any: Arc<dyn Any + Send + Sync> = Arc::clone(&message) as _;
         let any = match any.downcast::<LocalCall<S>>() {
@@ -136,7 +137,7 @@ impl<S: Server> Incoming<S> {
         match any.downcast::<Stop>() {
             Ok(stop) => Self::Stop(stop.0.clone()),
             Err(_) => {
-                message.unanswered(ReplyError::NoServer);
+                refuse_other_type(&*message, ctx, type_name::<S>());
                 Self::Refused
             }
         }
@@ -154,21 +155,21 @@ impl<S: Server> Incoming<S> {
 
     fn remote(request: Arc<RemoteRequest>) -> Self {
         if request.is_call() {
-            match S::decode(&request.body) {
-                Ok(call) => return Self::Call(call, ReplyTo::remote(request)),
-                Err(error) => {
-                    tracing::debug!(from = %request.from, server = std::any::type_name::<S>(), %error, "cannot decode a request");
-                    request.reply(Err(ReplyError::BadRequest));
-                }
-            }
+            encoding::request::<S, _>(&request)
+                .map_or(Self::Refused, |call| Self::Call(call, ReplyTo::remote(request)))
         } else {
-            match S::decode(&request.body) {
-                Ok(cast) => return Self::Cast(cast),
-                Err(error) => {
-                    tracing::debug!(from = %request.from, server = std::any::type_name::<S>(), %error, "cannot decode a request");
-                }
-            }
+            encoding::request::<S, _>(&request).map_or(Self::Refused, Self::Cast)
         }
-        Self::Refused
     }
+}
+
+/// Refuses a local request that is meant for a server of another type.
+#[cold]
+fn refuse_other_type(message: &dyn TypedMessage, ctx: &Context, server: &str) {
+    // Only a call names its sender.
+    let caller = message.summary().from;
+    let what = Refusal::of_request(caller.is_some());
+    let sender = caller.unwrap_or_else(|| ctx.runtime().node_pid());
+    ctx.runtime().refused(what, Some(server), ctx.pid(), sender, "it is meant for a server of another type");
+    message.unanswered(ReplyError::NoServer);
 }

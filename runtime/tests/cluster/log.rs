@@ -14,13 +14,17 @@ use super::world::{anywhere, bind, connect, shared};
 
 /// Everything that this thread logs.
 #[derive(Clone)]
-struct Log(Arc<watch::Sender<String>>);
+pub(crate) struct Log(Arc<watch::Sender<String>>);
 
 impl Log {
     /// Waits for a line with all these texts.
-    async fn has(&self, texts: &[&str]) {
+    pub(crate) async fn has(&self, texts: &[&str]) {
         let has = |log: &String| log.lines().any(|line| texts.iter().all(|text| line.contains(text)));
         self.0.subscribe().wait_for(has).await.expect("the log is there");
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.0.borrow().clone()
     }
 }
 
@@ -44,7 +48,7 @@ impl MakeWriter<'_> for Log {
 }
 
 /// Runs a test on one thread. The deadline only keeps a failed test from hanging.
-fn logged<T: Future<Output = ()>>(test: impl FnOnce(Log) -> T) {
+pub(crate) fn logged<T: Future<Output = ()>>(test: impl FnOnce(Log) -> T) {
     let log = Log(Arc::new(watch::Sender::new(String::new())));
     let lines = tracing_subscriber::fmt().with_ansi(false).with_writer(log.clone()).finish();
     let _logs = tracing::subscriber::set_default(lines);

@@ -11,6 +11,7 @@ use regatta_proto::host::{CallError, CallOutcome, Event};
 use regatta_proto::signal::{Delivery, ReplyError, Signal, TargetRef};
 use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::testing::Mesh;
+use regatta_proto::wire::mark::{Encoding, Mark};
 use regatta_proto::wire::query::{Query, QueryReply, QueryReplyKind};
 
 use super::world::{SOON, certified, connect, connected_pair, pid, reference, signals};
@@ -179,6 +180,48 @@ fn a_peer_has_only_the_features_that_it_announces() {
     ask(&mut mesh, 1);
     assert_eq!((features(&mesh), queries(&mesh)), (Some(some), vec![]));
     assert!(matches!(results(&mesh, 0)[..], [Err(CallError::Refused(_))]));
+}
+
+#[test]
+fn the_cause_of_a_refusal_reaches_only_a_peer_that_reads_marks() {
+    let cause = Mark::Cause("unknown variant".to_owned());
+    let refusal = Signal::Reply { reference: reference(1), result: Err(ReplyError::BadRequest) };
+    for (features, marks) in [(Features::ALL, vec![cause.clone()]), (Features::NONE, vec![])] {
+        let mut mesh = certified(1, &["a", "b"], &Limits::default());
+        mesh.nodes[1].engine.announce_features(features);
+        connect(&mut mesh, 0, 1);
+        let server = pid(&mesh, 0, 1);
+        let caller = pid(&mesh, 1, 1);
+
+        mesh.send(1, "a", |out| {
+            let request = Signal::Request { reference: Some(reference(1)), body: Bytes::new() };
+            out.signal(1, server, request).expect("it fits");
+        });
+        mesh.run_for(MOMENT);
+        mesh.send(0, "b", |out| {
+            out.marked_reply(1, caller, refusal.clone(), &cause).expect("it fits");
+        });
+        mesh.run_for(MOMENT);
+
+        let host = &mesh.nodes[1].host;
+        assert_eq!(host.delivered.last().map(|(_, _, signal)| signal), Some(&refusal));
+        assert_eq!(host.marks(), marks);
+    }
+}
+
+#[test]
+fn small_and_large_requests_keep_their_marks_and_their_order() {
+    let mut mesh = connected_pair(1);
+    let at = pid(&mesh, 1, 0).incarnation();
+    let sent = [(Encoding::Custom, 100_000), (Encoding::Cbor, 1)];
+    mesh.send(0, "b", |out| {
+        for (encoding, len) in sent {
+            out.request_in(Some(encoding), 1, TargetRef::Name("cart"), at, None, vec![0; len].into())
+                .expect("it fits");
+        }
+    });
+    mesh.run_for(SOON);
+    assert_eq!(mesh.nodes[1].host.marks(), sent.map(|(encoding, _)| Mark::Encoding(encoding)));
 }
 
 #[test]

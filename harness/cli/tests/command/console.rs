@@ -1,16 +1,17 @@
 //! The commands of the prompt and `top`, on clusters with planted problems.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::time::{Duration, SystemTime};
 
 use regatta::actor::{MailboxLimits, SpawnOptions};
+use regatta::attach::{Action, JsonCall, Operate, Request};
 use regatta::cluster::{IssueOptions, Role};
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{
-    ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, Pid, ReplyTo, Runtime, Server,
-    ServerRef,
+    CallError, ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, Pid, ReplyTo, Runtime,
+    Server, ServerRef,
 };
 use regatta_console::{Command, Console, Response};
 
@@ -80,7 +81,105 @@ impl World {
 
 fn start(ca: &ClusterCa, name: &str) -> ClusterNode {
     let builder = ClusterNode::builder(name, Runtime::new(), &ca.issue(name).expect("an identity"));
-    builder.goodbye(false).bind(([127, 0, 0, 1], 0).into()).expect("it starts")
+    builder.goodbye(false).version(format!("1.{name}")).bind(([127, 0, 0, 1], 0).into()).expect("it starts")
+}
+
+/// Replies with its request.
+struct Echo;
+
+#[derive(serde::Serialize, serde::Deserialize)]
+enum Order {
+    Cancel,
+    Move(i8, f32),
+    Tag(Vec<u8>),
+    Add { item: String, note: Option<String>, sizes: BTreeMap<u32, u128> },
+}
+
+impl Server for Echo {
+    type Args = ();
+    type Call = Order;
+    type Reply = Order;
+    type Cast = ();
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn call(&mut self, order: Order, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply(order);
+        Next::Continue
+    }
+}
+
+#[tokio::test]
+async fn call_takes_and_shows_json() {
+    let mut world = World::new().await;
+    world.nodes[0].runtime().start_with::<Echo>(ServerOptions::named("echo"), ()).await.expect("it starts");
+    let add = r#"{"Add":{"item":"pear","note":null,"sizes":{"7":"18446744073709551616"}}}"#;
+    for json in [r#""Cancel""#, r#"{"Move":[-1,0.1]}"#, r#"{"Tag":[1,2,3,4,5,6,7,255]}"#, add] {
+        let response = world.run(&format!("call echo --request '{json}'")).await;
+        assert!(response.lines.concat().ends_with(&format!(" replied {json}")), "{response}");
+        assert_eq!(response.json()["summary"]["reply"], json.parse::<serde_json::Value>().expect("JSON"));
+    }
+
+    for (line, shown) in [
+        ("call echo -r Cancel", r#"replied "Cancel""#),
+        ("call echo -r Cancel --dry-run", r#"with "Cancel""#),
+        ("call echo 0", "replied 0"),
+        (r#"call echo -r '{"Add": {"item": 5}}'"#, "in `Add.item`: found integer `5`, expected a string"),
+        ("call echo -r Remove", "unknown variant `Remove`, expected one of `Cancel`, `Move`, `Tag`, `Add`"),
+        (r#"call echo '{"Tag": []}'"#, "for JSON, put `--request` before it"),
+    ] {
+        let response = world.run(line).await.to_string();
+        assert!(response.contains(shown), "{line}: {response}");
+    }
+    let error = Command::parse("call echo -r {Add}").expect_err("it is no JSON");
+    assert!(error.contains("it is not JSON"), "{error}");
+    assert_eq!(world.nodes[0].runtime().stats().postcard_fallbacks, 0);
+}
+
+#[tokio::test]
+async fn a_waiting_request_is_shown_as_json_and_check_reports_refused_ones() {
+    let mut world = World::new().await;
+    let [a, b, _] = world.nodes.each_ref().map(|node| node.runtime().clone());
+    let echo = a.start_with::<Echo>(ServerOptions::named("echo"), ()).await.expect("it starts");
+    let pid = echo.pid().expect("by pid");
+    let relay = ServerRef::<Echo>::on("a", "relay").expect("two names");
+
+    a.suspend(pid);
+    let waiting =
+        b.spawn(
+            |ctx| async move { while ctx.call_timeout(&echo, Order::Move(-1, 0.5), LONG).await.is_ok() {} },
+        );
+    while !world.run("mailbox echo --payloads").await.to_string().contains(r#"{"Move":[-1,0.5]}"#) {}
+    b.kill(waiting.pid());
+
+    b.spawn(|ctx| async move {
+        while let Err(CallError::UnreadableRequest(_)) = ctx.call(&relay, Order::Cancel).await {}
+    });
+    while !world
+        .run("check --window 100ms")
+        .await
+        .to_string()
+        .contains("a dropped requests and replies of servers")
+    {}
+}
+
+/// Such a node decodes every operation as an `Operate`.
+#[test]
+fn a_node_of_an_earlier_release_finds_no_action_in_a_call_with_json() {
+    fn decode_as<T: Request + Default>(request: &impl Request) -> T {
+        T::decode(&request.encode_to_vec()[..]).expect("the tags agree")
+    }
+    let mut call = JsonCall::default();
+    call.cbor = Some(vec![1]);
+    assert_eq!(decode_as::<Operate>(&call).action(), Action::Unknown);
+}
+
+#[tokio::test]
+async fn nodes_shows_the_version_of_each_application() {
+    let rows = World::new().await.run("nodes").await.json()["rows"].take();
+    assert_eq!([0, 1, 2].map(|row| rows[row]["version"].clone()), ["1.a", "1.b", "1.c"]);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use regatta::attach::{Connection, GetStatus, Peer};
+use regatta::attach::{Connection, GetHealth, GetStatus, Peer};
 
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
@@ -11,12 +11,14 @@ use crate::table::{Table, row};
 
 pub(super) async fn list(inquiry: &Inquiry) -> Response {
     let (statuses, mut table) = (inquiry.ask_all(&GetStatus {}).await, Table::default());
+    let healths = inquiry.ask_all(&GetHealth {}).await;
     for node in &inquiry.nodes {
         let status = statuses.get(node.name.as_str());
         row!(
             table,
             node = node.name.as_str(),
             status = status.map_or("no answer", |status| if status.draining { "draining" } else { "up" }),
+            version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
             address = status.map(|status| status.address.clone()),
             uptime_ns = status.map(|status| Nanos(status.uptime_ns)),
             processes = status.map(|status| status.processes),

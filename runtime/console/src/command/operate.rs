@@ -1,14 +1,16 @@
 //! The commands that change something.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use regatta::attach::{Action, Operate, Operated};
+use regatta::attach::{Action, JsonCall, Operate, Operated};
 use regatta_text::units::duration_at_most;
 
 use crate::inquiry::{Inquiry, Result, word};
+use crate::json::Json;
 use crate::payload;
-use crate::response::Response;
+use crate::response::{Failure, Response};
 use crate::table::Value::{Bytes, Nanos};
 use crate::table::{Table, row};
 
@@ -47,9 +49,12 @@ pub enum Operation {
     Call {
         #[command(flatten)]
         to: OnProcess,
-        /// The fields of the request: unsigned numbers, strings, or 0x and bytes. A variant of an enum is its number from 0.
+        /// The request in postcard, field by field: unsigned numbers, strings, or 0x and bytes. A variant of an enum is its number from 0.
         #[arg(value_parser = payload::checked)]
         values: Vec<String>,
+        /// The request as JSON, such as '{"Add": {"item": "pear"}}'. The reply is then shown as JSON.
+        #[arg(long, short, value_name = "JSON", conflicts_with = "values", allow_negative_numbers = true, value_parser = Json::parse)]
+        request: Option<Json>,
         /// How long to wait for the reply, at most 4s.
         #[arg(long, value_name = "TIME", default_value = "4s", value_parser = |text: &str| duration_at_most(text, Duration::from_secs(4)))]
         timeout: Duration,
@@ -112,7 +117,7 @@ impl Operation {
             Self::Send { to, payload } => {
                 Operate { payload: payload::raw(payload), ..at_once(Action::Send, to.dry_run) }
             }
-            Self::Call { to, values, timeout } => {
+            Self::Call { to, values, timeout, .. } => {
                 Operate { payload: payload::encode(values), ..new(Action::Call, to.dry_run, *timeout) }
             }
             Self::Exit { to, reason } => {
@@ -150,13 +155,21 @@ impl Operation {
                 node
             }
         };
-        let operated = inquiry.ask(node, &request).await?;
+
+        let json = if let Self::Call { request, .. } = self { request.as_ref() } else { None };
+        let operated = match json {
+            Some(json) => inquiry.ask(node, &json_call(&request, json)).await?,
+            None => inquiry.ask(node, &request).await.map_err(|failure| self.with_hint(failure))?,
+        };
+        let json_reply = json.and_then(|_| Json::from_cbor(&operated.reply));
+
         let subject =
             operated.process.as_ref().map_or_else(|| node.to_owned(), |process| inquiry.title(process));
-        let line = if request.dry_run {
-            format!("dry run: would {}", intent(&request, &subject))
-        } else {
-            outcome(&request, &operated, &subject)
+        let line = match (json, &json_reply) {
+            (_, Some(reply)) => format!("{subject} replied {reply}"),
+            (Some(json), None) if request.dry_run => format!("dry run: would call {subject} with {json}"),
+            (None, None) if request.dry_run => format!("dry run: would {}", intent(&request, &subject)),
+            (_, None) => outcome(&request, &operated, &subject),
         };
         let mut table = Table::default();
         row!(
@@ -168,13 +181,29 @@ impl Operation {
             reply = (request.action() == Action::Call && !request.dry_run)
                 .then(|| payload::to_hex(&operated.reply)),
         );
-        Ok(Response {
-            table,
-            lines: vec![line],
-            summary: [("dry_run", request.dry_run.into())].into(),
-            ..Response::default()
-        })
+        let mut summary = BTreeMap::from([("dry_run", request.dry_run.into())]);
+        summary.extend(json_reply.map(|reply| ("reply", reply.to_value())));
+        Ok(Response { table, lines: vec![line], summary, ..Response::default() })
     }
+
+    /// Points to `--request` if a failed call was given JSON as a value.
+    fn with_hint(&self, mut failure: Failure) -> Failure {
+        if let Self::Call { values, .. } = self
+            && values.first().is_some_and(|value| value.starts_with(['{', '[']))
+        {
+            failure.error.push_str("; the value was sent as a string: for JSON, put `--request` before it");
+        }
+        failure
+    }
+}
+
+fn json_call(request: &Operate, json: &Json) -> JsonCall {
+    let mut call = JsonCall::default();
+    call.target = request.target.clone();
+    call.timeout_ms = request.timeout_ms;
+    call.dry_run = request.dry_run;
+    call.cbor = Some(json.cbor().to_vec());
+    call
 }
 
 fn intent(request: &Operate, subject: &str) -> String {

@@ -110,7 +110,7 @@ impl Request {
     #[must_use]
     pub fn of_frame(frame: &FrameBody<'_>) -> Self {
         match frame {
-            FrameBody::Signal { signal, .. } => Self::of_signal(signal),
+            FrameBody::Signal { signal, .. } | FrameBody::Marked { signal, .. } => Self::of_signal(signal),
             FrameBody::Bulk { bulk_kind, .. } => Self::of_signal(&bulk_kind.with(bytes::Bytes::new())),
             FrameBody::Spawn(_) => Self::Spawn,
             FrameBody::SpawnReply { .. } => Self::SpawnReply,

@@ -159,6 +159,7 @@ mod tests {
             certified,
             message_bytes_max: 1,
             features: None,
+            application_version: String::new(),
         }
     }
 

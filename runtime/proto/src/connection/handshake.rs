@@ -25,6 +25,8 @@ pub struct VerifiedPeer {
     pub(crate) message_bytes_max: usize,
     /// `None` if its hello announces none.
     pub(crate) features: Option<Features>,
+    /// Empty if its hello announces none.
+    pub(crate) application_version: String,
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
@@ -86,8 +88,23 @@ pub fn verify(
     let certified = matches!(proven, Principal::Node(_)) && !is_client;
     let message_bytes_max = usize::try_from(hello.message_bytes_max).unwrap_or(usize::MAX);
     let features = (hello.features != 0).then(|| Features::from_bits(hello.features));
-    Ok(VerifiedPeer { id, principal: proven.clone(), certified, message_bytes_max, features })
+    let application_version = application_version(&hello.application_version);
+    Ok(VerifiedPeer {
+        id,
+        principal: proven.clone(),
+        certified,
+        message_bytes_max,
+        features,
+        application_version,
+    })
 }
+
+/// What is kept of the version of an application.
+pub(crate) fn application_version(text: &str) -> String {
+    text[..text.floor_char_boundary(VERSION_BYTES_MAX)].replace(char::is_control, "")
+}
+
+const VERSION_BYTES_MAX: usize = 64;
 
 #[cfg(test)]
 mod tests {
@@ -102,6 +119,7 @@ mod tests {
             version_min: 1,
             version_max: 3,
             features: 0,
+            application_version: String::new(),
             cluster: "main".into(),
             node: "n2".into(),
             incarnation: 2,

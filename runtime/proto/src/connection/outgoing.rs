@@ -14,11 +14,12 @@ use super::fallback;
 use super::unordered::Batches;
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
-use crate::signal::{Delivery, Signal, TargetRef};
+use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
 use crate::wire::datagram;
 use crate::wire::features::Feature;
 use crate::wire::frame::{self, BulkKind};
+use crate::wire::mark::{Encoding, Mark};
 
 /// What the engine must remember about a frame in case the connection is lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -205,19 +206,69 @@ impl Outgoing {
         reference: Option<Reference>,
         body: Bytes,
     ) -> Result<usize, TooLarge> {
+        self.request_in(None, from, to, at, reference, body)
+    }
+
+    /// [`request`](Self::request) with the encoding of its body. Before you name one, check that the peer has
+    /// [`Feature::Encodings`].
+    ///
+    /// # Errors
+    /// [`TooLarge`] if the peer does not accept a body of this size.
+    pub fn request_in(
+        &mut self,
+        encoding: Option<Encoding>,
+        from: u64,
+        to: TargetRef<'_>,
+        at: Incarnation,
+        reference: Option<Reference>,
+        body: Bytes,
+    ) -> Result<usize, TooLarge> {
         self.fits(body.len())?;
         if let Some(reference) = reference {
             let serial = if let TargetRef::Serial(serial) = to { serial } else { 0 };
             self.tracks.push(Track::Asking { caller: from, reference, target: Pid::new(at, serial) });
         }
         if body.len() > BULK_BYTES_MIN {
-            return self.bulk(from, to, body, BulkKind::Request(reference));
+            let marked = encoding.map(|encoding| BulkKind::MarkedRequest(reference, encoding));
+            return self.bulk(from, to, body, marked.unwrap_or(BulkKind::Request(reference)));
         }
         let key = match to {
             TargetRef::Serial(server) if planted!(LaneOfTheServer) => server,
             _ => from,
         };
-        Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, &body)))
+        Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, encoding, &body)))
+    }
+
+    /// Queues a reply with a mark. Returns the number of queued bytes. The mark is left out if it does not go with this
+    /// reply, or the peer lacks [`Feature::Encodings`].
+    ///
+    /// # Errors
+    /// [`TooLarge`] if the peer does not accept a body of this size.
+    pub fn marked_reply(
+        &mut self,
+        from: u64,
+        to: Pid,
+        reply: Signal,
+        mark: &Mark,
+    ) -> Result<usize, TooLarge> {
+        let serial = to.serial();
+        match (reply, mark) {
+            (reply, _) if !self.peer_has(Feature::Encodings) => self.signal(from, to, reply),
+            (Signal::Reply { reference, result: Ok(body) }, &Mark::Encoding(encoding)) => {
+                if body.len() > BULK_BYTES_MIN {
+                    let bulk_kind = BulkKind::MarkedReply(reference, encoding);
+                    return self.bulk(from, TargetRef::Serial(serial), body, bulk_kind);
+                }
+                self.fits(body.len())?;
+                Ok(self.put(from, |lane| {
+                    frame::put_marked_reply(lane, from, serial, reference, encoding, &body)
+                }))
+            }
+            (Signal::Reply { reference, result: Err(ReplyError::BadRequest) }, Mark::Cause(cause)) => {
+                Ok(self.put(from, |lane| frame::put_refusal(lane, from, serial, reference, cause)))
+            }
+            (reply, _) => self.signal(from, to, reply),
+        }
     }
 
     /// Queues a message to a group. Returns the number of queued bytes.

@@ -1,4 +1,4 @@
-//! Learns the features of a peer.
+//! What a node announces about itself, and how it learns the features of a peer.
 //!
 //! A hello normally announces them. Two kinds of nodes announce none: one has no feature, and closes the connection
 //! for a query that has a version; the other has [`UNANNOUNCED`]. Both refuse an empty query, and only their words tell
@@ -7,12 +7,35 @@
 
 use super::connection::PeerConnection;
 use super::state::Engine;
-use crate::connection::handshake::VerifiedPeer;
+use crate::connection::handshake::{VerifiedPeer, application_version};
 use crate::host::{Event, Host};
 use crate::wire::features::{Feature, Features};
 use crate::wire::query::{QueryReply, QueryReplyKind};
 
 impl Engine {
+    /// Announces [`Feature::Encodings`] in later hellos. The host must then decode what
+    /// [`Host::deliver_marked`] gives it.
+    pub fn announce_encodings(&mut self) {
+        self.features = self.features.with(Feature::Encodings);
+    }
+
+    /// Announces the version of the application in later hellos: its first 64 bytes, without control characters.
+    pub fn announce_version(&mut self, version: &str) {
+        self.application_version = application_version(version);
+    }
+
+    /// The version of the application that this node or a connected one has announced.
+    #[must_use]
+    pub fn version_of(&self, node: &str) -> Option<&str> {
+        let version = if node == self.me.name.as_str() {
+            &self.application_version
+        } else {
+            let connection = self.connections[self.peers.live(node)? as usize].as_deref()?;
+            &connection.peer.as_ref()?.application_version
+        };
+        (!version.is_empty()).then_some(version)
+    }
+
     /// Handles the reply to the empty query.
     pub(super) fn features_answered(
         &mut self,

@@ -369,6 +369,7 @@ impl Engine {
             version_min: PROTOCOL_VERSION,
             version_max: PROTOCOL_VERSION,
             features: self.features.bits(),
+            application_version: self.application_version.clone(),
             cluster: self.cluster.to_string(),
             node: self.me.name.to_string(),
             incarnation: self.me.incarnation.raw(),

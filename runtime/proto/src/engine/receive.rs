@@ -21,6 +21,7 @@ use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
 use crate::wire::frame::{self, Frame, FrameBody};
+use crate::wire::mark::Mark;
 
 impl Engine {
     /// A lane or the stream of a large body has data.
@@ -200,10 +201,11 @@ impl<H: Host> Inbox<'_, H> {
         let Frame { from, body: content } = frame::read(&frame)?;
         let from = Pid::new(self.peer.incarnation, from);
         match content {
-            FrameBody::Signal { to, signal } => self.signal(from, to, signal),
+            FrameBody::Signal { to, signal } => self.signal(from, to, signal, None),
+            FrameBody::Marked { to, signal, mark } => self.signal(from, to, signal, Some(mark)),
             FrameBody::Bulk { to, bulk_kind, .. } => {
                 let body: Bytes = body.expect("a stub is ready with its body");
-                self.signal(from, to, bulk_kind.with(body));
+                self.signal(from, to, bulk_kind.with(body), bulk_kind.encoding().map(Mark::Encoding));
             }
             FrameBody::Spawn(request) => {
                 let checked = self.authorizer.check_spawn(&request, self.host);
@@ -244,7 +246,7 @@ impl<H: Host> Inbox<'_, H> {
         }
     }
 
-    fn signal(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) {
+    fn signal(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Option<Mark>) {
         if let Signal::Message(body) = signal {
             return self.message(from, to, body, true);
         }
@@ -264,6 +266,9 @@ impl<H: Host> Inbox<'_, H> {
                     u32::from(self.others.iter().flatten().any(|other| other.watches.awaits(reference)));
             }
             return;
+        }
+        if let Some(mark) = mark {
+            return self.host.deliver_marked(from, to, signal, mark);
         }
         self.host.deliver(from, to, signal);
     }

@@ -24,13 +24,14 @@ use crate::cluster::watch::PendingSpawns;
 use crate::id::{ClusterName, NodeId, NodeName};
 use crate::limits::{Limits, MTU_MAX};
 use crate::wire::control;
-use crate::wire::features::Features;
+use crate::wire::features::{Feature, Features};
 
 /// The network side of one node.
 pub struct Engine {
     pub(super) me: NodeId,
     /// What its hellos announce.
     pub(super) features: Features,
+    pub(super) application_version: String,
     pub(super) cluster: ClusterName,
     pub(super) limits: Limits,
     pub(super) credentials: Box<dyn Credentials>,
@@ -149,7 +150,8 @@ impl Engine {
             voter: Voter::new(limits.lease, limits.confirmed_names_max),
             ballots: control::Ballots::default(),
             me: id,
-            features: Features::ALL,
+            features: Features::ALL.without(Feature::Encodings),
+            application_version: String::new(),
             cluster,
             limits,
             credentials,

@@ -44,6 +44,9 @@ pub struct Hello {
     /// The largest message that the node accepts, in bytes.
     #[prost(uint64, tag = "7")]
     pub message_bytes_max: u64,
+    /// The version of the node's application, for people. Empty if it has not set one.
+    #[prost(string, tag = "8")]
+    pub application_version: String,
 }
 
 /// The acceptor's reply to a hello.
@@ -415,6 +418,7 @@ mod tests {
             version_min: 1,
             version_max: 1,
             features: 0,
+            application_version: String::new(),
             cluster: "main".into(),
             node: "n1".into(),
             incarnation: 0x0102,

@@ -20,10 +20,14 @@ pub enum Feature {
     /// The peer starts each connection with an update of its names, even an empty one. Without it, a dial does not wait
     /// for that update.
     FirstUpdate = 3,
+    /// The peer reads [marks](super::mark) on requests and replies, and bodies in CBOR. Without it, the peer is sent
+    /// postcard, and no cause of a refusal.
+    Encodings = 4,
 }
 
 impl Feature {
-    const ALL: [Self; 4] = [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate];
+    const ALL: [Self; 5] =
+        [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate, Self::Encodings];
 
     const fn bit(self) -> u64 {
         1 << self as u32
@@ -37,6 +41,7 @@ impl fmt::Display for Feature {
             Self::Denials => "denials",
             Self::BoundSpawns => "bound spawns",
             Self::FirstUpdate => "the first update of names",
+            Self::Encodings => "encodings",
         })
     }
 }
@@ -74,6 +79,18 @@ impl Features {
         Self(bits & Self::ALL.0)
     }
 
+    /// The set with this feature.
+    #[must_use]
+    pub const fn with(self, feature: Feature) -> Self {
+        Self(self.0 | feature.bit())
+    }
+
+    /// The set without this feature.
+    #[must_use]
+    pub const fn without(self, feature: Feature) -> Self {
+        Self(self.0 & !feature.bit())
+    }
+
     /// The bits for a hello.
     #[must_use]
     pub const fn bits(self) -> u64 {
@@ -106,6 +123,9 @@ mod tests {
     #[test]
     fn the_bits_of_the_features_are_stable() {
         let bits: Vec<_> = Features::ALL.iter().map(|feature| (feature, feature.bit())).collect();
-        assert_eq!(format!("{bits:?}"), "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8)]");
+        assert_eq!(
+            format!("{bits:?}"),
+            "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16)]"
+        );
     }
 }

@@ -11,5 +11,6 @@ pub(crate) mod datagram;
 pub mod features;
 pub mod frame;
 pub mod heartbeat;
+pub mod mark;
 pub mod query;
 mod varint;

@@ -32,6 +32,7 @@ impl Core {
             ("datagrams", node.datagrams_dropped),
             ("requests that its ACL denies", node.requests_denied),
             ("handshakes", node.handshakes_refused),
+            ("requests and replies of servers (the log has the causes)", runtime.refused_typed),
         ];
         let names = self.names.read();
         Status {
@@ -56,7 +57,10 @@ impl Core {
             kind: kind.word().to_owned(),
             text: cut(&text, 1_024),
         };
-        Health { concerns: self.concerns.all().into_iter().map(concern).collect() }
+        Health {
+            concerns: self.concerns.all().into_iter().map(concern).collect(),
+            version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),
+        }
     }
 
     pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {

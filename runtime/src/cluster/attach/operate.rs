@@ -7,6 +7,7 @@ use std::time::Duration;
 use prost::Message;
 use regatta_proto::id::Name;
 use regatta_proto::reason::ExitReason;
+use regatta_proto::wire::mark::Encoding;
 use tracing::level_filters::LevelFilter;
 
 use super::page::{PAGE_BYTES, cut};
@@ -14,8 +15,9 @@ use super::processes::{NO_PROCESS, row};
 use super::serve::{Body, ready};
 use crate::actor::cell::ProcessCell;
 use crate::actor::timers::Deadline;
+use crate::actor::typed_message::Encoded;
 use crate::actor::{ProcessHandle, foreign};
-use crate::attach::{Action, Operate, Operated, Process};
+use crate::attach::{Action, JsonCall, Operate, Operated, Process};
 use crate::cluster::access::Verb;
 use crate::cluster::core::Core;
 use crate::cluster::names::conflict::OnConflict;
@@ -39,7 +41,19 @@ impl ClusterNode {
 }
 
 impl Core {
-    pub(super) fn operate(&self, asker: Option<&Asker>, request: Operate) -> Result<Body, String> {
+    pub(super) fn operate(
+        &self,
+        asker: Option<&Asker>,
+        mut request: Operate,
+        json: JsonCall,
+    ) -> Result<Body, String> {
+        let mut encoding = None;
+        if let Some(cbor) = json.cbor {
+            request.set_action(Action::Call);
+            request.payload = cbor;
+            encoding = Some(Encoding::Cbor);
+        }
+
         let action = format!("{:?}", request.action()).to_lowercase();
         let detail =
             format!("{}{action} {}", if request.dry_run { "dry run: " } else { "" }, cut(&request.text, 255));
@@ -51,12 +65,12 @@ impl Core {
             Action::Log => self.set_log_level(&request)?,
             Action::Drain if request.dry_run => {}
             Action::Drain => self.drain(Duration::from_millis(request.timeout_ms).min(DRAIN_MAX))?,
-            _ => return self.operate_on_process(request),
+            _ => return self.operate_on_process(request, encoding),
         }
         Ok(ready(&operated))
     }
 
-    fn operate_on_process(&self, request: Operate) -> Result<Body, String> {
+    fn operate_on_process(&self, request: Operate, encoding: Option<Encoding>) -> Result<Body, String> {
         let cell = self.find(&request.target)?;
         let mut operated = Operated { process: Some(row(&cell).ok_or(NO_PROCESS)?), ..Operated::default() };
         let (runtime, pid) = (self.runtime.clone(), cell.pid());
@@ -68,8 +82,9 @@ impl Core {
             Action::Resume => runtime.resume(pid).then_some(()).ok_or("the process is not suspended")?,
             Action::Call => {
                 return Ok(Body::Later(Box::pin(async move {
-                    let reply = runtime.call_encoded(pid, request.payload.into(), timeout).await;
-                    let reply = reply.map_err(|error| error.to_string())?;
+                    let body = Encoded { encoding, bytes: request.payload.into() };
+                    let reply = runtime.call_encoded(pid, body, timeout).await;
+                    let reply = reply.map_err(|error| error.to_string())?.bytes;
                     if reply.len() > PAGE_BYTES {
                         return Err(format!(
                             "the server has replied with {} bytes, and at most {PAGE_BYTES} fit",

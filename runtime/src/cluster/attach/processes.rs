@@ -128,7 +128,7 @@ impl Core {
                     from: summary.from.map(Into::into),
                     bytes: summary.bytes,
                     waited_ns,
-                    payload: if payloads { summary.payload.to_vec() } else { Vec::new() },
+                    payload: if payloads { summary.shown_payload() } else { Vec::new() },
                 });
             },
         );

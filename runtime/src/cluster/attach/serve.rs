@@ -156,7 +156,7 @@ impl Core {
                 ready(&self.start_trace(owner, request, query.payloads)?)
             }
             QueryKind::TraceRead => ready(&self.read_trace(owner, &decode(query)?)?),
-            QueryKind::Operate => self.operate(asker, decode(query)?)?,
+            QueryKind::Operate => self.operate(asker, decode(query)?, decode(query)?)?,
         };
         Ok((body, self.runtime.age().saturating_sub(begun)))
     }

@@ -10,6 +10,7 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
+use regatta_proto::wire::mark::Mark;
 
 use super::shared::Core;
 use crate::actor::{SendError, foreign};
@@ -88,6 +89,14 @@ impl Host for NodeHost<'_> {
             Ok(()) => Delivery::Delivered,
             Err(SendError::MailboxFull) => Delivery::MailboxFull,
             Err(_) => Delivery::NoProc,
+        }
+    }
+
+    fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
+        let may_be_traced = self.core.runtime.is_tracing();
+        let _counted = self.core.runtime.deliver_typed(from, to, signal, Some(mark));
+        if may_be_traced {
+            self.core.runtime.trace_unmark(from);
         }
     }
 

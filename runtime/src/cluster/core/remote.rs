@@ -11,6 +11,8 @@ use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::limits::{LONG_ANSWERS_BYTES_MAX, NEVER};
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
+use regatta_proto::wire::features::Feature;
+use regatta_proto::wire::mark::{Encoding, Mark};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::Core;
@@ -23,6 +25,31 @@ pub(crate) struct RemoteNodes(pub(crate) Weak<Core>);
 impl RemoteNodes {
     fn core(&self) -> Result<Arc<Core>, SendError> {
         self.0.upgrade().ok_or(SendError::NoConnection)
+    }
+
+    fn request_in(
+        &self,
+        encoding: Option<Encoding>,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        reference: Option<Reference>,
+        body: Bytes,
+    ) -> Result<(), SendError> {
+        let core = self.core()?;
+        let outbox = core.outbox_to(to.incarnation())?;
+        if !outbox.has_room() {
+            return Err(SendError::Busy);
+        }
+
+        let target = name.map_or(TargetRef::Serial(to.serial()), |name| TargetRef::Name(name.as_str()));
+        if core.runtime.is_tracing() {
+            let summary = Summary::of_request(reference.is_some(), None, &body).encoded_as(encoding);
+            core.trace_signal(&outbox, from, target, &summary, true);
+        }
+        core.push(&outbox, |outgoing| {
+            outgoing.request_in(encoding, from, target, to.incarnation(), reference, body)
+        })
     }
 }
 
@@ -58,22 +85,56 @@ impl Remote for RemoteNodes {
         reference: Option<Reference>,
         body: Bytes,
     ) -> Result<(), SendError> {
-        let core = self.core()?;
-        let outbox = core.outbox_to(to.incarnation())?;
-        if !outbox.has_room() {
-            return Err(SendError::Busy);
+        self.request_in(None, from, to, name, reference, body)
+    }
+
+    fn reads_marks(&self, to: Pid) -> Result<bool, SendError> {
+        // The features are unknown only for a release that announces none, and has no marks.
+        let features = self.core()?.outbox_to(to.incarnation())?.budget.peer_features();
+        Ok(features.is_some_and(|features| features.contains(Feature::Encodings)))
+    }
+
+    fn marked(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        signal: Signal,
+        mark: Mark,
+    ) -> Result<(), SendError> {
+        let encoding = if let Mark::Encoding(encoding) = mark { Some(encoding) } else { None };
+        if let Signal::Request { reference, body } = signal {
+            return self.request_in(encoding, from, to, name, reference, body);
         }
-        let target = name.map_or(TargetRef::Serial(to.serial()), |name| TargetRef::Name(name.as_str()));
-        if core.runtime.is_tracing() {
+
+        let core = self.core()?;
+        let outbox = core.peers.find(to.incarnation())?;
+        if core.runtime.is_tracing()
+            && let Some(summary) = Summary::of_signal(&signal)
+        {
             core.trace_signal(
                 &outbox,
                 from,
-                target,
-                &Summary::of_request(reference.is_some(), None, &body),
+                TargetRef::Serial(to.serial()),
+                &summary.encoded_as(encoding),
                 true,
             );
         }
-        core.push(&outbox, |outgoing| outgoing.request(from, target, to.incarnation(), reference, body))
+        if signal.is_answer() {
+            if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
+                return self.signal(from, to, signal);
+            }
+            return core.answer(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark));
+        }
+        core.push(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark))
+    }
+
+    fn node_name(&self, incarnation: Incarnation) -> Option<NodeName> {
+        let core = self.core().ok()?;
+        if core.id.incarnation == incarnation {
+            return Some(core.id.name.clone());
+        }
+        Some(core.peers.find(incarnation).ok()?.peer.name.clone())
     }
 
     fn node(&self, name: &NodeName) -> Option<Incarnation> {

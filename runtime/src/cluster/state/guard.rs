@@ -3,9 +3,9 @@
 use parking_lot::Mutex;
 
 use super::expiry::Expiry;
-use super::log_limit::LogLimit;
 use crate::cluster::access::AuditLog;
 use crate::cluster::trust::NodeCredentials;
+use crate::log_limit::LogLimit;
 
 /// A node's identity, audit log, and limits on log lines about refusals.
 pub(crate) struct Guard {

@@ -9,7 +9,7 @@
 //! | `name_table`, `resolvers` | global names as the node sees them; the resolvers of conflicts |
 //! | `factories` | the kinds of processes that peers can start |
 //! | `attach` | queries and windows of attached clients |
-//! | `guard`, `expiry`, `log_limit` | the identity and the audit log; when to warn of the certificate; how fast strangers can fill the log |
+//! | `guard`, `expiry` | the identity and the audit log; when to warn of the certificate |
 //! | `concerns` | what is wrong with the node for now |
 
 pub(super) mod attach;
@@ -19,7 +19,6 @@ pub(super) mod expiry;
 pub(super) mod factories;
 pub(super) mod guard;
 pub(super) mod life;
-pub(super) mod log_limit;
 pub(super) mod name_table;
 pub(super) mod outbox;
 pub(super) mod peers;

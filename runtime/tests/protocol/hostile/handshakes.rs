@@ -39,6 +39,7 @@ pub(super) fn hello(node: &str, incarnation: u64) -> Hello {
         node: node.into(),
         incarnation,
         features: Features::ALL.bits(),
+        application_version: String::new(),
         ..Hello::default()
     }
 }

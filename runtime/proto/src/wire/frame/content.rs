@@ -6,6 +6,7 @@ use thiserror::Error;
 use crate::id::Reference;
 use crate::signal::{Delivery, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::wire::mark::{Encoding, Mark};
 
 /// Why a frame is invalid. The frame is not delivered, and the connection ends.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -34,6 +35,9 @@ pub enum FrameError {
     /// A fence has content, or is on a stream without fences.
     #[error("a fence with content, or on a stream without fences")]
     Fence,
+    /// The encoding of a request or reply is unknown.
+    #[error("unknown encoding {0}")]
+    Encoding(u8),
 }
 
 /// What a large body is.
@@ -45,6 +49,10 @@ pub enum BulkKind {
     Request(Option<Reference>),
     /// The reply to a request.
     Reply(Reference),
+    /// A typed request with its encoding.
+    MarkedRequest(Option<Reference>, Encoding),
+    /// The reply to a request, with its encoding.
+    MarkedReply(Reference, Encoding),
 }
 
 impl BulkKind {
@@ -52,8 +60,20 @@ impl BulkKind {
     pub(crate) fn with(self, body: Bytes) -> Signal {
         match self {
             Self::Message => Signal::Message(body),
-            Self::Request(reference) => Signal::Request { reference, body },
-            Self::Reply(reference) => Signal::Reply { reference, result: Ok(body) },
+            Self::Request(reference) | Self::MarkedRequest(reference, _) => {
+                Signal::Request { reference, body }
+            }
+            Self::Reply(reference) | Self::MarkedReply(reference, _) => {
+                Signal::Reply { reference, result: Ok(body) }
+            }
+        }
+    }
+
+    /// The encoding of the body, if the stub names one.
+    pub(crate) const fn encoding(self) -> Option<Encoding> {
+        match self {
+            Self::MarkedRequest(_, encoding) | Self::MarkedReply(_, encoding) => Some(encoding),
+            Self::Message | Self::Request(_) | Self::Reply(_) => None,
         }
     }
 }
@@ -103,6 +123,15 @@ pub enum FrameBody<'a> {
     },
     /// An unknown frame that may be skipped.
     Skipped,
+    /// A request or reply with a mark.
+    Marked {
+        /// The receiver.
+        to: TargetRef<'a>,
+        /// The request or reply.
+        signal: Signal,
+        /// What the frame says about it.
+        mark: Mark,
+    },
 }
 
 /// A decoded frame.

@@ -10,6 +10,7 @@ use crate::id::{Name, Reference};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding, Mark};
 use crate::wire::varint;
 
 /// Whether this is the kind of a message.
@@ -66,22 +67,16 @@ pub(crate) fn read_from(frame: &Bytes, start: usize) -> Result<Frame<'_>, FrameE
             data = &[];
             signal(Signal::Request { reference: non_zero(reference), body })
         }
-        kind::REPLY => {
-            let reference = take_reference(&mut data)?;
-            let result = match take_u8(&mut data, "status")? {
-                0 => Ok(frame.slice(frame.len() - std::mem::take(&mut data).len()..)),
-                1 => Err(ReplyError::NoReply),
-                2 => Err(ReplyError::NoServer),
-                3 => Err(ReplyError::MailboxFull),
-                4 => Err(ReplyError::BadRequest),
-                5 => Err(ReplyError::BadReply),
-                6 => Err(ReplyError::NoProc),
-                7 => Err(ReplyError::Denied),
-                8 => Err(ReplyError::Limited),
-                other => return Err(FrameError::Status(other)),
-            };
-            signal(Signal::Reply { reference, result })
+        kind::MARKED_REQUEST => {
+            let reference = non_zero(take_reference(&mut data)?);
+            let mark = Mark::Encoding(take_encoding(&mut data)?);
+            let body = take_rest(&mut data, frame);
+            FrameBody::Marked { to, signal: Signal::Request { reference, body }, mark }
         }
+        kind::REPLY => match take_reply(&mut data, frame)? {
+            (reply, None) => signal(reply),
+            (signal, Some(mark)) => FrameBody::Marked { to, signal, mark },
+        },
         kind::TRACE_MARK => {
             let trace = take_number(&mut data, "trace")?;
             signal(Signal::TraceMark { trace, number: take_number(&mut data, "number")? })
@@ -152,7 +147,8 @@ fn may_go_to_name(body: &FrameBody<'_>, is_group: bool) -> bool {
         | FrameBody::Bulk { bulk_kind: BulkKind::Message, .. }
         | FrameBody::Skipped => true,
         FrameBody::Signal { signal: Signal::Request { .. }, .. }
-        | FrameBody::Bulk { bulk_kind: BulkKind::Request(_), .. } => !is_group,
+        | FrameBody::Marked { signal: Signal::Request { .. }, .. }
+        | FrameBody::Bulk { bulk_kind: BulkKind::Request(_) | BulkKind::MarkedRequest(..), .. } => !is_group,
         _ => false,
     }
 }
@@ -179,8 +175,49 @@ fn take_bulk_kind(data: &mut &[u8]) -> Result<BulkKind, FrameError> {
     match take_u8(data, "kind of body")? {
         1 => Ok(BulkKind::Request(non_zero(take_reference(data)?))),
         2 => Ok(BulkKind::Reply(take_reference(data)?)),
+        3 => Ok(BulkKind::MarkedRequest(non_zero(take_reference(data)?), take_encoding(data)?)),
+        4 => Ok(BulkKind::MarkedReply(take_reference(data)?, take_encoding(data)?)),
         other => Err(FrameError::BulkKind(other)),
     }
+}
+
+#[inline]
+fn take_reply(data: &mut &[u8], frame: &Bytes) -> Result<(Signal, Option<Mark>), FrameError> {
+    let reference = take_reference(data)?;
+    let mut mark = None;
+    let result = match take_u8(data, "status")? {
+        0 => Ok(take_rest(data, frame)),
+        1 => Err(ReplyError::NoReply),
+        2 => Err(ReplyError::NoServer),
+        3 => Err(ReplyError::MailboxFull),
+        4 => Err(ReplyError::BadRequest),
+        5 => Err(ReplyError::BadReply),
+        6 => Err(ReplyError::NoProc),
+        7 => Err(ReplyError::Denied),
+        8 => Err(ReplyError::Limited),
+        9 => {
+            mark = Some(Mark::Encoding(take_encoding(data)?));
+            Ok(take_rest(data, frame))
+        }
+        10 => {
+            let cause = std::mem::take(data);
+            let cause = String::from_utf8_lossy(&cause[..cause.len().min(CAUSE_BYTES_MAX)]);
+            mark = Some(Mark::Cause(cause.into_owned()));
+            Err(ReplyError::BadRequest)
+        }
+        other => return Err(FrameError::Status(other)),
+    };
+    Ok((Signal::Reply { reference, result }, mark))
+}
+
+fn take_encoding(data: &mut &[u8]) -> Result<Encoding, FrameError> {
+    let byte = take_u8(data, "encoding")?;
+    Encoding::from_byte(byte).ok_or(FrameError::Encoding(byte))
+}
+
+/// Takes all that is left of the frame, without copying it.
+fn take_rest(data: &mut &[u8], frame: &Bytes) -> Bytes {
+    frame.slice(frame.len() - std::mem::take(data).len()..)
 }
 
 fn take_spawn(data: &mut &[u8], frame: &Bytes) -> Result<SpawnRequest, FrameError> {

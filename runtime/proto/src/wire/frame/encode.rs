@@ -9,6 +9,7 @@ use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
 use crate::wire::codec::LENGTH_BYTES;
+use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding};
 use crate::wire::varint;
 
 /// Appends a message. A name in `to` has at most `NAME_BYTES_MAX` bytes.
@@ -41,10 +42,15 @@ pub(crate) fn put_bulk(
         BulkKind::Message => (0, 0),
         BulkKind::Request(reference) => (1, reference.map_or(0, Reference::raw)),
         BulkKind::Reply(reference) => (2, reference.raw()),
+        BulkKind::MarkedRequest(reference, _) => (3, reference.map_or(0, Reference::raw)),
+        BulkKind::MarkedReply(reference, _) => (4, reference.raw()),
     };
     if what != 0 {
         out.put_u8(what);
         varint::put(out, reference);
+    }
+    if let Some(encoding) = bulk_kind.encoding() {
+        out.put_u8(encoding as u8);
     }
     end(out, start);
 }
@@ -55,11 +61,39 @@ pub(crate) fn put_request(
     from: u64,
     to: TargetRef<'_>,
     reference: Option<Reference>,
+    encoding: Option<Encoding>,
     body: &[u8],
 ) {
     out.reserve(LENGTH_BYTES + 32 + name_of(to).len() + body.len());
-    let start = put_number(out, kind::REQUEST, from, to, reference.map_or(0, Reference::raw));
+    let kind = if encoding.is_some() { kind::MARKED_REQUEST } else { kind::REQUEST };
+    let start = put_number(out, kind, from, to, reference.map_or(0, Reference::raw));
+    if let Some(encoding) = encoding {
+        out.put_u8(encoding as u8);
+    }
     out.put_slice(body);
+    end(out, start);
+}
+
+/// Appends a reply with its encoding.
+pub(crate) fn put_marked_reply(
+    out: &mut BytesMut,
+    from: u64,
+    to: u64,
+    reference: Reference,
+    encoding: Encoding,
+    body: &[u8],
+) {
+    let start = put_number(out, kind::REPLY, from, TargetRef::Serial(to), reference.raw());
+    out.put_slice(&[9, encoding as u8]);
+    out.put_slice(body);
+    end(out, start);
+}
+
+/// Appends the reply "bad request" with its cause.
+pub(crate) fn put_refusal(out: &mut BytesMut, from: u64, to: u64, reference: Reference, cause: &str) {
+    let start = put_number(out, kind::REPLY, from, TargetRef::Serial(to), reference.raw());
+    out.put_u8(10);
+    out.put_slice(cut(cause, CAUSE_BYTES_MAX).as_bytes());
     end(out, start);
 }
 
@@ -68,7 +102,7 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
     let to = TargetRef::Serial(to);
     let start = match signal {
         Signal::Message(body) => return put_message(out, from, to, body),
-        Signal::Request { reference, body } => return put_request(out, from, to, *reference, body),
+        Signal::Request { reference, body } => return put_request(out, from, to, *reference, None, body),
         Signal::Reply { reference, result } => {
             let start = put_number(out, kind::REPLY, from, to, reference.raw());
             out.put_u8(match result {

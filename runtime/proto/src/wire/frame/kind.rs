@@ -27,6 +27,7 @@ pub(super) const ACK_REQUEST: u8 = 15;
 pub(super) const ACK: u8 = 16;
 pub(super) const FENCE: u8 = 17;
 pub(super) const TRACE_MARK: u8 = 18;
+pub(super) const MARKED_REQUEST: u8 = 19;
 
 /// The flags for a target.
 pub(super) fn target_flags(to: TargetRef<'_>) -> u8 {

@@ -11,6 +11,7 @@ use crate::id::{Name, Reference};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
+use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding, Mark};
 
 fn whole(out: BytesMut) -> Bytes {
     let frame = out.freeze();
@@ -105,6 +106,51 @@ fn the_bytes_of_every_signal_are_stable() {
     assert_eq!(hex(&out), "03000000110000");
 }
 
+/// Golden vectors too.
+#[test]
+fn the_bytes_of_marked_requests_and_replies_are_stable() {
+    let reference = Reference::from_raw(7);
+    let to = TargetRef::Serial(6);
+    let body = Bytes::from_static(b"hi");
+    let check = |put: &dyn Fn(&mut BytesMut), expected: &str, signal, mark| {
+        let mut out = BytesMut::new();
+        put(&mut out);
+        assert_eq!(hex(&out), expected);
+        assert_eq!(read(&whole(out)), Ok(Frame { from: 5, body: FrameBody::Marked { to, signal, mark } }));
+    };
+
+    check(
+        &|out| put_request(out, 5, to, Some(reference), Some(Encoding::Cbor), &body),
+        "0700000013050607016869",
+        Signal::Request { reference: Some(reference), body: body.clone() },
+        Mark::Encoding(Encoding::Cbor),
+    );
+    check(
+        &|out| put_marked_reply(out, 5, 6, reference, Encoding::Custom, &body),
+        "080000000e05060709026869",
+        Signal::Reply { reference, result: Ok(body.clone()) },
+        Mark::Encoding(Encoding::Custom),
+    );
+    check(
+        &|out| put_refusal(out, 5, 6, reference, "hi"),
+        "070000000e0506070a6869",
+        Signal::Reply { reference, result: Err(ReplyError::BadRequest) },
+        Mark::Cause("hi".to_owned()),
+    );
+    let mut out = BytesMut::new();
+    put_bulk(&mut out, 5, to, 2, 1 << 20, BulkKind::MarkedRequest(Some(reference), Encoding::Cbor));
+    assert_eq!(hex(&out), "0b0000000205060280100000030701");
+}
+
+#[test]
+fn an_unknown_encoding_is_an_error_and_a_long_cause_is_cut() {
+    assert_eq!(read(&Bytes::from_static(&[kind::MARKED_REQUEST, 5, 6, 7, 3])), Err(FrameError::Encoding(3)));
+
+    let long = Bytes::from([&[kind::REPLY, 5, 6, 7, 10][..], &[b'x'; 1_000]].concat());
+    let Ok(Frame { body: FrameBody::Marked { mark, .. }, .. }) = read(&long) else { panic!("no refusal") };
+    assert_eq!(mark, Mark::Cause("x".repeat(CAUSE_BYTES_MAX)));
+}
+
 #[test]
 fn a_fence_is_empty_and_required() {
     let mut out = BytesMut::new();
@@ -125,14 +171,16 @@ fn the_stub_of_a_large_body_names_its_kind() {
         BulkKind::Request(None),
         BulkKind::Request(Some(reference)),
         BulkKind::Reply(reference),
+        BulkKind::MarkedRequest(None, Encoding::Cbor),
+        BulkKind::MarkedReply(reference, Encoding::Custom),
     ] {
         let mut out = BytesMut::new();
         put_bulk(&mut out, 5, TargetRef::Serial(300), 2, 1 << 20, bulk_kind);
         let body = FrameBody::Bulk { to: TargetRef::Serial(300), bulk: 2, len: 1 << 20, bulk_kind };
         assert_eq!(read(&whole(out)), Ok(Frame { from: 5, body }));
     }
-    let unknown = Bytes::from_static(&[kind::BULK, 0, 1, 0, 1, 3, 0]);
-    assert_eq!(read(&unknown), Err(FrameError::BulkKind(3)));
+    let unknown = Bytes::from_static(&[kind::BULK, 0, 1, 0, 1, 5, 0]);
+    assert_eq!(read(&unknown), Err(FrameError::BulkKind(5)));
 }
 
 #[test]

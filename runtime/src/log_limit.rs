@@ -1,7 +1,7 @@
-//! Limits how fast strangers can fill the node's log.
+//! Limits how fast others can fill the node's log.
 //!
-//! Anyone who can reach the socket can fail handshakes as fast as they can send. The engine counts all
-//! failures; only some are logged, and the next line says how many were left out.
+//! Anyone who can reach the socket can fail handshakes as fast as they can send, and a peer can send requests that are refused.
+//! All failures are counted; only some are logged, and the next line says how many were left out.
 
 use std::time::{Duration, Instant};
 

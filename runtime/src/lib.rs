@@ -111,6 +111,7 @@ pub mod clock;
 pub mod cluster;
 mod compat;
 mod fatal;
+mod log_limit;
 pub mod net;
 pub mod server;
 pub mod supervisor;

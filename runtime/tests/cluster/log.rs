@@ -23,8 +23,8 @@ impl Log {
         self.0.subscribe().wait_for(has).await.expect("the log is there");
     }
 
-    pub(crate) fn count(&self, text: &str) -> usize {
-        self.0.borrow().matches(text).count()
+    pub(crate) fn text(&self) -> String {
+        self.0.borrow().clone()
     }
 }
 

@@ -96,7 +96,7 @@ fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() 
 
         tokyo.settled(|tokyo| tokyo.peers() == ["london"]).await;
         log.has(&["WARN", "REGATTA_EXPECTNODES", "REGATTA_EXPECT_NODES"]).await;
-        assert_eq!(log.count("is no setting"), 1);
+        assert_eq!(log.text().matches("is no setting").count(), 1);
     });
 }
 

@@ -3,7 +3,7 @@
 //! The node always counts by itself, and no recorder is on the path of a message. Recording sets counters to
 //! absolute values, so it can be done at any interval, and by several nodes of a program.
 
-use metrics::{Label, Unit, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use super::node::{ClusterNode, MemberStatus};
 use crate::actor::RuntimeStats;
@@ -210,5 +210,36 @@ impl ClusterNode {
             gauge!("regatta_connection_queued_bytes", labels.clone()).set(connection.queued_bytes as f64);
             gauge!("regatta_connection_lost_packets", labels).set(connection.lost_packets as f64);
         }
+
+        self.record_calls(&label());
+    }
+
+    fn record_calls(&self, node: &Label) {
+        let calls = self.runtime().call_stats();
+
+        describe_counter!(
+            "regatta_call_errors_total",
+            Unit::Count,
+            "Calls and casts that failed, local or not"
+        );
+        for (kind, count) in calls.errors() {
+            counter!("regatta_call_errors_total", vec![node.clone(), Label::new("kind", kind)])
+                .absolute(count);
+        }
+
+        // A recorder's histogram takes single observations, so the series of this one are set directly.
+        describe_histogram!(
+            "regatta_call_duration_seconds",
+            Unit::Seconds,
+            "Time from the start of a call to another node to its reply, error or timeout"
+        );
+        let bounded = calls.latency_buckets().map(|(bound, count)| (bound.as_secs_f64().to_string(), count));
+        for (bound, count) in bounded.chain([("+Inf".to_owned(), calls.latency_count())]) {
+            let labels = vec![node.clone(), Label::new("le", bound)];
+            counter!("regatta_call_duration_seconds_bucket", labels).absolute(count);
+        }
+        gauge!("regatta_call_duration_seconds_sum", vec![node.clone()])
+            .set(calls.latency_sum().as_secs_f64());
+        counter!("regatta_call_duration_seconds_count", vec![node.clone()]).absolute(calls.latency_count());
     }
 }

@@ -3,8 +3,10 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc;
+use std::time::Duration;
 
-use regatta::{ClusterNode, Runtime};
+use regatta::supervisor::{Strategy, Supervisor, SupervisorSpec};
+use regatta::{ClusterNode, Runtime, ServerRef};
 
 use super::world::{Apart, anywhere, bind, connect, pair, park, run, shared};
 
@@ -142,5 +144,47 @@ fn the_depth_of_mailboxes_is_exported() {
         let http = serve(&a);
         assert_eq!(sample(http, r#"regatta_mailbox_messages{node="a"}"#), Some(7.0));
         assert_eq!(sample(http, r#"regatta_mailbox_messages_max{node="a"}"#), Some(5.0));
+    });
+}
+
+#[test]
+fn the_duration_and_the_errors_of_calls_are_exported() {
+    run(async {
+        let (a, b) = pair().await;
+        let spec = SupervisorSpec::new(Strategy::OneForOne);
+        let server = b.runtime().start::<Supervisor>(spec).await.expect("it starts");
+        server.which_children(a.runtime()).await.expect("it answers");
+        let missing = ServerRef::<Supervisor>::named("missing").expect("a name");
+        missing.which_children(a.runtime()).await.expect_err("it does not exist");
+
+        let http = serve(&a);
+        assert_eq!(sample(http, r#"regatta_call_duration_seconds_count{node="a"}"#), Some(1.0));
+        assert_eq!(sample(http, r#"regatta_call_duration_seconds_bucket{node="a",le="10"}"#), Some(1.0));
+        assert_eq!(sample(http, r#"regatta_call_duration_seconds_bucket{node="a",le="+Inf"}"#), Some(1.0));
+        assert!(sample(http, r#"regatta_call_duration_seconds_sum{node="a"}"#) > Some(0.0));
+
+        let (_, text) = get(http, "/metrics");
+        let errors = text.lines().filter(|line| line.starts_with("regatta_call_errors_total{"));
+        assert_eq!(errors.filter(|line| !line.ends_with(" 0")).count(), 1, "{text}");
+    });
+}
+
+#[test]
+fn a_node_that_leaves_is_live_and_not_ready() {
+    run(async {
+        let a = bind("a", &shared());
+        let http = serve(&a);
+        // A process with a message keeps the node from ending.
+        let busy = a.runtime().spawn(|ctx| async move {
+            park().await;
+            drop(ctx);
+        });
+        a.runtime().send(busy.pid(), "work").await.expect("it is alive");
+
+        let left = a.leave(Duration::MAX);
+        assert_eq!(get(http, "/ready"), (503, "not ready: leaves the cluster\n".to_owned()));
+        assert_eq!(get(http, "/live").0, 200);
+        busy.kill();
+        left.await;
     });
 }

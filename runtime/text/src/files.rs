@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use tempfile::Builder;
 
+use crate::ownership;
+
 /// The folder of the project: the nearest one, from the current folder upwards, that has a folder `results` or a
 /// `Cargo.lock`; without one, the current folder. That one is an empty path, so that paths below it stay short.
 #[must_use]
@@ -17,7 +19,7 @@ pub fn project() -> PathBuf {
 }
 
 /// Writes a file, and the folders above it. An earlier file is replaced as a whole once the new one is complete, so an
-/// interruption leaves one of the two.
+/// interruption leaves one of the two. The new one [inherits](ownership::inherit) its mode, owner and group.
 ///
 /// # Errors
 /// The file cannot be written, or is read-only. An earlier one is unchanged.
@@ -28,7 +30,7 @@ pub fn write(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
         Ok(mut file) if is_descriptor || !file.metadata()?.is_file() => {
             return file.write_all(content.as_ref());
         }
-        Ok(file) => Some(file.metadata()?.permissions()),
+        Ok(file) => Some(file.metadata()?),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
@@ -38,8 +40,8 @@ pub fn write(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let mut file = Builder::new().permissions(Permissions::from_mode(0o666)).tempfile_in(folder)?;
     file.write_all(content.as_ref())?;
-    if let Some(permissions) = earlier {
-        file.as_file().set_permissions(permissions)?;
+    if let Some(earlier) = earlier {
+        ownership::inherit(file.as_file(), &earlier)?;
     }
     file.persist(&path)?;
     Ok(())

@@ -28,6 +28,7 @@
 //! | [`columns`], [`plural()`] | tables and counts |
 //! | [`exit`] | exit codes |
 //! | `files` | writes a file as a whole (feature `command`) |
+//! | `ownership` | keeps the mode, owner and group of a file that is replaced |
 
 pub mod columns;
 pub mod diagnostic;
@@ -35,6 +36,8 @@ pub mod exit;
 #[cfg(feature = "command")]
 pub mod files;
 mod format;
+#[cfg(unix)]
+pub mod ownership;
 pub mod paths;
 mod plural;
 mod printable;

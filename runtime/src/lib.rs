@@ -117,7 +117,7 @@ pub use bytes::Bytes;
 pub use clock::{Clock, SystemClock, Timer};
 #[cfg(feature = "generate")]
 pub use cluster::ClusterCa;
-pub use cluster::{ClusterClient, ClusterNode, Identity, RemoteNode, SpawnRemote};
+pub use cluster::{ClusterClient, ClusterNode, Identity, Issuer, RemoteNode, SpawnRemote};
 #[cfg(feature = "hostile")]
 #[doc(hidden)]
 pub use regatta_proto::hostile;

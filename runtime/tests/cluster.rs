@@ -3,11 +3,13 @@
 //! Tests do not sleep: they wait for the state that they expect, and a generous deadline keeps a failed test from hanging.
 
 mod cluster {
+    mod openssl;
     pub(crate) mod world;
 
     mod access;
     mod addresses;
     mod attach;
+    mod audit;
     mod calls;
     mod certificates;
     mod client;
@@ -17,6 +19,7 @@ mod cluster {
     mod detect;
     mod discovery;
     mod groups;
+    mod issuers;
     mod life;
     mod log;
     mod members;

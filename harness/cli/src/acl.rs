@@ -10,7 +10,7 @@ use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb
 use regatta_console::load_acl;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_text::diagnostic::Diagnostics;
-use regatta_text::{exit, printable};
+use regatta_text::{exit, plural, printable};
 
 /// Check access rights and audit logs.
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ enum Command {
 #[derive(Debug, Args)]
 #[command(after_help = "`regatta ca show` tells whether the certificate is valid.")]
 struct Check {
-    /// The certificate: a PEM file, or a folder with node.pem.
+    /// The certificate: a PEM file, or a folder with node.pem or tls.crt.
     cert: PathBuf,
     /// What its holder wants to do.
     #[arg(value_parser = PossibleValuesParser::new(Verb::ALL.map(Verb::name)).try_map(|verb| verb.parse::<Verb>()))]
@@ -102,6 +102,13 @@ fn verify(file: &Path, out: &mut Output<'_>) -> Answer {
         Ok(log) => {
             writeln!(out, "intact: {}", file.display());
             writeln!(out, "  lines  {}\n  base   {}\n  head   {}", log.lines, log.base, log.head);
+            if log.left_out > 0 {
+                let lines = plural(log.left_out, "line");
+                writeln!(out, "A rate limit or a write error has kept {lines} out of it.");
+            }
+            if log.is_unfinished {
+                writeln!(out, "It ends with part of a line, which does not count. A node removes that part.");
+            }
         }
         Err(error @ AuditError::Broken { .. }) => writeln!(out, "broken: {error}"),
         Err(error) => return Err(error.into()),

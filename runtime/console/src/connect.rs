@@ -1,10 +1,10 @@
 //! Finds a node, and connects to its cluster.
 
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use regatta::attach::LocalNode;
-use regatta::{ClusterClient, Identity};
+use regatta::{ClusterClient, Identity, Issuer};
 use regatta_text::diagnostic::suggestion;
 
 use super::command::Console;
@@ -30,10 +30,12 @@ impl Destination {
     pub async fn connect(&self) -> Result<(ClusterClient, Console), String> {
         let (addrs, listed) = self.find()?;
         let folder = self.identity.clone().or(listed);
-        let identity = folder
-            .as_ref()
-            .map_or_else(Identity::development, Identity::watch)
-            .map_err(|error| error.to_string())?;
+        let identity = match &folder {
+            Some(folder) => Identity::watch_with(folder, issuer_of(folder)?),
+            None => Identity::development(),
+        };
+        let identity = identity.map_err(|error| error.to_string())?;
+
         let client =
             ClusterClient::connect(addrs.clone(), &identity).await.map_err(|error| match folder {
                 Some(_) => error.to_string(),
@@ -75,5 +77,18 @@ impl Destination {
     }
 }
 
+/// The issuer of the identity in a folder, for a tool: the one that `REGATTA_ISSUER` names, or else the one that the
+/// file names suggest.
+///
+/// # Errors
+/// A message for the user, if the variable names no issuer.
+pub fn issuer_of(folder: &Path) -> Result<Issuer, String> {
+    match std::env::var_os(ISSUER_VARIABLE).filter(|name| !name.is_empty()) {
+        Some(name) => name.to_string_lossy().parse().map_err(|error| format!("{ISSUER_VARIABLE}: {error}")),
+        None => Ok(Issuer::of_folder(folder)),
+    }
+}
+
+const ISSUER_VARIABLE: &str = "REGATTA_ISSUER";
 pub(crate) const NO_NODES: &str =
     "you run no nodes on this machine; start one with `regatta node FILE`, or give HOST:PORT";

@@ -44,7 +44,7 @@ mod trace;
 pub mod verb;
 
 pub use command::{Command, Console};
-pub use connect::Destination;
+pub use connect::{Destination, issuer_of};
 pub use line_reader::LineReader;
 pub use node::load_acl;
 pub use response::{Cost, Failure, Response};

@@ -20,7 +20,7 @@ use super::access::{Acl, AuditLog, read_acl};
 use super::core::{Addresses, Core, DrivenNode, RemoteNodes};
 use super::error::BindError;
 use super::life::discovery::{self, Discovery};
-use super::life::reload;
+use super::life::{audit, reload};
 use super::node::ClusterNode;
 use super::state::guard::Guard;
 use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
@@ -367,6 +367,9 @@ impl ClusterNodeBuilder {
         start_driver(&core, &tokio, &span)?;
         if let Some(folder) = folder {
             runtime.run(reload::watch_identity(&core, folder).instrument(span.clone()));
+        }
+        if let Some(log) = &core.guard.audit {
+            runtime.run(audit::watch(&core, log).instrument(span.clone()));
         }
         if let Some(path) = self.acl_file {
             runtime.run(reload::watch_acl(&core, path, acl).instrument(span.clone()));

@@ -74,8 +74,8 @@ pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
 #[doc(hidden)]
 pub use trust::NodeCredentials;
 pub use trust::{
-    ALPN, CertificateError, Identity, IdentityError, IdentitySummary, PeerCertificate, Role,
-    SetIdentityError, TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
+    ALPN, CertificateError, Identity, IdentityError, IdentitySummary, Issuer, ParseIssuerError,
+    PeerCertificate, Role, SetIdentityError, TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
 };
 #[cfg(feature = "generate")]
 pub use trust::{

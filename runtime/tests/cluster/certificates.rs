@@ -1,5 +1,6 @@
 //! Certificates that expire or are replaced while nodes run.
 
+use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -7,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use regatta::cluster::{ConnectError, IssueOptions, Role};
 use regatta::{Clock, ClusterCa, ClusterClient, ClusterNode, Identity, Runtime};
 
-use super::world::{anywhere, bind, connect, park, run};
+use super::world::{anywhere, bind, concerns, connect, park, run, until_concerns};
 
 /// A wall clock that shows a number of hours after 2030-01-01 00:00 UTC.
 #[derive(Default)]
@@ -120,5 +121,44 @@ fn an_operator_is_a_client_and_starts_no_node() {
         client.set_identity(&renewed).expect("it is valid");
         client.set_identity(&ca.issue("alice").expect("an identity")).expect_err("another role");
         assert_eq!(client.remote_identity("a").await, Ok(a.identity().summary()));
+    });
+}
+
+#[test]
+fn a_node_reports_for_as_long_as_peers_would_refuse_its_certificate() {
+    run(async {
+        let (ca, clock) = (ca(), Arc::<Hours>::default());
+        let a = start("a", &issue(&ca, "a", 10), &clock).expect("its clock may be behind");
+        assert!(concerns(&a).await.contains("the certificate is valid from 2030-01-01 09:55:00 UTC"));
+
+        for (hour, text) in
+            [(10, None), (35, Some("was valid until")), (11, None), (2, Some("is valid from"))]
+        {
+            clock.0.store(hour, Ordering::Relaxed);
+            until_concerns(&a, |all| text.map_or(all.is_empty(), |text| all.contains(text))).await;
+        }
+        a.set_identity(&issue(&ca, "a", 2)).expect("it is valid");
+        assert_eq!(concerns(&a).await, "");
+    });
+}
+
+#[test]
+fn a_node_reports_for_as_long_as_it_cannot_use_its_changed_files() {
+    run(async {
+        let (ca, dir) = (ClusterCa::generate().expect("a CA"), tempfile::tempdir().expect("a folder"));
+        ca.issue("a").expect("an identity").save(&dir).expect("saved");
+        fs::write(dir.path().join("acl.toml"), "grant = []").expect("written");
+        let builder = ClusterNode::builder("a", Runtime::new(), &Identity::watch(&dir).expect("loaded"));
+        let a = builder.acl_file(dir.path().join("acl.toml")).bind(anywhere()).expect("it starts");
+
+        for name in ["node-key.pem", "acl.toml"] {
+            let path = dir.path().join(name);
+            let good = fs::read(&path).expect("a file");
+            fs::write(&path, "damaged").expect("written");
+            until_concerns(&a, |all| all.contains("not in use") && all.contains(name)).await;
+
+            fs::write(&path, good).expect("written");
+            until_concerns(&a, str::is_empty).await;
+        }
     });
 }

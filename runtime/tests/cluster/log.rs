@@ -118,6 +118,21 @@ fn a_node_logs_files_that_it_cannot_reload_and_takes_them_once_they_are_complete
 }
 
 #[test]
+fn a_node_logs_a_renewal_that_it_does_not_accept() {
+    logged(|log| async move {
+        let [ca, next] = [(); 2].map(|()| ClusterCa::generate().expect("a CA"));
+        let [a, b] = ["a", "b"].map(|name| bind(name, &ca.issue(name).expect("an identity")));
+        connect(&b, &a).await;
+
+        let roots = [ca.certificate_pem(), next.certificate_pem()].concat();
+        let renewed = next.issue("b").and_then(|b| b.with_roots(&roots, None)).expect("an identity");
+        b.set_identity(&renewed).expect("it is valid");
+        log.has(&["WARN", "peer=node/b", "renewed certificate is not accepted", &next.name()]).await;
+        assert_eq!(a.peers(), ["b"]);
+    });
+}
+
+#[test]
 fn a_node_that_was_replaced_by_another_start_logs_that() {
     logged(|log| async move {
         let ca = ClusterCa::generate().expect("a CA");

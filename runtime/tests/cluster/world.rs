@@ -4,6 +4,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use regatta::attach::GetHealth;
 use regatta::{Bytes, ClusterNode, Context, Identity, Pid, ProcessHandle, Received, Runtime};
 use tokio::sync::{mpsc, oneshot};
 
@@ -33,6 +34,20 @@ pub(crate) async fn connect(from: &ClusterNode, to: &ClusterNode) {
     let remote = from.connect(addr).await.expect("the dial succeeds");
     assert_eq!(remote.id(), to.id());
     to.settled(|to| to.peers().iter().any(|peer| peer == from.name())).await;
+}
+
+/// What `check` would report of a node, with a line for each problem.
+pub(crate) async fn concerns(node: &ClusterNode) -> String {
+    let health = node.attach().ask(node.name(), &GetHealth {}).await.expect("it answers").reply;
+    health.concerns.into_iter().map(|concern| concern.text + "\n").collect()
+}
+
+/// Asks until the node's [`concerns`] fit. No event announces them.
+pub(crate) async fn until_concerns(node: &ClusterNode, fit: impl Fn(&str) -> bool) {
+    let mut pace = tokio::time::interval(Duration::from_millis(20));
+    while !fit(&concerns(node).await) {
+        pace.tick().await;
+    }
 }
 
 /// Two connected nodes, `a` and `b`.

@@ -12,8 +12,10 @@ pub(super) enum Error {
     Directory(#[from] CaDirectoryError),
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    #[error("{0}; a node does not start with it")]
+    #[error("{0}; peers refuse it")]
     Certificate(#[from] CertificateError),
+    #[error("{0}")]
+    Issuer(String),
     #[error(transparent)]
     Client(#[from] ClientError),
     #[error("cannot look up `{addr}`: {source}; expected a host and a port, such as 10.0.0.7:4000")]

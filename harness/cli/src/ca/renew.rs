@@ -19,7 +19,7 @@ const RETRY: Duration = Duration::from_secs(5);
 
 /// Renew the certificates that are due, each with a new key.
 #[derive(Debug, Args)]
-#[command(after_help = "A certificate is due after 50 to 63 % of its lifetime.")]
+#[command(after_help = "A certificate is due after 50 to 63 % of its lifetime, and if it is not valid yet.")]
 pub(super) struct Renew {
     /// Renew these even if they are not due.
     names: Vec<NodeName>,

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use regatta::Identity;
-use regatta::cluster::{CaDirectory, IssuedCertificate, PeerCertificate, Role};
+use regatta::cluster::{CaDirectory, CertificateError, IssuedCertificate, PeerCertificate, Role};
 use regatta_harness::cli::Output;
 
 use super::error::Error;
@@ -23,6 +23,9 @@ pub(super) struct Status {
     #[arg(long, value_name = "HOST:PORT")]
     connect: Vec<String>,
 }
+
+const DAMAGED: &str = "its folder is damaged: run `regatta ca renew`";
+const EXPIRED: &str = "expired: run `regatta ca renew`";
 
 /// The state of a holder: `Err` if it needs attention.
 type State = Result<&'static str, &'static str>;
@@ -91,20 +94,44 @@ fn inspect(
             None => (None, Ok("revoked")),
         };
     }
-    let Ok(files) = Identity::load(ca.folder(holder)).map(|identity| identity.summary()) else {
-        return (None, Err("its folder is damaged: run `regatta ca renew`"));
-    };
+    let Ok(identity) = Identity::load(ca.folder(holder)) else { return (None, Err(DAMAGED)) };
+    let files = identity.summary();
+    if let Err(problem) = check_folder(ca, holder, &identity) {
+        return (Some(answer.flatten().unwrap_or(files).certificate), Err(problem));
+    }
     if let Some(difference) = answer.as_ref().and_then(|answer| running::difference(answer.as_ref(), &files))
     {
         return (answer.flatten().map(|member| member.certificate), Err(difference));
     }
     let state = match files.certificate.not_after.duration_since(SystemTime::now()) {
-        Err(_) => Err("expired: run `regatta ca renew`"),
+        Err(_) => Err(EXPIRED),
         Ok(left) if left < holder.valid_for / 4 => Err("expires soon: run `regatta ca renew`"),
         Ok(_) if answer.is_some() => Ok("up to date"),
         Ok(_) => Ok("valid"),
     };
     (Some(files.certificate), state)
+}
+
+/// Checks that an up-to-date peer accepts the identity in a holder's folder, and that this is up to date itself.
+fn check_folder(
+    ca: &CaDirectory,
+    holder: &IssuedCertificate,
+    identity: &Identity,
+) -> Result<(), &'static str> {
+    let current = ca.with_current_trust(identity).map_err(|_| DAMAGED)?;
+    match current.verify(SystemTime::now()) {
+        Err(CertificateError::Expired { .. }) => Err(EXPIRED),
+        Err(CertificateError::NotYetValid { .. }) => {
+            Err("not valid yet: check this machine's clock, then run `regatta ca renew`")
+        }
+        Err(_) => Err("peers refuse it: run `regatta ca renew`"),
+        Ok(())
+            if identity.certificate().serial != holder.serial || identity.summary() != current.summary() =>
+        {
+            Err("its folder is out of date: run `regatta ca renew`")
+        }
+        Ok(()) => Ok(()),
+    }
 }
 
 /// Warns if the CA has expired or will soon, and returns whether it has warned.

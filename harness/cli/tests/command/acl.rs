@@ -3,6 +3,13 @@
 use std::fs;
 use std::process::Command;
 
+/// A line of an audit log, and what a crash has left of the next one.
+const CUT_LOG: &str = concat!(
+    r#"{"prev":"0000000000000000000000000000000000000000000000000000000000000000","left_out":7}"#,
+    "\n",
+    r#"{"prev":"5c"#
+);
+
 fn block(language: &str) -> &'static str {
     let mut blocks = include_str!("../../../../docs/ACCESS.md").split("```");
     blocks.find_map(|block| block.strip_prefix(language)).expect("the page has such a block").trim_start()
@@ -20,9 +27,12 @@ fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
         (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).expect("text"))
     };
     regatta("ca init web-1");
-    for (file, text) in
-        [("acl.toml", block("toml")), ("bad.toml", "\n[[grant]]\npeers = '*'"), ("empty.log", "")]
-    {
+    for (file, text) in [
+        ("acl.toml", block("toml")),
+        ("bad.toml", "\n[[grant]]\npeers = '*'"),
+        ("empty.log", ""),
+        ("cut.log", CUT_LOG),
+    ] {
         fs::write(folder.path().join(file), text).expect("it is writable");
     }
     for (session, code) in block("console").split("$ regatta ").skip(1).zip([0, 1]) {
@@ -41,6 +51,7 @@ fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
         ("check certs/nodes/web-1 send a --acl empty.log", 65, "the ACL is empty"),
         ("check certs/nodes/web-1 send a --acl empty.log", 65, "help: to deny everything"),
         ("verify empty.log", 0, "intact"),
+        ("verify cut.log", 0, "has kept 7 lines out of it.\nIt ends with part of a line"),
         ("verify acl.toml", 1, "acl.toml, line 1: the hash chain is broken"),
         ("verify absent.log", 65, "absent.log"),
     ] {

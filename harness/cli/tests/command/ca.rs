@@ -1,18 +1,24 @@
 //! `regatta ca` beside running nodes. `hosts/<name>` stands for the disk of a node's host.
 
+use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
+use std::os::unix;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use regatta::cluster::{ConnectError, StaticSeeds};
+use regatta::cluster::{ConnectError, IssueOptions, StaticSeeds};
 use regatta::server::ServerOptions;
 use regatta::{
-    CallError, ClusterCa, ClusterNode, Context, ExitReason, Identity, Limits, Next, ReplyTo, Runtime, Server,
-    ServerRef,
+    CallError, ClusterCa, ClusterNode, Context, ExitReason, Identity, Issuer, Limits, Next, ReplyTo, Runtime,
+    Server, ServerRef,
 };
+
+use crate::folder::Folder;
+use crate::terminal::Terminal;
 
 /// `cp` overwrites in place, one file after another.
 const COPY: &str = r#"mkdir -p "hosts/$NODE" && cp "$FILES"/*.pem "hosts/$NODE""#;
@@ -180,7 +186,7 @@ fn five_nodes_under_load_lose_nothing_when_one_is_revoked_and_a_stolen_ca_is_rep
         ca(folder, &format!("status --connect {seed}"), 1, &["thief", "was not issued here"]);
         ca(folder, &format!("rotate --connect {seed} --copy COPY"), 0, &["The CA is replaced."]);
         // The new root is public, so the thief can trust it.
-        let root = std::fs::read_to_string(folder.join("hosts/n1/roots.pem")).expect("a file");
+        let root = fs::read_to_string(folder.join("hosts/n1/roots.pem")).expect("a file");
         let identity = thief.identity().with_roots(&(root + stolen.certificate_pem()), None);
         thief.set_identity(&identity.expect("two roots")).expect("it is valid");
         assert_excluded(&thief).await;
@@ -212,8 +218,149 @@ fn a_damaged_folder_does_not_keep_a_revocation_from_the_others() {
     let folder = tempfile::tempdir().expect("a folder");
     ca(folder.path(), "init a b c", 0, &[]);
     let list = |node: &str| folder.path().join(format!("certs/nodes/{node}/crl.pem"));
-    let before = std::fs::read(list("b")).expect("a list");
-    std::fs::remove_file(list("a")).and_then(|()| std::fs::create_dir(list("a"))).expect("replaced");
+    let before = fs::read(list("b")).expect("a list");
+    fs::remove_file(list("a")).and_then(|()| fs::create_dir(list("a"))).expect("replaced");
     assert!(!command(folder.path(), "revoke c").output().expect("it starts").status.success());
-    assert_ne!(std::fs::read(list("b")).expect("a list"), before);
+    assert_ne!(fs::read(list("b")).expect("a list"), before);
+}
+
+#[test]
+fn status_and_show_report_what_peers_refuse_and_renew_repairs_it() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (folder, a) = (folder.path(), folder.path().join("certs/nodes/a"));
+    ca(folder, "init a b", 0, &[]);
+    let authority = ClusterCa::load(folder.join("certs/ca")).expect("the key is there");
+    let assert_repaired = |state: &str| {
+        ca(folder, "status", 1, &[state, "not in order: a\n"]);
+        ca(folder, "renew", 0, &["Renewed:"]);
+        ca(folder, "status", 0, &[]);
+        ca(folder, "show certs/nodes/a", 0, &[]);
+    };
+
+    let at = SystemTime::now() + Duration::from_secs(30 * 86_400);
+    let early = authority.issue_with("a", &IssueOptions { at, ..IssueOptions::default() });
+    fs::remove_dir_all(&a).expect("removed");
+    early.expect("an identity").save(&a).expect("saved");
+    ca(folder, "show certs/nodes/a", 1, &["the certificate is valid from", "peers refuse it"]);
+    assert_repaired("not valid yet");
+
+    let mut certificate = fs::read_to_string(a.join("node.pem")).expect("a file");
+    // This character belongs to the signature.
+    let at = certificate.find("\n-----END").expect("an end") - 20;
+    let at = at - usize::from(&certificate[at..=at] == "\n");
+    certificate.replace_range(at..=at, if &certificate[at..=at] == "A" { "B" } else { "A" });
+    fs::write(a.join("node.pem"), certificate).expect("written");
+    ca(folder, "show certs/nodes/a", 1, &["cannot be verified"]);
+    assert_repaired("peers refuse it");
+
+    let list = fs::read(a.join("crl.pem")).expect("a list");
+    ca(folder, "revoke b", 0, &[]);
+    fs::write(a.join("crl.pem"), list).expect("written");
+    assert_repaired("its folder is out of date");
+}
+
+#[test]
+fn a_development_identity_that_is_not_valid_yet_is_replaced() {
+    let folder = Folder::new();
+    let state = folder.path().join("regatta/identity");
+    let at = SystemTime::now() + Duration::from_secs(30 * 86_400);
+    let options = IssueOptions { at, ..IssueOptions::default() };
+    let early = Identity::generate_with("main".parse().expect("a label"), &options);
+    early.expect("an identity").save(&state).expect("saved");
+
+    folder.write("a.toml", "name = 'a'");
+    Terminal::start(folder.path(), "node a.toml").wait_for("ready");
+    assert_eq!(Identity::load(state).expect("it is loaded").verify(SystemTime::now()), Ok(()));
+}
+
+#[test]
+fn replaced_files_keep_their_mode_owner_and_group_and_the_links_to_them() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let (folder, certs) = (folder.path(), folder.path().join("certs"));
+    ca(folder, "init a", 0, &[]);
+    let (link, linked) = (certs.join("nodes/a/node.pem"), folder.join("linked.pem"));
+    fs::rename(&link, &linked).and_then(|()| unix::fs::symlink(&linked, &link)).expect("linked");
+
+    let files = [
+        "issued.txt",
+        "ca/ca.pem",
+        "ca/ca-key.pem",
+        "nodes/a/node.pem",
+        "nodes/a/node-key.pem",
+        "nodes/a/crl.pem",
+    ];
+    let modes = files.map(|file| (file, 0o640)).into_iter().chain([("ca", 0o750)]);
+    let paths: Vec<_> = modes.map(|(file, mode)| (certs.join(file), mode)).collect();
+    for (path, mode) in &paths {
+        fs::set_permissions(path, Permissions::from_mode(*mode)).expect("changed");
+        // Only root may; other users check the modes.
+        let _ = unix::fs::chown(path, Some(4_321), Some(8_765));
+    }
+    let access = || -> Vec<_> {
+        let all = paths.iter().map(|(path, _)| fs::metadata(path).expect("it exists"));
+        all.map(|found| (found.mode(), found.uid(), found.gid())).collect()
+    };
+    let (before, certificate) = (access(), fs::read(&linked).expect("a file"));
+
+    for line in ["renew a", "rotate", "rotate", "rotate"] {
+        ca(folder, line, 0, &[]);
+        assert_eq!(access(), before, "after {line}");
+    }
+    assert_ne!(fs::read(&linked).expect("a file"), certificate);
+
+    // The mode of a key that all users could read is not worth keeping.
+    let key = certs.join("nodes/a/node-key.pem");
+    fs::set_permissions(&key, Permissions::from_mode(0o644)).expect("changed");
+    ca(folder, "renew", 0, &["Renewed:"]);
+    assert_eq!(fs::metadata(key).expect("it exists").mode() & 0o777, 0o600);
+}
+
+#[test]
+fn the_openssl_commands_of_the_guide_make_a_cluster_that_renews_and_revokes() {
+    let blocks = include_str!("../../../../docs/CERTIFICATES.md").split("```");
+    let scripts: Vec<_> = blocks.filter_map(|block| block.strip_prefix("sh\n")).collect();
+    let [create, revoke] = scripts[..] else { panic!("the guide has two scripts") };
+    let definitions = create.lines().skip_while(|line| !line.starts_with("key="));
+    let definitions = definitions.filter(|line| !line.starts_with("issue ") && !line.contains("-x509"));
+    let renew = definitions.chain(["issue node london"]).collect::<Vec<_>>().join("\n");
+
+    run(async |_| {
+        let folder = Folder::new();
+        let sh = |script: &str| {
+            let output = Command::new("sh").args(["-ec", script]).current_dir(folder.path()).output();
+            let output = output.expect("a shell");
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        };
+        let watch =
+            |name| Identity::watch_with(folder.path().join(name), Issuer::Other).expect("it is loaded");
+        sh(create);
+        let london = start(&watch("london"), None);
+        let paris = start(&watch("paris"), Some(&london));
+        london.settled(|london| london.peers() == ["paris"]).await;
+
+        let attach =
+            ["attach", &addr(&london).to_string(), "--identity", "alice", "nodes"].map(str::to_owned);
+        let nodes = folder.regatta(&attach);
+        assert!(nodes.code == Some(0) && nodes.text.contains("paris"), "{nodes:?}");
+        for (issuer, text) in [("regatta", "has tls.crt instead of node.pem"), ("vault", "unknown issuer")] {
+            let output = folder.command().args(&attach).env("REGATTA_ISSUER", issuer).output();
+            assert!(String::from_utf8_lossy(&output.expect("it starts").stderr).contains(text), "{issuer}");
+        }
+        ca(folder.path(), "show paris", 0, &["main/node/paris", "shop-ca", "none"]);
+        folder.write(
+            "acl.toml",
+            "grant = [{ peer = 'operator/alice', verb = 'attach:observe', target = '*' }]",
+        );
+        assert_eq!(folder.regatta(["acl", "check", "alice", "attach:observe", "paris"]).code, Some(0));
+
+        let first = london.identity().certificate();
+        sh(&renew);
+        london.settled(|london| london.identity().certificate() != first).await;
+        assert_eq!(paris.remote_identity("london").await, Ok(london.identity().summary()));
+
+        sh(revoke);
+        london.settled(|london| london.peers().is_empty()).await;
+        sh("cp crl.pem paris");
+        ca(folder.path(), "show paris", 1, &["was revoked"]);
+    });
 }

@@ -77,6 +77,9 @@ pub struct Renewal {
     /// Proves that the sender has the certificate's key. Valid for this end of this connection only.
     #[prost(bytes = "vec", tag = "2")]
     pub signature: Vec<u8>,
+    /// The certificates of the CAs between it and a trusted one, in DER.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub intermediates: Vec<Vec<u8>>,
 }
 
 /// A claim to a global name by a process of the sender.

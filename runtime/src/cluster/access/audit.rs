@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_proto::access::{Denial, Principal, TokenBucket, Verb};
 use regatta_proto::id::NodeName;
+use thiserror::Error;
+use tokio::sync::watch;
 
 use super::chain::{self, AuditError, AuditSummary, ChainFile};
 use crate::clock::Clock;
@@ -23,22 +26,29 @@ const ALLOWED_PER_SECOND: u32 = 10;
 /// Lines that wait for the disk.
 const QUEUED_MAX: usize = 4_096;
 const DETAIL_BYTES_MAX: usize = 512;
+/// How long an operation waits for its line.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time between two attempts to write to a file that has failed.
+const RETRY: Duration = Duration::from_millis(500);
 
 /// A file to which nodes append the requests and handshakes that they refuse, and what operators do. Pass it to
 /// [`ClusterNodeBuilder::audit`](crate::cluster::ClusterNodeBuilder::audit).
 ///
 /// Each line is a JSON object with the hash of the previous line, and never contains a payload. Each certificate can
 /// cause 100 refusals at once and then one per second; its next line says how many were left out. At 64 MiB the file
-/// replaces `FILE.1`, and the chain continues in a new one.
+/// replaces `FILE.1`, and the chain continues in a new one. It also continues if another program rotates the file.
 ///
-/// A thread writes the lines, so a slow disk does not delay the node. Clones write to the same file. Dropping the last
-/// one waits for the lines that are queued.
+/// An operator's request is carried out only after its line has been written, and is refused if that fails. A thread
+/// writes the lines, so a slow disk delays nothing but attach. Clones write to the same file. Dropping the last one waits
+/// for the lines that are queued.
 #[derive(Debug, Clone)]
 pub struct AuditLog(Arc<Writer>);
 
 #[derive(Debug)]
 struct Writer {
+    path: PathBuf,
     queue: SyncSender<Job>,
+    failure: Failure,
     /// The rate limit of each source, and the lines left out since its last one.
     limits: Mutex<BTreeMap<Source, (TokenBucket, u64)>>,
     /// After `queue`, whose end lets the thread return.
@@ -54,9 +64,38 @@ impl Drop for Joined {
     }
 }
 
+/// Why lines cannot be written, for as long as that is so.
+type Failure = watch::Sender<Option<String>>;
+
 enum Job {
-    Write { fields: String, left_out: u64 },
+    Write(Line),
+    /// A line for which an operation waits.
+    WriteFirst(Line, SyncSender<Result<(), String>>),
     Flush(SyncSender<()>),
+}
+
+struct Line {
+    fields: String,
+    left_out: u64,
+}
+
+/// Why an operation has no line, and is refused.
+#[derive(Debug, Error)]
+pub(crate) enum Unrecorded {
+    #[error("the audit log takes no more lines just now; nothing was done, try again later")]
+    Limited,
+    #[error("the audit log cannot be written: {0}; nothing was done; make room for it, or repair its file")]
+    Failed(String),
+}
+
+/// What an operator is allowed to do, and is about to.
+#[derive(Clone, Copy)]
+pub(crate) struct Operation<'a> {
+    pub(crate) peer: &'a Principal,
+    pub(crate) serial: &'a str,
+    pub(crate) verb: Verb,
+    pub(crate) target: &'a str,
+    pub(crate) detail: &'a str,
 }
 
 /// Lines that share a rate limit.
@@ -70,8 +109,14 @@ enum Source {
 /// What a line records.
 pub(crate) enum Audited<'a> {
     Denied(&'a Denial),
-    Allowed { peer: &'a Principal, serial: &'a str, verb: Verb, target: &'a str, detail: &'a str },
-    Handshake { addr: SocketAddr, reason: &'static str, detail: &'a str },
+    Allowed(Operation<'a>),
+    /// It was refused, because its line was not written in time.
+    Unrecorded(Operation<'a>),
+    Handshake {
+        addr: SocketAddr,
+        reason: &'static str,
+        detail: &'a str,
+    },
 }
 
 impl AuditLog {
@@ -82,12 +127,14 @@ impl AuditLog {
     pub fn open(path: impl AsRef<Path>) -> Result<Self, AuditError> {
         let io = |source| AuditError::Io { path: path.as_ref().to_owned(), source };
         let file = ChainFile::open(path.as_ref())?;
+        let path = file.path.clone();
         let (queue, jobs) = sync_channel(QUEUED_MAX);
-        let thread = thread::Builder::new()
-            .name("regatta-audit".to_owned())
-            .spawn(|| write(file, jobs))
-            .map_err(io)?;
-        Ok(Self(Arc::new(Writer { queue, limits: Mutex::default(), _thread: Joined(Some(thread)) })))
+        let failure = Failure::default();
+
+        let disk = Disk { file, failure: failure.clone(), unwritten: None, lost: 0 };
+        let thread = thread::Builder::new().name("regatta-audit".to_owned());
+        let thread = Joined(Some(thread.spawn(move || disk.run(&jobs)).map_err(io)?));
+        Ok(Self(Arc::new(Writer { path, queue, failure, limits: Mutex::default(), _thread: thread })))
     }
 
     /// Blocks until the lines so far have been handed to the operating system.
@@ -106,18 +153,62 @@ impl AuditLog {
         chain::verify(path.as_ref())
     }
 
-    /// Queues a line, unless there are too many. Returns whether it did. Never blocks.
-    pub(crate) fn record(&self, node: &NodeName, clock: &dyn Clock, line: &Audited<'_>) -> bool {
+    /// Queues a line, unless there are too many. Never blocks.
+    pub(crate) fn record(&self, node: &NodeName, clock: &dyn Clock, line: &Audited<'_>) {
+        self.queue(node, clock, line, Job::Write);
+    }
+
+    /// Writes the line of an operation, and blocks until the operating system has it.
+    pub(crate) fn record_first(
+        &self,
+        node: &NodeName,
+        clock: &dyn Clock,
+        operation: Operation<'_>,
+    ) -> Result<(), Unrecorded> {
+        let (done, written) = sync_channel(1);
+        if !self.queue(node, clock, &Audited::Allowed(operation), |line| Job::WriteFirst(line, done)) {
+            return Err(Unrecorded::Limited);
+        }
+
+        let written = written.recv_timeout(WRITE_TIMEOUT).unwrap_or_else(|_| {
+            let cause = format!("a line has waited for the disk for {WRITE_TIMEOUT:?}");
+            self.0.failure.send_replace(Some(cause.clone()));
+            Err(cause)
+        });
+        written.map_err(|cause| {
+            // Once this line is written, the failure has ended.
+            self.record(node, clock, &Audited::Unrecorded(operation));
+            Unrecorded::Failed(cause)
+        })
+    }
+
+    /// Tells why lines cannot be written, for as long as that is so.
+    pub(crate) fn failure(&self) -> watch::Receiver<Option<String>> {
+        self.0.failure.subscribe()
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0.path
+    }
+
+    /// Returns whether the line was queued.
+    fn queue(
+        &self,
+        node: &NodeName,
+        clock: &dyn Clock,
+        line: &Audited<'_>,
+        job: impl FnOnce(Line) -> Job,
+    ) -> bool {
         let (source, per_second, burst) = match *line {
             Audited::Handshake { .. } => (Source::Handshakes, PER_SECOND, BURST),
             Audited::Denied(denial) => (Source::Denied(denial.peer.clone()), PER_SECOND, BURST),
-            Audited::Allowed { peer, .. } => {
+            Audited::Allowed(Operation { peer, .. }) | Audited::Unrecorded(Operation { peer, .. }) => {
                 (Source::Allowed(peer.clone()), ALLOWED_PER_SECOND, ALLOWED_BURST)
             }
         };
         let mut limits = self.0.limits.lock();
         let (bucket, left_out) = limits.entry(source).or_default();
-        let job = || Job::Write { fields: line.fields(clock.unix_us() / 1_000, node), left_out: *left_out };
+        let job = || job(Line { fields: line.fields(clock.unix_us() / 1_000, node), left_out: *left_out });
         let is_queued = bucket.take(clock.now(), per_second, burst) && self.0.queue.try_send(job()).is_ok();
         *left_out = if is_queued { 0 } else { *left_out + 1 };
         is_queued
@@ -128,8 +219,11 @@ impl Audited<'_> {
     /// The fields of its line, except `prev`, `format` and `left_out`.
     fn fields(&self, time_ms: u64, node: &NodeName) -> String {
         let (peer, serial, verb, target, reason, detail) = match *self {
-            Self::Allowed { peer, serial, verb, target, detail } => {
+            Self::Allowed(Operation { peer, serial, verb, target, detail }) => {
                 (peer.to_string(), quoted(serial), verb.name(), target, "granted", detail)
+            }
+            Self::Unrecorded(Operation { peer, serial, verb, target, detail }) => {
+                (peer.to_string(), quoted(serial), verb.name(), target, "audit", detail)
             }
             Self::Denied(Denial { peer, serial, request, verb, target, reason }) => (
                 peer.to_string(),
@@ -145,7 +239,7 @@ impl Audited<'_> {
         };
         let (target, detail) =
             (quoted(target), quoted(&detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)]));
-        let decision = if matches!(self, Self::Allowed { .. }) { "allowed" } else { "denied" };
+        let decision = if matches!(self, Self::Allowed(_)) { "allowed" } else { "denied" };
         let who = format!(r#""time_ms":{time_ms},"node":"{node}","peer":"{peer}","serial":{serial}"#);
         format!(
             r#"{who},"verb":"{verb}","target":{target},"decision":"{decision}","reason":"{reason}","detail":{detail}"#
@@ -163,19 +257,61 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", escaped.collect::<String>())
 }
 
-/// Writes lines until the log is dropped. Lines that cannot be written count as left out before the next one.
-fn write(mut file: ChainFile, jobs: Receiver<Job>) {
-    let mut lost = 0;
-    for job in jobs {
-        match job {
-            Job::Flush(done) => drop(done),
-            Job::Write { fields, left_out } => {
-                let result = file.append(&format!(r#"{fields},"left_out":{}"#, lost + left_out));
-                if let (Err(error), 0) = (&result, lost) {
-                    tracing::error!(file = %file.path.display(), %error, "cannot write the audit log; lines are lost");
+/// The thread that writes.
+struct Disk {
+    file: ChainFile,
+    failure: Failure,
+    /// The latest line that could not be written. It is tried again, which also shows when the failure has ended.
+    unwritten: Option<Line>,
+    /// Lines that were given up. They count as left out before the next one.
+    lost: u64,
+}
+
+impl Disk {
+    /// Writes lines until the log is dropped.
+    fn run(mut self, jobs: &Receiver<Job>) {
+        loop {
+            let job = if self.unwritten.is_some() {
+                jobs.recv_timeout(RETRY)
+            } else {
+                jobs.recv().map_err(Into::into)
+            };
+            if let Some(line) = self.unwritten.take() {
+                self.write_or_keep(line);
+            }
+
+            match job {
+                Ok(Job::Write(line)) => self.write_or_keep(line),
+                Ok(Job::WriteFirst(line, done)) => {
+                    let written = self.write(&line);
+                    if written.is_err() {
+                        self.lost += line.left_out;
+                    }
+                    drop(done.send(written));
                 }
-                lost = if result.is_ok() { 0 } else { lost + left_out + 1 };
+                Ok(Job::Flush(done)) => drop(done),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
             }
         }
+    }
+
+    fn write_or_keep(&mut self, line: Line) {
+        if self.write(&line).is_err() {
+            let given_up = self.unwritten.replace(line);
+            self.lost += given_up.map_or(0, |line| line.left_out + 1);
+        }
+    }
+
+    fn write(&mut self, line: &Line) -> Result<(), String> {
+        let fields = format!(r#"{},"left_out":{}"#, line.fields, self.lost + line.left_out);
+        let written = self.file.append(&fields).map_err(|error| error.to_string());
+        if written.is_ok() {
+            self.lost = 0;
+        }
+
+        let failure = written.clone().err();
+        self.failure.send_if_modified(|known| std::mem::replace(known, failure) != *known);
+        written
     }
 }

@@ -1,12 +1,16 @@
 //! The file of an audit log. Each line starts with the SHA-256 of the previous line, without its line end.
 //!
 //! Each line also has its format, because several releases may append to one file.
+//!
+//! A line goes to the file that has the log's name at that moment, so other programs may rename, empty or delete it. The
+//! chain continues in the next file.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use regatta_text::ownership;
 use ring::digest::{SHA256, digest};
 use thiserror::Error;
 
@@ -54,6 +58,10 @@ pub struct AuditSummary {
     pub base: String,
     /// The hash of its last line. Keep a copy elsewhere to detect later that the log was rewritten or cut.
     pub head: String,
+    /// The sum of the lines' `left_out`: what a rate limit or a write error has kept out of the log.
+    pub left_out: u64,
+    /// Whether part of a further line follows, as after a crash. A node removes it before it appends.
+    pub is_unfinished: bool,
 }
 
 pub(super) struct ChainFile {
@@ -69,51 +77,78 @@ impl ChainFile {
         let io = |source| AuditError::Io { path: path.to_owned(), source };
         let absolute = std::path::absolute(path).map_err(io)?;
         let file = open_locked(&absolute).map_err(io)?;
-        let len = file.metadata().map_err(io)?.len();
-
-        // A later format may have no lines at all, so its start is checked too.
-        let mut tail = vec![0; len.min(TAIL_BYTES) as usize];
-        for offset in [0, len.saturating_sub(TAIL_BYTES)] {
-            file.read_exact_at(&mut tail, offset).map_err(io)?;
-            Format::AUDIT.check(path, &String::from_utf8_lossy(&tail))?;
-        }
-
-        let mut lines = tail.rsplit(|byte| *byte == b'\n');
-        let unfinished = lines.next().unwrap_or_default();
-        let last = lines.next().map(as_written);
-        let is_log = last.is_none_or(|line| line.starts_with(PREFIX.as_bytes()))
-            && unfinished.iter().zip(PREFIX.as_bytes()).all(|(found, expected)| found == expected);
-        if !is_log {
-            return Err(io(io::Error::other("the file exists and is not an audit log")));
-        }
-
-        // A crash may have left part of a line.
-        if !unfinished.is_empty() {
-            file.set_len(len - unfinished.len() as u64).map_err(io)?;
-        }
-        let head = last.map_or_else(|| "0".repeat(HASH_DIGITS), hash);
+        let head = prepare(&file, path)?.unwrap_or_else(|| "0".repeat(HASH_DIGITS));
         Ok(Self { path: absolute, file, head, bytes_max: FILE_BYTES_MAX })
     }
 
     /// Appends a JSON object with these fields, completely or not at all.
     pub(super) fn append(&mut self, fields: &str) -> io::Result<()> {
+        self.follow_name()?;
         if self.file.metadata()?.len() >= self.bytes_max {
-            self.rotate()?;
+            fs::rename(&self.path, self.path.with_added_extension("1"))?;
+            self.follow_name()?;
         }
+
         let line = format!("{PREFIX}{}\",\"format\":\"{}\",{fields}}}\n", self.head, Format::AUDIT);
-        let len = self.file.metadata()?.len();
-        self.file.write_all(line.as_bytes()).inspect_err(|_| drop(self.file.set_len(len)))?;
+        // Part of the line may have been written.
+        self.file.write_all(line.as_bytes()).inspect_err(|_| drop(prepare(&self.file, &self.path)))?;
         self.head = hash(line.trim_end().as_bytes());
         Ok(())
     }
 
-    fn rotate(&mut self) -> io::Result<()> {
-        if self.path.try_exists()? {
-            fs::rename(&self.path, self.path.with_added_extension("1"))?;
+    /// Changes to the file that has the log's name now, and creates it if there is none.
+    fn follow_name(&mut self) -> io::Result<()> {
+        let open = self.file.metadata()?;
+        let is_missing = match fs::metadata(&self.path) {
+            Ok(named) if (named.dev(), named.ino()) == (open.dev(), open.ino()) => return Ok(()),
+            Ok(_) => false,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+            Err(error) => return Err(error),
+        };
+
+        let file = open_locked(&self.path)?;
+        if is_missing && !ownership::inherit(&file, &open)? {
+            let (file, group) = (self.path.display(), open.gid());
+            tracing::warn!(%file, group, "the new audit log cannot be given to the group of the previous one");
         }
-        self.file = open_locked(&self.path)?;
+        // The head stays: if the file has other lines than were written, its chain must break.
+        prepare(&file, &self.path).map_err(|error| match error {
+            AuditError::Io { source, .. } => source,
+            other => io::Error::other(other),
+        })?;
+        self.file = file;
         Ok(())
     }
+}
+
+/// Checks that a file is an audit log, and removes an unfinished last line. Returns the hash of the last line.
+fn prepare(file: &File, path: &Path) -> Result<Option<String>, AuditError> {
+    let io = |source| AuditError::Io { path: path.to_owned(), source };
+    let len = file.metadata().map_err(io)?.len();
+
+    // A later format may have no lines at all, so its start is checked too.
+    let mut tail = vec![0; len.min(TAIL_BYTES) as usize];
+    for offset in [0, len.saturating_sub(TAIL_BYTES)] {
+        file.read_exact_at(&mut tail, offset).map_err(io)?;
+        Format::AUDIT.check(path, &String::from_utf8_lossy(&tail))?;
+    }
+
+    let mut lines = tail.rsplit(|byte| *byte == b'\n');
+    let unfinished = lines.next().unwrap_or_default();
+    let last = lines.next().map(as_written);
+    if !last.is_none_or(|line| line.starts_with(PREFIX.as_bytes())) || !may_begin_a_line(unfinished) {
+        return Err(io(io::Error::other("the file exists and is not an audit log")));
+    }
+
+    // A crash may have left part of a line.
+    if !unfinished.is_empty() {
+        file.set_len(len - unfinished.len() as u64).map_err(io)?;
+    }
+    Ok(last.map(hash))
+}
+
+fn may_begin_a_line(bytes: &[u8]) -> bool {
+    bytes.iter().zip(PREFIX.as_bytes()).all(|(found, expected)| found == expected)
 }
 
 fn open_locked(path: &Path) -> io::Result<File> {
@@ -129,11 +164,22 @@ fn open_locked(path: &Path) -> io::Result<File> {
 
 pub(super) fn verify(path: &Path) -> Result<AuditSummary, AuditError> {
     let io = |source| AuditError::Io { path: path.to_owned(), source };
-    let mut summary = AuditSummary { lines: 0, base: "0".repeat(HASH_DIGITS), head: "0".repeat(HASH_DIGITS) };
-    for line in BufReader::new(File::open(path).map_err(io)?).split(b'\n') {
-        let line = line.map_err(io)?;
-        let line = as_written(&line);
-        Format::AUDIT.check(path, &String::from_utf8_lossy(line))?;
+    let zeros = "0".repeat(HASH_DIGITS);
+    let mut summary =
+        AuditSummary { lines: 0, base: zeros.clone(), head: zeros, left_out: 0, is_unfinished: false };
+    let mut file = BufReader::new(File::open(path).map_err(io)?);
+    let mut read = Vec::new();
+    loop {
+        read.clear();
+        file.read_until(b'\n', &mut read).map_err(io)?;
+        Format::AUDIT.check(path, &String::from_utf8_lossy(&read))?;
+        let line = match read.strip_suffix(b"\n") {
+            Some(line) => as_written(line),
+            None if may_begin_a_line(&read) => {
+                return Ok(AuditSummary { is_unfinished: !read.is_empty(), ..summary });
+            }
+            None => return Err(AuditError::Broken { path: path.to_owned(), line: summary.lines + 1 }),
+        };
 
         summary.lines += 1;
         match line.strip_prefix(PREFIX.as_bytes()).and_then(|rest| rest.get(..HASH_DIGITS)) {
@@ -142,8 +188,14 @@ pub(super) fn verify(path: &Path) -> Result<AuditSummary, AuditError> {
             _ => return Err(AuditError::Broken { path: path.to_owned(), line: summary.lines }),
         }
         summary.head = hash(line);
+        summary.left_out = summary.left_out.saturating_add(left_out(line).unwrap_or_default());
     }
-    Ok(summary)
+}
+
+/// The last field of a line.
+fn left_out(line: &[u8]) -> Option<u64> {
+    let (_, count) = std::str::from_utf8(line).ok()?.rsplit_once(r#","left_out":"#)?;
+    count.strip_suffix('}')?.parse().ok()
 }
 
 /// A line without the byte order mark and the carriage return that a copy through Windows may have added.
@@ -158,6 +210,8 @@ fn hash(line: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
 
     fn append(chain: &mut ChainFile, numbers: std::ops::Range<u32>) {
@@ -173,7 +227,13 @@ mod tests {
         assert!(ChainFile::open(&path).is_err(), "it is locked");
         chain.file.write_all(br#"{"prev":"12"#).unwrap();
         drop(chain);
+        let crashed = verify(&path).unwrap();
+        assert_eq!((crashed.lines, crashed.is_unfinished), (2, true));
+        assert_eq!(crashed.head, ChainFile::open(&path).unwrap().head, "a node finds the same");
+
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
         append(&mut ChainFile { bytes_max: 300, ..ChainFile::open(&path).unwrap() }, 2..5);
+        assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
         let [old, new] = [dir.path().join("audit.log.1"), path].map(|path| verify(&path).unwrap());
         assert_eq!((old.lines, new.lines, old.head), (3, 2, new.base));
     }

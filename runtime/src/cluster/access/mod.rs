@@ -14,7 +14,7 @@ mod children;
 
 pub use acl_file::{AclFileError, read_acl};
 pub use audit::AuditLog;
-pub(super) use audit::Audited;
+pub(super) use audit::{Audited, Operation};
 pub use chain::{AuditError, AuditSummary};
 pub(super) use children::{Child, Children};
 pub use regatta_proto::access::{Acl, DenialReason, ParseAclError, Principal, UnknownVerb, Verb};

@@ -52,6 +52,9 @@ impl Core {
     }
 
     pub(super) fn health(&self) -> Health {
+        // A node without peers has no timer that would do this.
+        self.check_certificate(self.runtime.clock().now());
+
         let concern = |(kind, text): (concerns::Concern, String)| Concern {
             kind: kind.word().to_owned(),
             text: cut(&text, 1_024),

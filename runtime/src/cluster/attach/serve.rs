@@ -14,7 +14,7 @@ use super::page::cut;
 use crate::attach::{
     EntryTable, Inspect, ListEntries, ListProcesses, ProcessOrder, StartTrace, Target, VERSION,
 };
-use crate::cluster::access::{Audited, Verb};
+use crate::cluster::access::{Operation, Verb};
 use crate::cluster::core::Core;
 use crate::cluster::state::attach::Asker;
 
@@ -176,16 +176,10 @@ impl Core {
             None if target.name.is_empty() => self.id.name.to_string(),
             None => cut(&target.name, 255),
         };
-        let line = Audited::Allowed { peer, serial, verb, target, detail };
-        if self
-            .guard
-            .audit
-            .as_ref()
-            .is_some_and(|log| !log.record(&self.id.name, &**self.runtime.clock(), &line))
-        {
-            return Err(
-                "the audit log takes no more lines just now; nothing was done, try again later".to_owned()
-            );
+        if let Some(log) = &self.guard.audit {
+            let operation = Operation { peer, serial, verb, target, detail };
+            let recorded = log.record_first(&self.id.name, &**self.runtime.clock(), operation);
+            recorded.map_err(|error| error.to_string())?;
         }
         tracing::info!(target: "regatta::audit", node = %self.id.name, %peer, target, "attach: {}", detail.escape_debug());
         Ok(())

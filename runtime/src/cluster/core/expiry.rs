@@ -1,15 +1,24 @@
-//! Warns before the node's own certificate expires, and when it is not valid.
+//! Warns before the node's own certificate or a revocation list expires, and when peers refuse the certificate.
 
 use std::time::Instant;
 
 use super::shared::Core;
-use crate::cluster::state::expiry::Problem;
+use crate::cluster::state::concerns::Concern;
+use crate::cluster::state::expiry::{Expiry, Problem};
+use crate::cluster::trust::{CertificateError, utc_of_seconds};
 
 impl Core {
     /// Logs if the node's certificate is not valid, or not for long.
     pub(crate) fn check_certificate(&self, now: Instant) {
-        let unix_s = || i64::try_from(self.runtime.clock().unix_us() / 1_000_000).unwrap_or(i64::MAX);
-        let problem = self.guard.expiry.lock().check(now, unix_s);
+        let unix_s = i64::try_from(self.runtime.clock().unix_us() / 1_000_000).unwrap_or(i64::MAX);
+        // The lock keeps a verdict on a replaced identity from outlasting that on the new one.
+        let mut expiry = self.guard.expiry.lock();
+        if expiry.needs_verdict(unix_s) {
+            self.verify_identity(&mut expiry, unix_s);
+        }
+        let problem = expiry.check(now, unix_s);
+        drop(expiry);
+
         let (node, remedy) = (&self.id.name, "issue a new certificate and let the node reload it");
         match problem {
             None => {}
@@ -23,6 +32,30 @@ impl Core {
                 let remedy = "check this node's clock";
                 tracing::error!(%node, remedy, "this node's certificate is not valid yet: peers refuse new connections");
             }
+        }
+    }
+
+    /// Finds what a peer with the same clock and the same files would.
+    fn verify_identity(&self, expiry: &mut Expiry, unix_s: i64) {
+        let identity = self.guard.credentials.lock().identity().clone();
+        let refusal = identity.verify_at(unix_s).err();
+        expiry.refused_at = refusal.is_some().then_some(unix_s);
+
+        let text = |error| format!("peers refuse this node: {error}; check its clock, and renew its files");
+        match &refusal {
+            None => self.concerns.clear(Concern::CertificateRefused),
+            Some(error @ (CertificateError::Expired { .. } | CertificateError::NotYetValid { .. })) => {
+                self.concerns.note(Concern::CertificateRefused, text(error));
+            }
+            Some(error) => self.concerns.raise(Concern::CertificateRefused, text(error)),
+        }
+
+        match expiry.ending_list(unix_s).map(utc_of_seconds) {
+            None => self.concerns.clear(Concern::RevocationList),
+            Some(end) => self.concerns.raise(
+                Concern::RevocationList,
+                format!("a revocation list expires at {end}, and from then on new connections are refused; replace crl.pem"),
+            ),
         }
     }
 }

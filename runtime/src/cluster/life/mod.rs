@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `discovery` | finds the first nodes to connect to |
 //! | `reload` | replaces the identity or the ACL |
+//! | `audit` | reports an audit log that cannot be written |
 
+pub(super) mod audit;
 pub mod discovery;
 pub(super) mod reload;

@@ -9,6 +9,7 @@ use crate::cluster::access::{Acl, read_acl};
 use crate::cluster::core::Core;
 use crate::cluster::debounce::Debounce;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::state::concerns::Concern;
 use crate::cluster::state::expiry::Expiry;
 use crate::cluster::state::life::Stage;
 use crate::cluster::trust::{FolderWatch, Identity, SetIdentityError};
@@ -59,7 +60,7 @@ impl Core {
         self.with_engine(|now, engine, host| {
             let credentials = self.guard.credentials.lock().replacement(identity)?;
             *self.guard.credentials.lock() = credentials.clone();
-            *self.guard.expiry.lock() = Expiry::new(identity.validity());
+            *self.guard.expiry.lock() = Expiry::of(identity);
             engine.set_credentials(now, Box::new(credentials), host);
             Ok::<_, SetIdentityError>(())
         })?;
@@ -80,16 +81,22 @@ pub(crate) fn watch_identity(core: &Arc<Core>, mut folder: FolderWatch) -> impl 
         core,
         move || folder.poll(),
         move |core, change| {
+            // A node that has lost all peers may have no other timer.
+            core.check_certificate(core.runtime.clock().now());
+
             let is_new = change.is_some();
             let error = match change.or(pending.take().map(Ok)) {
                 None => return,
                 Some(Err(error)) => error.to_string(),
                 Some(Ok(identity)) => {
-                    let Err(error) = core.set_identity(&identity) else { return };
+                    let Err(error) = core.set_identity(&identity) else {
+                        return core.concerns.clear(Concern::IdentityFiles);
+                    };
                     pending = Some(identity);
                     error.to_string()
                 }
             };
+            core.concerns.note(Concern::IdentityFiles, format!("its new files are not in use: {error}"));
             if is_new {
                 let (node, dir) = (&core.id.name, dir.display());
                 let remedy = "copy all files of this node from the CA again, and check the clock";
@@ -111,8 +118,12 @@ pub(crate) fn watch_acl(
         move || changes.poll(read_acl(&path)),
         |core, change| match change {
             None => {}
-            Some(Ok(acl)) => core.set_acl(acl),
+            Some(Ok(acl)) => {
+                core.set_acl(acl);
+                core.concerns.clear(Concern::AclFile);
+            }
             Some(Err(error)) => {
+                core.concerns.note(Concern::AclFile, format!("its new file is not in use: {error}"));
                 tracing::warn!(node = %core.id.name, %error, "the ACL was not reloaded; the node keeps its current one");
             }
         },

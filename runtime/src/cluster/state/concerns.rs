@@ -10,6 +10,16 @@ use regatta_proto::id::NodeName;
 pub(crate) enum Concern {
     /// A name was confirmed without a known size of the cluster.
     ConfirmedAlone,
+    /// Peers refuse the node's certificate.
+    CertificateRefused,
+    /// A revocation list expires soon, or has expired.
+    RevocationList,
+    /// The files of the identity have changed, and cannot be used.
+    IdentityFiles,
+    /// The file of the ACL has changed, and cannot be used.
+    AclFile,
+    /// The audit log cannot be written.
+    AuditLog,
 }
 
 impl Concern {
@@ -17,6 +27,9 @@ impl Concern {
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::ConfirmedAlone => "quorum",
+            Self::CertificateRefused | Self::RevocationList | Self::IdentityFiles => "identity",
+            Self::AclFile => "ACL",
+            Self::AuditLog => "audit",
         }
     }
 }
@@ -39,6 +52,11 @@ impl Concerns {
         if is_new {
             tracing::warn!(node = %self.node, "{text}");
         }
+    }
+
+    /// Notes a problem that the caller logs itself.
+    pub(crate) fn note(&self, concern: Concern, text: String) {
+        self.raised.lock().insert(concern, text);
     }
 
     /// Notes that a problem is over.

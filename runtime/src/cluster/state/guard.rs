@@ -23,7 +23,7 @@ pub(crate) struct Guard {
 impl Guard {
     pub(crate) fn new(credentials: NodeCredentials, audit: Option<AuditLog>) -> Self {
         Self {
-            expiry: Mutex::new(Expiry::new(credentials.identity().validity())),
+            expiry: Mutex::new(Expiry::of(credentials.identity())),
             credentials: Mutex::new(credentials),
             audit,
             rejections: Mutex::default(),

@@ -5,8 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{
-    CertificateParams, CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, PKCS_ED25519,
-    RevokedCertParams,
+    CertificateParams, CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, RevokedCertParams,
 };
 use regatta_proto::id::{ClusterName, NodeName};
 use ring::digest;
@@ -152,7 +151,7 @@ impl ClusterCa {
             chain: vec![signed.der().clone()],
             chain_pem: with_format(&signed.pem()),
             roots: Roots::single(self.certificate.clone(), self.certificate_pem.clone()),
-            key: PrivatePkcs8KeyDer::from(key.serialize_der()),
+            key: PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
             key_pem: key.serialize_pem(),
         }))
     }
@@ -322,19 +321,25 @@ impl Identity {
             roots: Roots::single(chain[0].clone(), signed.pem()),
             chain,
             chain_pem: with_format(&signed.pem()),
-            key: PrivatePkcs8KeyDer::from(key.serialize_der()),
+            key: PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
             key_pem: key.serialize_pem(),
         }))
     }
 }
 
 /// An Ed25519 key. All of its keys and signatures have the same length, and so have all handshakes.
+///
+/// It is stored as PKCS #8 version 1. `rcgen` would generate version 2, which OpenSSL 3.0 cannot read.
 fn new_key(options: &IssueOptions) -> Result<KeyPair, IdentityError> {
-    let key = match options.entropy {
-        None => KeyPair::generate_for(&PKCS_ED25519),
-        Some(seed) => KeyPair::try_from([ED25519_PKCS8, &seed].concat()),
-    };
-    key.map_err(crypto("generate a key"))
+    let seed = options.entropy.map_or_else(|| random("generate a key"), Ok)?;
+    KeyPair::try_from([ED25519_PKCS8, &seed].concat()).map_err(crypto("generate a key"))
+}
+
+fn random<const BYTES: usize>(attempt: &'static str) -> Result<[u8; BYTES], IdentityError> {
+    let mut bytes = [0; BYTES];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    let detail = "the system provides no randomness";
+    filled.map(|()| bytes).map_err(|_| IdentityError::Crypto { attempt, detail: detail.to_owned() })
 }
 
 /// A new serial number, and the period of validity, which ends at `authority_end` at the latest.
@@ -353,10 +358,7 @@ fn stamp(options: &IssueOptions, authority_end: Option<i64>) -> Result<Stamp, Id
     if let Some(seed) = options.entropy {
         serial.copy_from_slice(&digest::digest(&digest::SHA256, &seed).as_ref()[..SERIAL_BYTES]);
     } else {
-        SystemRandom::new().fill(&mut serial).map_err(|_| IdentityError::Crypto {
-            attempt: "generate a serial number",
-            detail: "the system provides no randomness".to_owned(),
-        })?;
+        serial = random("generate a serial number")?;
     }
     // DER drops leading zeros, and adds one before a byte whose top bit is set. This first byte avoids both,
     // so that all serial numbers have the same length.

@@ -15,7 +15,12 @@ pub(super) fn unix_seconds(time: SystemTime) -> i64 {
 
 /// A time for messages: `2030-01-31 23:59:59 UTC`.
 pub(super) fn utc(time: &SystemTime) -> String {
-    let seconds = unix_seconds(*time);
+    utc_of_seconds(unix_seconds(*time))
+}
+
+/// [`utc`] for seconds since 1970.
+pub(in crate::cluster) fn utc_of_seconds(seconds: i64) -> String {
+    let seconds = seconds.max(0);
     let (days, hour, minute) = (seconds / 86_400, seconds / 3_600 % 24, seconds / 60 % 60);
     // 400 years have 146,097 days. The estimate is at most two years too high.
     let mut year = 1971 + days * 400 / 146_097;

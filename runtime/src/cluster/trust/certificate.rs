@@ -7,6 +7,9 @@
 //!
 //! An operator's certificate has `operator` in place of `node`, and neither DNS names nor serverAuth.
 //!
+//! Other issuers add names and usages of their own, so with [`Issuer::Other`] only the URI name says who the holder
+//! is and which role it has. The usages that the role needs must be there, and others may be.
+//!
 //! Only the profile is checked here. The verifier in `tls` also checks the signature, the period of validity
 //! and the proof of the key; trust a name only if both accept the certificate.
 
@@ -18,7 +21,9 @@ use regatta_proto::id::{ClusterName, NodeName, ParseIdError, RESERVED_LABEL};
 use thiserror::Error;
 
 use super::calendar::{system_time, utc};
-use super::x509::{AltName, Malformed, X509, common_name};
+use super::issuer::Issuer;
+use super::signature;
+use super::x509::{AltName, Malformed, Usage, X509, common_name};
 
 /// The SPIFFE trust domain of all clusters. It is never resolved.
 pub const TRUST_DOMAIN: &str = "regatta.internal";
@@ -165,8 +170,33 @@ pub enum CertificateError {
     #[error("the certificate is not the shared identity of this cluster; all nodes must use the same one")]
     NotShared,
     /// The key is of another algorithm than Ed25519.
-    #[error("the certificate's key must be an Ed25519 key")]
+    #[error("the certificate's key must be an Ed25519 key, unless all nodes have `issuer = \"other\"`")]
     KeyAlgorithm,
+    /// It is from another issuer, and its key is of an unsupported algorithm.
+    #[error("the certificate's key must be an Ed25519, ECDSA P-256, ECDSA P-384 or RSA key")]
+    UnsupportedKey,
+    /// It is from another issuer, and does not allow what its holder must do.
+    #[error("the certificate lacks the usage {0}")]
+    MissingUsage(&'static str),
+    /// It is from another issuer, and the certificates shown with it do not lead to a trusted CA.
+    #[error(
+        "no chain leads from the certificate's issuer {issuer} to a trusted CA ({}); intermediate CAs must follow the certificate in its file",
+        trusted.join(", ")
+    )]
+    NoPath {
+        /// The CA that the certificate names.
+        issuer: String,
+        /// The CAs in `ca.crt`.
+        trusted: Vec<String>,
+    },
+    /// A CA above it is revoked.
+    #[error("the certificate's CA {name} was revoked at {}", utc(at))]
+    CaRevoked {
+        /// The CA.
+        name: String,
+        /// When it was revoked.
+        at: SystemTime,
+    },
     /// No trusted CA has signed it.
     #[error("the certificate's issuer is {issuer}; the trusted CAs are {}", trusted.join(", "))]
     Issuer {
@@ -227,16 +257,20 @@ impl From<Malformed> for CertificateError {
 }
 
 /// Reads a certificate other than a CA's. Checks all of the profile except which cluster it is for.
-pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError> {
+pub(super) fn read(x509: &X509<'_>, issuer: Issuer) -> Result<PeerCertificate, CertificateError> {
     if x509.is_ca {
         return Err(CertificateError::IsCa);
     }
-    x509.ed25519_key().ok_or(CertificateError::KeyAlgorithm)?;
-    if !x509.only_signs {
-        return Err(CertificateError::KeyUsage);
+    match issuer {
+        Issuer::Regatta if x509.ed25519_key().is_none() => return Err(CertificateError::KeyAlgorithm),
+        Issuer::Regatta if !x509.only_signs => return Err(CertificateError::KeyUsage),
+        Issuer::Other if !signature::supports_key(x509) => return Err(CertificateError::UnsupportedKey),
+        Issuer::Regatta | Issuer::Other => {}
     }
+
     let (cluster, role, name) = spiffe_id(&x509.names)?;
     match role {
+        _ if issuer == Issuer::Other => check_usages(x509, role)?,
         Role::Node => check_node(x509, &cluster, name.as_ref())?,
         Role::Operator if x509.purposes == [CLIENT_AUTH] && x509.names.len() == 1 => {}
         Role::Operator => return Err(CertificateError::Operator),
@@ -245,11 +279,25 @@ pub(super) fn read(x509: &X509<'_>) -> Result<PeerCertificate, CertificateError>
         name,
         role,
         cluster,
-        serial: hex(x509.serial),
+        serial: serial_text(x509.serial),
         issuer: authority_name(x509.issuer),
         not_before: system_time(x509.not_before),
         not_after: system_time(x509.not_after),
     })
+}
+
+/// Checks that a certificate of another issuer allows what its holder must do.
+fn check_usages(x509: &X509<'_>, role: Role) -> Result<(), CertificateError> {
+    let missing = if !x509.allows(Usage::Sign) {
+        "digitalSignature"
+    } else if !x509.purposes.contains(&CLIENT_AUTH) {
+        "clientAuth"
+    } else if role == Role::Node && !x509.purposes.contains(&SERVER_AUTH) {
+        "serverAuth"
+    } else {
+        return Ok(());
+    };
+    Err(CertificateError::MissingUsage(missing))
 }
 
 /// Checks what a node needs to accept connections as well as to open them.
@@ -307,6 +355,14 @@ pub(super) fn node_name(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{node}.{cluster}.internal")
 }
 
+/// A serial number as issuers show it: without the zero that DER puts before a byte whose top bit is set.
+pub(super) fn serial_text(serial: &[u8]) -> String {
+    match serial {
+        [0, rest @ ..] if !rest.is_empty() => hex(rest),
+        _ => hex(serial),
+    }
+}
+
 pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -321,7 +377,7 @@ pub(super) const NODE: &str = "node";
 pub(super) const OPERATOR: &str = "operator";
 pub(super) const SHARED: &str = "shared";
 /// The object identifiers 1.3.6.1.5.5.7.3.1 and 2.
-const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
+pub(super) const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 const CLIENT_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 2];
 
 #[cfg(test)]

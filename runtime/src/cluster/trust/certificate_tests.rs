@@ -24,7 +24,7 @@ fn params() -> CertificateParams {
 }
 
 fn read(der: &CertificateDer<'_>) -> Result<PeerCertificate, CertificateError> {
-    super::read(&X509::parse(der)?)
+    super::read(&X509::parse(der)?, Issuer::Regatta)
 }
 
 fn read_with(change: impl FnOnce(&mut CertificateParams)) -> Result<PeerCertificate, CertificateError> {

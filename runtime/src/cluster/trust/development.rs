@@ -12,7 +12,7 @@ impl Identity {
     /// The current user's shared identity for development, which `regatta node` and `regatta attach` use by default.
     ///
     /// It is kept in the folder `identity` of the [state folder](state_dir), its key with mode 0600. It is generated if
-    /// it is missing or has expired.
+    /// it is missing, has expired, or was made while the clock was ahead.
     ///
     /// # Errors
     /// The folder cannot be written, or its files are damaged.
@@ -24,7 +24,7 @@ impl Identity {
         let dir = state.join("identity");
         if dir.exists() {
             let identity = Self::load(&dir)?;
-            if !identity.is_shared() || identity.certificate().not_after > SystemTime::now() {
+            if !identity.is_shared() || identity.verify(SystemTime::now()).is_ok() {
                 return Ok(identity);
             }
             fs::remove_dir_all(&dir).map_err(IdentityError::io(&dir))?;

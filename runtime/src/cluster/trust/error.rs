@@ -58,8 +58,17 @@ pub enum IdentityError {
         /// Its permission bits.
         mode: u32,
     },
-    /// A revocation list is damaged, or no trusted root has signed it. Skipping it would admit revoked peers.
-    #[error("{}: a revocation list cannot be used: {detail}; copy this file and roots.pem from the CA again", path.display())]
+    /// The folder has the files of another issuer, and [`Issuer::Other`](super::Issuer::Other) was not chosen.
+    #[error(
+        "{} has tls.crt instead of node.pem; to use certificates of another issuer, set `issuer = \"other\"` (REGATTA_ISSUER, or Identity::watch_with) on all nodes",
+        path.display()
+    )]
+    OtherIssuer {
+        /// The folder.
+        path: PathBuf,
+    },
+    /// A revocation list is damaged or incomplete, or no trusted CA has signed it. Skipping it would admit revoked peers.
+    #[error("{}: a revocation list cannot be used: {detail}; get the complete list and the certificate of its CA again", path.display())]
     RevocationList {
         /// The file.
         path: PathBuf,
@@ -105,9 +114,7 @@ pub enum SetIdentityError {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// A CA is still trusted, but its revocation list is gone. Revoked peers could return.
-    #[error(
-        "the revocation list of {issuer} is missing; provide one for as long as this CA is among the roots"
-    )]
+    #[error("the revocation list of {issuer} is missing; provide one for as long as this CA is trusted")]
     RevocationListMissing {
         /// The CA.
         issuer: String,

@@ -7,18 +7,46 @@ use std::path::{Path, PathBuf};
 use regatta_text::Source;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::error::IdentityError;
+use super::issuer::Issuer;
 use crate::cluster::format::Format;
 
 pub(super) const NODE_FILE: &str = "node.pem";
 pub(super) const NODE_KEY_FILE: &str = "node-key.pem";
 pub(super) const ROOTS_FILE: &str = "roots.pem";
 pub(super) const CRL_FILE: &str = "crl.pem";
+const REGATTA_FILES: FileNames = FileNames { certificate: NODE_FILE, key: NODE_KEY_FILE, roots: ROOTS_FILE };
+/// The names in a Kubernetes secret of the type `kubernetes.io/tls`.
+pub(super) const TLS_FILES: FileNames = FileNames { certificate: "tls.crt", key: "tls.key", roots: "ca.crt" };
+/// In a Kubernetes volume, each file is a link through this one, which is swapped to change all of them at once.
+const VOLUME_LINK: &str = "..data";
 /// File modes.
 pub(super) const PUBLIC: u32 = 0o644;
 pub(super) const SECRET: u32 = 0o600;
+
+/// What the files of an identity are called.
+pub(super) struct FileNames {
+    pub(super) certificate: &'static str,
+    key: &'static str,
+    roots: &'static str,
+}
+
+impl FileNames {
+    /// The names that a folder uses.
+    pub(super) fn of(dir: &Path, issuer: Issuer) -> Result<Self, IdentityError> {
+        let has_own = dir.join(NODE_FILE).exists();
+        match (issuer, Issuer::of_folder(dir)) {
+            (Issuer::Regatta, Issuer::Other) if !has_own => {
+                Err(IdentityError::OtherIssuer { path: dir.to_owned() })
+            }
+            (Issuer::Regatta, _) => Ok(REGATTA_FILES),
+            (Issuer::Other, Issuer::Regatta) if has_own => Ok(REGATTA_FILES),
+            (Issuer::Other, _) => Ok(TLS_FILES),
+        }
+    }
+}
 
 /// The files of an identity, as they were read.
 #[derive(Clone, PartialEq, Eq)]
@@ -30,12 +58,24 @@ pub(super) struct IdentityFiles {
 }
 
 impl IdentityFiles {
-    pub(super) fn read(dir: &Path) -> Result<Self, IdentityError> {
+    pub(super) fn read(dir: &Path, issuer: Issuer) -> Result<Self, IdentityError> {
+        let version = || fs::read_link(dir.join(VOLUME_LINK)).ok();
+        loop {
+            let before = version();
+            let files = Self::read_each(dir, &FileNames::of(dir, issuer)?);
+            // Otherwise some files may be old and some new.
+            if version() == before {
+                return files;
+            }
+        }
+    }
+
+    fn read_each(dir: &Path, names: &FileNames) -> Result<Self, IdentityError> {
         let read = |name| PemFile::read(dir.join(name));
         Ok(Self {
-            certificate: read(NODE_FILE)?,
-            key: PemFile::read_secret(dir.join(NODE_KEY_FILE))?,
-            roots: read(ROOTS_FILE)?,
+            certificate: read(names.certificate)?,
+            key: PemFile::read_secret(dir.join(names.key))?,
+            roots: read(names.roots)?,
             lists: match read(CRL_FILE) {
                 Err(IdentityError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => None,
                 lists => Some(lists?),
@@ -65,12 +105,16 @@ impl PemFile {
     }
 
     /// Reads a file that only its owner and its group may access. Containers often get secrets through a group.
+    ///
+    /// Kubernetes mounts secrets with mode 0644, but only into the containers that ask for them.
     pub(super) fn read_secret(path: PathBuf) -> Result<Self, IdentityError> {
         #[cfg(unix)]
         {
             let metadata = fs::metadata(&path).map_err(IdentityError::io(&path))?;
             let mode = std::os::unix::fs::MetadataExt::mode(&metadata) & 0o777;
-            if mode & 0o006 != 0 {
+            let is_mounted = fs::read_link(&path).is_ok_and(|target| target.starts_with(VOLUME_LINK));
+            let forbidden = if is_mounted { 0o002 } else { 0o006 };
+            if mode & forbidden != 0 {
                 return Err(IdentityError::KeyExposed { path, mode });
             }
         }
@@ -91,11 +135,12 @@ impl PemFile {
     }
 
     /// The private key that belongs to `public_key`, a SubjectPublicKeyInfo.
-    pub(super) fn key(&self, public_key: &[u8]) -> Result<PrivatePkcs8KeyDer<'static>, IdentityError> {
-        let key: Option<PrivatePkcs8KeyDer<'static>> = self.sections().into_iter().next();
-        let signing = key.as_ref().and_then(|key| any_supported_type(&key.clone_key().into()).ok());
+    pub(super) fn key(&self, public_key: &[u8]) -> Result<PrivateKeyDer<'static>, IdentityError> {
+        let key: Option<PrivateKeyDer<'static>> = self.sections().into_iter().next();
+        let signing = key.as_ref().and_then(|key| any_supported_type(key).ok());
         let (Some(key), Some(signing)) = (key, signing) else {
-            return Err(IdentityError::Pem { path: self.path.clone(), expected: "PRIVATE KEY (PKCS #8)" });
+            let expected = "unencrypted PRIVATE KEY (Ed25519, P-256, P-384, or RSA with 2,048 to 4,096 bits)";
+            return Err(IdentityError::Pem { path: self.path.clone(), expected });
         };
         if signing.public_key().is_none_or(|found| found.as_ref() != public_key) {
             return Err(IdentityError::KeyMismatch { path: self.path.clone() });

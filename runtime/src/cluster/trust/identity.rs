@@ -6,21 +6,22 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use regatta_proto::id::{ClusterName, NodeName};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::calendar::unix_seconds;
+use super::calendar::{system_time, unix_seconds};
 use super::certificate::{self, CertificateError, PeerCertificate};
 use super::error::IdentityError;
 use super::files::{
-    self, CRL_FILE, IdentityFiles, NODE_FILE, NODE_KEY_FILE, PUBLIC, PemFile, ROOTS_FILE, SECRET,
+    self, CRL_FILE, FileNames, IdentityFiles, NODE_FILE, NODE_KEY_FILE, PUBLIC, PemFile, ROOTS_FILE, SECRET,
 };
+use super::issuer::Issuer;
 use super::roots::Roots;
 use super::x509::X509;
 use crate::attach::Status;
 
 /// A node's certificate and private key, and the roots that it trusts.
 ///
-/// There are two kinds. A [`ClusterCa`](crate::ClusterCa) issues an identity to each node, whose certificate
+/// There are two kinds. A [`ClusterCa`](crate::ClusterCa) or [another issuer](Issuer::Other) issues an identity to each node, whose certificate
 /// proves the node's name. [`Identity::generate`] creates a single identity that all nodes share; it proves
 /// no names and is meant for development.
 ///
@@ -42,22 +43,30 @@ pub struct IdentitySummary {
 
 impl IdentitySummary {
     pub(in crate::cluster) fn from_status(status: Status) -> Result<Self, CertificateError> {
-        let certificate = certificate::read(&X509::parse(&status.certificate)?)?;
+        // This profile includes the other one.
+        let certificate = certificate::read(&X509::parse(&status.certificate)?, Issuer::Other)?;
         Ok(Self { certificate, trust_digest: status.trust_digest })
     }
 }
 
 impl PeerCertificate {
-    /// Reads the first certificate of a PEM file, or of `node.pem` in a folder. Checks its profile, but neither its
-    /// signature nor its validity.
+    /// Reads the first certificate of a PEM file, or of `tls.crt` or `node.pem` in a folder. Checks that it fits the
+    /// profile of some [`Issuer`], but neither its signature nor its validity.
     ///
     /// # Errors
     /// The file cannot be read, or has no certificate of a node or an operator.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, IdentityError> {
         let path = path.as_ref();
-        let file = PemFile::read(if path.is_dir() { path.join(NODE_FILE) } else { path.to_owned() })?;
+        let file = if path.is_dir() {
+            PemFile::read(path.join(FileNames::of(path, Issuer::of_folder(path))?.certificate))?
+        } else {
+            PemFile::read(path.to_owned())?
+        };
+
         let chain = file.certificates()?;
-        let read = X509::parse(&chain[0]).map_err(Into::into).and_then(|x509| certificate::read(&x509));
+        let read = X509::parse(&chain[0])
+            .map_err(Into::into)
+            .and_then(|x509| certificate::read(&x509, Issuer::Other));
         read.map_err(|source| IdentityError::Certificate { path: file.path, source })
     }
 }
@@ -66,11 +75,11 @@ pub(super) struct Inner {
     pub(super) cluster: ClusterName,
     /// `None` for a shared identity.
     pub(super) name: Option<NodeName>,
-    /// The node's certificate comes first. Peers ignore the others.
+    /// The node's certificate comes first. Peers read the others only with [`Issuer::Other`].
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) chain_pem: String,
     pub(super) roots: Roots,
-    pub(super) key: PrivatePkcs8KeyDer<'static>,
+    pub(super) key: PrivateKeyDer<'static>,
     pub(super) key_pem: String,
 }
 
@@ -98,16 +107,41 @@ impl Identity {
         self.inner.name.is_none()
     }
 
-    /// The first and the last second in which the certificate is valid, since 1970.
+    /// The issuer whose certificates it accepts.
+    #[must_use]
+    pub fn issuer(&self) -> Issuer {
+        self.roots().issuer
+    }
+
+    /// The last second in which peers accept the certificate: its own last one, or that of a CA above it.
+    #[must_use]
+    pub fn valid_until(&self) -> SystemTime {
+        system_time(self.validity().1)
+    }
+
+    /// When the first of its revocation lists expires, or `None` without lists. From then on it refuses new
+    /// connections with certificates of that CA.
+    #[must_use]
+    pub fn revocation_lists_valid_until(&self) -> Option<SystemTime> {
+        self.list_validity().map(|(_, next_update)| system_time(next_update))
+    }
+
+    /// The first and the last second in which peers accept the certificate, since 1970.
     pub(in crate::cluster) fn validity(&self) -> (i64, i64) {
         let x509 = self.x509();
-        (x509.not_before, x509.not_after)
+        let issuer_end = self.roots().expiry_of(x509.issuer).unwrap_or(i64::MAX);
+        (x509.not_before, x509.not_after.min(issuer_end))
+    }
+
+    /// The same for the revocation list that expires first.
+    pub(in crate::cluster) fn list_validity(&self) -> Option<(i64, i64)> {
+        self.roots().first_list_to_expire().map(|list| (list.this_update, list.next_update))
     }
 
     /// What the identity's certificate says.
     #[must_use]
     pub fn certificate(&self) -> PeerCertificate {
-        certificate::read(&self.x509()).expect("checked when the identity was created")
+        certificate::read(&self.x509(), self.issuer()).expect("checked when the identity was created")
     }
 
     /// The names of the CAs that it trusts.
@@ -131,15 +165,16 @@ impl Identity {
         }
     }
 
-    /// Checks the identity's certificate against its roots and revocation lists, at the time `now`.
+    /// Checks the identity's certificate against its roots and revocation lists, at the time `now`, as a node does
+    /// before it starts. [`verify`](Self::verify) tells whether peers accept it.
     ///
     /// # Errors
     /// The certificate has expired or is revoked, or its CA is not among the roots.
     pub fn check(&self, now: SystemTime) -> Result<(), CertificateError> {
-        self.roots().valid_until(&self.x509(), unix_seconds(now)).map(drop)
+        self.roots().valid_until(&self.inner.chain, unix_seconds(now)).map(drop)
     }
 
-    /// The last second in which the certificate's CA is valid, since 1970.
+    /// The last second in which the certificate's CAs are valid, since 1970.
     pub(in crate::cluster) fn issuer_expiry(&self) -> i64 {
         self.roots().expiry_of(self.x509().issuer).unwrap_or_default()
     }
@@ -192,7 +227,18 @@ impl Identity {
     /// or is accessible to all users, a revocation list cannot be used, or the folder has a later format. The error
     /// names the file.
     pub fn load(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
-        Self::parse(&IdentityFiles::read(dir.as_ref())?)
+        Self::load_with(dir, Issuer::Regatta)
+    }
+
+    /// Loads an identity like [`load`](Self::load), for a cluster whose certificates come from `issuer`.
+    ///
+    /// With [`Issuer::Other`], the files are `tls.crt` (the certificate, then any intermediate CAs), `tls.key`, `ca.crt`
+    /// (the trusted CAs) and the optional `crl.pem`. A folder without `tls.crt` may use the names of `load`.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load). With [`Issuer::Other`], also if the identity is a shared one.
+    pub fn load_with(dir: impl AsRef<Path>, issuer: Issuer) -> Result<Self, IdentityError> {
+        Self::parse(&IdentityFiles::read(dir.as_ref(), issuer)?, issuer)
     }
 
     /// Loads an identity like [`load`](Self::load). A node or client that starts with it reloads the files
@@ -203,18 +249,38 @@ impl Identity {
     /// # Errors
     /// As [`load`](Self::load).
     pub fn watch(dir: impl AsRef<Path>) -> Result<Self, IdentityError> {
-        let dir = dir.as_ref();
-        let watched = std::path::absolute(dir).map_err(IdentityError::io(dir))?;
-        Ok(Self { watched: Some(watched.into()), ..Self::load(dir)? })
+        Self::watch_with(dir, Issuer::Regatta)
     }
 
-    pub(super) fn parse(files: &IdentityFiles) -> Result<Self, IdentityError> {
+    /// Loads an identity like [`load_with`](Self::load_with), and has it reloaded like [`watch`](Self::watch).
+    ///
+    /// ```no_run
+    /// use regatta::{Identity, Issuer};
+    ///
+    /// // A secret that cert-manager renews.
+    /// let identity = Identity::watch_with("/etc/regatta", Issuer::Other)?;
+    /// # Ok::<(), regatta::cluster::IdentityError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// As [`load_with`](Self::load_with).
+    pub fn watch_with(dir: impl AsRef<Path>, issuer: Issuer) -> Result<Self, IdentityError> {
+        let dir = dir.as_ref();
+        let watched = std::path::absolute(dir).map_err(IdentityError::io(dir))?;
+        Ok(Self { watched: Some(watched.into()), ..Self::load_with(dir, issuer)? })
+    }
+
+    pub(super) fn parse(files: &IdentityFiles, issuer: Issuer) -> Result<Self, IdentityError> {
         let chain = files.certificate.certificates()?;
         let in_file = |source| IdentityError::Certificate { path: files.certificate.path.clone(), source };
         let x509 = X509::parse(&chain[0]).map_err(|error| in_file(error.into()))?;
-        let PeerCertificate { cluster, name, .. } = certificate::read(&x509).map_err(in_file)?;
+        let PeerCertificate { cluster, name, .. } = certificate::read(&x509, issuer).map_err(in_file)?;
+        if name.is_none() && issuer == Issuer::Other {
+            return Err(in_file(CertificateError::Nameless));
+        }
+
         let key = files.key.key(x509.public_key)?;
-        let roots = Roots::read(&files.roots, files.lists.as_ref())?;
+        let roots = Roots::read(files, &chain, issuer)?;
         let (chain_pem, key_pem) = (files.certificate.text(), files.key.text());
         Ok(Self::new(Inner { cluster, name, chain, chain_pem, roots, key, key_pem }))
     }
@@ -225,12 +291,13 @@ impl Identity {
     /// # Errors
     /// There is no usable root, or a revocation list cannot be used.
     pub fn with_roots(&self, roots: &str, revocation_lists: Option<&str>) -> Result<Self, IdentityError> {
-        Self::parse(&IdentityFiles {
+        let files = IdentityFiles {
             certificate: PemFile::new(NODE_FILE, self.inner.chain_pem.as_bytes()),
             key: PemFile::new(NODE_KEY_FILE, self.inner.key_pem.as_bytes()),
             roots: PemFile::new(ROOTS_FILE, roots.as_bytes()),
             lists: revocation_lists.map(|lists| PemFile::new(CRL_FILE, lists.as_bytes())),
-        })
+        };
+        Self::parse(&files, self.issuer())
     }
 
     /// [`Identity::peer`] for a single certificate.
@@ -239,7 +306,7 @@ impl Identity {
         if self.is_shared() && *leaf != self.inner.chain[0] {
             return Err(CertificateError::NotShared);
         }
-        let peer = certificate::read(&X509::parse(leaf)?)?;
+        let peer = certificate::read(&X509::parse(leaf)?, self.issuer())?;
         if peer.cluster != self.inner.cluster {
             return Err(CertificateError::Cluster {
                 found: peer.cluster,
@@ -262,7 +329,7 @@ impl Identity {
     }
 
     pub(super) fn key(&self) -> PrivateKeyDer<'static> {
-        self.inner.key.clone_key().into()
+        self.inner.key.clone_key()
     }
 }
 

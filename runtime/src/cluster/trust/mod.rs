@@ -3,13 +3,16 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `identity` | [`Identity`]: what a node shows its peers and what it accepts from them |
+//! | `issuer` | [`Issuer`]: who issues the certificates of a cluster |
 //! | `authority` | [`ClusterCa`] and shared identities: makes keys and certificates (feature `generate`) |
 //! | `development` | the shared identity in the user's state folder (feature `generate`) |
 //! | `template` | what is filled into those certificates |
 //! | `directory` | [`CaDirectory`]: a CA and everything that it has issued (feature `generate`) |
 //! | `certificate` | reads a peer's certificate and checks that it fits the cluster's profile |
 //! | `roots` | the trusted CAs: whether a certificate is revoked or expired |
+//! | `path` | finds and verifies the path over the intermediate CAs of another issuer |
 //! | `revocation` | reads a revocation list |
+//! | `signature` | makes and verifies the signatures of renewals and revocation lists |
 //! | `calendar` | dates and seconds since 1970 |
 //! | `error` | why an identity cannot be created, saved, loaded or replaced |
 //! | `x509` | reads the certificate's fields from its bytes |
@@ -30,10 +33,13 @@ mod directory;
 mod error;
 mod files;
 mod identity;
+mod issuer;
+mod path;
 mod quic;
 mod renewal;
 mod revocation;
 mod roots;
+mod signature;
 #[cfg(feature = "generate")]
 mod template;
 mod tls;
@@ -44,11 +50,13 @@ mod x509;
 pub use authority::{
     BACKDATE, CA_VALID_FOR, ClusterCa, DEFAULT_CLUSTER, IssueOptions, NODE_VALID_FOR, SHARED_VALID_FOR,
 };
+pub(super) use calendar::utc_of_seconds;
 pub use certificate::{CertificateError, PeerCertificate, Role, TRUST_DOMAIN};
 #[cfg(feature = "generate")]
 pub use directory::{CaDirectory, CaDirectoryError, IssuedCertificate, RotationStep};
 pub use error::{IdentityError, SetIdentityError};
 pub use identity::{Identity, IdentitySummary};
+pub use issuer::{Issuer, ParseIssuerError};
 pub use quic::{NodeCredentials, endpoint_config};
 pub(super) use tls::provider;
 pub use tls::{ALPN, TlsConfigs, TlsError};

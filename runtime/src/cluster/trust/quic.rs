@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
 use quinn_proto::crypto::Session;
@@ -18,7 +18,7 @@ use regatta_proto::wire::control::Renewal;
 use ring::{hkdf, hmac};
 use rustls::pki_types::CertificateDer;
 
-use super::certificate::{CertificateError, hex};
+use super::certificate::{CertificateError, serial_text};
 use super::error::SetIdentityError;
 use super::identity::Identity;
 use super::renewal;
@@ -34,6 +34,8 @@ pub struct NodeCredentials {
     seed: Option<[u8; 32]>,
     /// The state of the generator of connection ids for dials, if there is a seed.
     drawn: Arc<AtomicU64>,
+    /// The minute since 1970 in which a refused renewal was last logged.
+    warned_in: Arc<AtomicI64>,
 }
 
 impl NodeCredentials {
@@ -41,7 +43,7 @@ impl NodeCredentials {
     #[must_use]
     pub fn new(tls: TlsConfigs, seed: Option<[u8; 32]>) -> Self {
         let drawn = Arc::new(AtomicU64::new(seed.map_or(0, number).rotate_left(32)));
-        Self { tls, is_replacement: false, seed, drawn }
+        Self { tls, is_replacement: false, seed, drawn, warned_in: Arc::default() }
     }
 
     /// The credentials of the same node with a new identity.
@@ -50,11 +52,10 @@ impl NodeCredentials {
     /// [`SetIdentityError`].
     pub fn replacement(&self, identity: &Identity) -> Result<Self, SetIdentityError> {
         identity.certificate().renews(&self.identity().certificate())?;
-        identity.roots().admit(&identity.x509(), self.tls.now())?;
-        identity.roots().keeps_lists_of(self.identity().roots())?;
+        identity.verify_at(self.tls.now())?;
+        identity.roots().keeps_lists_of(self.identity().roots(), self.tls.now())?;
         let tls =
             self.tls.for_identity(identity).map_err(|error| SetIdentityError::Tls(error.to_string()))?;
-        tls.verify_issuer(&identity.chain()[0])?;
         Ok(Self { tls, is_replacement: true, ..self.clone() })
     }
 
@@ -69,17 +70,30 @@ impl NodeCredentials {
         side: Side,
         renewal: Option<&Renewal>,
     ) -> Result<(i64, String), CertificateError> {
-        let mut leaf = leaf(session.peer_identity())?;
+        let mut chain = chain(session.peer_identity())?;
         if let Some(renewal) = renewal {
-            renewal::verify(self.identity(), session, side, &leaf, renewal)?;
-            leaf = renewal.certificate.clone().into();
+            renewal::verify(self.identity(), session, side, &chain[0], renewal)?;
+            chain = renewal::chain(renewal);
         }
-        let x509 = X509::parse(&leaf)?;
-        let end = self.identity().roots().valid_until(&x509, self.tls.now())?;
+
+        let end = self.identity().roots().valid_until(&chain, self.tls.now())?;
         if renewal.is_some() || self.is_replacement {
-            self.tls.verify_issuer(&leaf)?;
+            self.tls.verify_issuer(&chain[0])?;
         }
-        Ok((end, hex(x509.serial)))
+        Ok((end, serial_text(X509::parse(&chain[0])?.serial)))
+    }
+
+    /// Logs a refused renewal, which otherwise shows only when the peer's previous certificate expires. Each heartbeat
+    /// checks it again, so the limit is one line a minute.
+    fn warn_of_renewal(&self, session: &dyn Session, error: &CertificateError) {
+        let minute = self.tls.now() / 60;
+        if self.warned_in.swap(minute, Relaxed) == minute {
+            return;
+        }
+        let node = self.identity().node_name().map(NodeName::as_str);
+        let peer = self.peer(session.peer_identity()).ok().map(tracing::field::display);
+        let remedy = "give all nodes the same `issuer` and the same trusted CAs";
+        tracing::warn!(node, peer, %error, remedy, "a peer's renewed certificate is not accepted");
     }
 }
 
@@ -113,7 +127,7 @@ impl Credentials for NodeCredentials {
     }
 
     fn peer(&self, identity: Option<Box<dyn Any>>) -> Result<Principal, String> {
-        let certificate = leaf(identity).and_then(|leaf| self.identity().judge(&leaf));
+        let certificate = chain(identity).and_then(|chain| self.identity().peer(&chain));
         certificate.map(|certificate| certificate.principal()).map_err(|error| error.to_string())
     }
 
@@ -125,6 +139,12 @@ impl Credentials for NodeCredentials {
     ) -> Result<(u64, Arc<str>), CloseReason> {
         let (end, serial) = self.valid_until(session, side, renewal).map_err(|error| {
             let is_expired = matches!(error, CertificateError::Expired { .. });
+            let is_revoked =
+                matches!(error, CertificateError::Revoked { .. } | CertificateError::CaRevoked { .. });
+            if renewal.is_some() && !is_expired && !is_revoked {
+                self.warn_of_renewal(session, &error);
+            }
+
             let code = if is_expired { CloseCode::Expired } else { CloseCode::Revoked };
             CloseReason { code, detail: error.to_string() }
         })?;
@@ -136,10 +156,10 @@ impl Credentials for NodeCredentials {
     }
 }
 
-/// The certificate that a peer showed in the handshake.
-fn leaf(identity: Option<Box<dyn Any>>) -> Result<CertificateDer<'static>, CertificateError> {
+/// The certificates that a peer showed in the handshake: at least its own.
+fn chain<'a>(identity: Option<Box<dyn Any>>) -> Result<Vec<CertificateDer<'a>>, CertificateError> {
     let chain = identity.and_then(|any| any.downcast::<Vec<CertificateDer<'static>>>().ok());
-    chain.and_then(|chain| chain.into_iter().next()).ok_or(CertificateError::Missing)
+    chain.map(|chain| *chain).filter(|chain| !chain.is_empty()).ok_or(CertificateError::Missing)
 }
 
 /// QUIC's endpoint settings of a node.

@@ -6,11 +6,13 @@
 use quinn_proto::Side;
 use quinn_proto::crypto::Session;
 use regatta_proto::wire::control::Renewal;
-use ring::signature::{ED25519, Ed25519KeyPair, UnparsedPublicKey};
 use rustls::pki_types::CertificateDer;
 
 use super::certificate::{self, CertificateError};
 use super::identity::Identity;
+use super::issuer::Issuer;
+use super::path::INTERMEDIATES_MAX;
+use super::signature;
 use super::x509::X509;
 
 const LABEL: &[u8] = b"EXPORTER-regatta-renewal";
@@ -18,10 +20,15 @@ const LABEL: &[u8] = b"EXPORTER-regatta-renewal";
 /// The renewal that the holder of `identity` sends from `side`.
 pub(super) fn prove(identity: &Identity, session: &dyn Session, side: Side) -> Renewal {
     let certificate = identity.chain()[0].to_vec();
-    let key = Ed25519KeyPair::from_pkcs8_maybe_unchecked(identity.key().secret_der());
-    let signature =
-        key.expect("the profile requires an Ed25519 key").sign(&message(session, side, &certificate));
-    Renewal { certificate, signature: signature.as_ref().to_vec() }
+    let intermediates = identity.roots().intermediates.iter().map(|authority| authority.to_vec()).collect();
+    let signature = signature::sign(&identity.key(), &message(session, side, &certificate));
+    Renewal { certificate, signature, intermediates }
+}
+
+/// The new certificate, and the intermediate CAs that are shown with it.
+pub(super) fn chain(renewal: &Renewal) -> Vec<CertificateDer<'_>> {
+    let all = [&renewal.certificate].into_iter().chain(&renewal.intermediates);
+    all.take(1 + INTERMEDIATES_MAX).map(|certificate| certificate[..].into()).collect()
 }
 
 /// Checks that the peer at `side` has the key of the new certificate, and that this names the same holder as
@@ -33,14 +40,14 @@ pub(super) fn verify(
     first: &CertificateDer<'_>,
     renewal: &Renewal,
 ) -> Result<(), CertificateError> {
-    let Renewal { certificate, signature } = renewal;
-    let first = certificate::read(&X509::parse(first)?)?;
+    let Renewal { certificate, signature, .. } = renewal;
+    let first = certificate::read(&X509::parse(first)?, Issuer::Other)?;
     identity.judge(&certificate[..].into())?.renews(&first)?;
-    let key = X509::parse(certificate)?.ed25519_key().ok_or(CertificateError::KeyAlgorithm)?;
-    let verified =
-        UnparsedPublicKey::new(&ED25519, key).verify(&message(session, side, certificate), signature);
-    verified
-        .map_err(|_| CertificateError::NotVerified("the peer has not proved that it has the key".to_owned()))
+
+    if !signature::is_of_holder(&X509::parse(certificate)?, &message(session, side, certificate), signature) {
+        return Err(CertificateError::NotVerified("the peer has not proved that it has the key".to_owned()));
+    }
+    Ok(())
 }
 
 /// What is signed. The label separates it from what the same key signs in handshakes.

@@ -5,25 +5,28 @@
 
 use std::collections::BTreeMap;
 
-use ring::signature::{ED25519, UnparsedPublicKey};
-
-use super::x509::{BIT_STRING, Der, INTEGER, Malformed, SEQUENCE, X509};
+use super::signature;
+use super::x509::{BIT_STRING, Der, INTEGER, Malformed, SEQUENCE, Usage, X509};
 
 /// The certificates that one CA has revoked. Times are seconds since 1970.
 pub(super) struct RevocationList {
     /// The CA's attributes, encoded.
     pub(super) issuer: Vec<u8>,
+    pub(super) this_update: i64,
     pub(super) next_update: i64,
     /// The time of each revocation, by serial number.
     pub(super) revoked: BTreeMap<Vec<u8>, i64>,
 }
 
 impl RevocationList {
-    /// Reads a list that one of `roots` has signed. Extensions are ignored: every entry counts as revoked.
-    pub(super) fn read<'a>(list: &[u8], roots: impl Iterator<Item = X509<'a>>) -> Result<Self, Malformed> {
+    /// Reads a complete list that one of `authorities` has signed. Every entry counts as revoked, whatever its reason.
+    pub(super) fn read<'a>(
+        list: &[u8],
+        authorities: impl Iterator<Item = X509<'a>>,
+    ) -> Result<Self, Malformed> {
         let mut parts = Der(Der(list).only(SEQUENCE)?);
         let signed = parts.encoded(SEQUENCE)?;
-        let _signature_algorithm = parts.read(SEQUENCE)?;
+        let algorithm = parts.read(SEQUENCE)?;
         // The first byte is the number of unused bits.
         let signature = parts.only(BIT_STRING)?.strip_prefix(&[0]).unwrap_or_default();
 
@@ -31,17 +34,60 @@ impl RevocationList {
         let _version = fields.optional(INTEGER)?;
         let _signature_algorithm = fields.read(SEQUENCE)?;
         let issuer = fields.read(SEQUENCE)?;
-        let mut keys = roots.filter(|root| root.subject == issuer).filter_map(|root| root.ed25519_key());
-        if !keys.any(|key| UnparsedPublicKey::new(&ED25519, key).verify(signed, signature).is_ok()) {
-            return Err(Malformed("no trusted CA has signed it"));
+        let signer = authorities
+            .filter(|authority| authority.subject == issuer)
+            .find(|authority| signature::is_of_authority(authority, algorithm, signed, signature))
+            .ok_or(Malformed("no trusted CA has signed it"))?;
+        if !signer.allows(Usage::SignLists) {
+            return Err(Malformed("the key usage of its CA lacks cRLSign"));
         }
-        let (_this_update, next_update) = (fields.time()?, fields.time()?);
+
+        let this_update = fields.time()?;
+        let next_update = fields.time()?;
         let mut entries = Der(fields.optional(SEQUENCE)?.unwrap_or_default());
+        if let Some(extensions) = fields.optional(EXTENSIONS)? {
+            check_extensions(Der(extensions).only(SEQUENCE)?)?;
+        }
+        fields.finish()?;
+
         let mut revoked = BTreeMap::new();
         while !entries.is_empty() {
             let mut entry = Der(entries.read(SEQUENCE)?);
             revoked.insert(entry.read(INTEGER)?.to_vec(), entry.time()?);
+            check_extensions(entry.optional(SEQUENCE)?.unwrap_or_default())?;
+            entry.finish()?;
         }
-        Ok(Self { issuer: issuer.to_vec(), next_update, revoked })
+        Ok(Self { issuer: issuer.to_vec(), this_update, next_update, revoked })
     }
 }
+
+/// Refuses the extensions of a list or an entry that change its meaning, or may do so (RFC 5280, sections 5.2 and 5.3).
+fn check_extensions(extensions: &[u8]) -> Result<(), Malformed> {
+    let mut extensions = Der(extensions);
+    while !extensions.is_empty() {
+        let extension = extensions.extension()?;
+        let problem = match extension.id {
+            DELTA => "it is a delta list, which has only the latest revocations",
+            DISTRIBUTION_POINT => {
+                "it has an issuing distribution point, so it may cover only some certificates"
+            }
+            CERTIFICATE_ISSUER => "it is an indirect list, with certificates of other CAs",
+            NUMBER | REASON | INVALIDITY_DATE | AUTHORITY_KEY => continue,
+            _ if extension.is_critical => "it has an unknown critical extension",
+            _ => continue,
+        };
+        return Err(Malformed(problem));
+    }
+    Ok(())
+}
+
+/// The context-specific tag of a list's extensions.
+const EXTENSIONS: u8 = 0xa0;
+/// Object identifiers 2.5.29.x.
+const NUMBER: &[u8] = &[0x55, 0x1d, 20];
+const REASON: &[u8] = &[0x55, 0x1d, 21];
+const INVALIDITY_DATE: &[u8] = &[0x55, 0x1d, 24];
+const DELTA: &[u8] = &[0x55, 0x1d, 27];
+const DISTRIBUTION_POINT: &[u8] = &[0x55, 0x1d, 28];
+const CERTIFICATE_ISSUER: &[u8] = &[0x55, 0x1d, 29];
+const AUTHORITY_KEY: &[u8] = &[0x55, 0x1d, 35];

@@ -4,8 +4,8 @@
 //! resumed: a resumed session would rely on the certificate of its first connection, even after that has
 //! expired.
 //!
-//! A root must have signed the peer's certificate directly: a CA's path length is 0, and `webpki` does not read
-//! that of a root. The certificate must also fit the cluster's profile. A peer that is refused sees
+//! With [`Issuer::Regatta`], a root must have signed the peer's certificate directly. With [`Issuer::Other`] there may be
+//! intermediate CAs. The certificate must also fit the cluster's profile. A peer that is refused sees
 //! one of these alerts:
 //!
 //! | Alert | The peer |
@@ -38,8 +38,11 @@ use rustls::{
 };
 use thiserror::Error;
 
-use super::certificate::{self, CertificateError};
+use super::calendar::unix_seconds;
+use super::certificate::{self, CertificateError, PeerCertificate, Role};
 use super::identity::Identity;
+use super::issuer::Issuer;
+use super::path::INTERMEDIATES_MAX;
 use super::x509::X509;
 
 /// The application protocol (ALPN) between nodes, with its version.
@@ -126,7 +129,8 @@ impl TlsConfigs {
         self.time.current_time().map_or(i64::MAX, |now| now.as_secs().cast_signed())
     }
 
-    /// Verifies the profile and the CA's signature as a handshake does, whatever the time is.
+    /// Verifies the profile and the CA's signature as a handshake does, whatever the time is. The signatures of another
+    /// issuer are left to `Roots::valid_until`.
     pub(super) fn verify_issuer(&self, leaf: &CertificateDer<'_>) -> Result<(), CertificateError> {
         self.identity().judge(leaf)?;
         let Trust::Authority { client, .. } = &self.verifier.trust else { return Ok(()) };
@@ -139,6 +143,43 @@ impl TlsConfigs {
 impl fmt::Debug for TlsConfigs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TlsConfigs").field("server_name", &self.server_name).finish_non_exhaustive()
+    }
+}
+
+impl Identity {
+    /// Checks the identity at the time `now`, as a peer with the same roots and revocation lists does in a handshake.
+    ///
+    /// ```
+    /// use std::time::{Duration, SystemTime};
+    ///
+    /// let identity = regatta::ClusterCa::generate()?.issue("london")?;
+    /// assert!(identity.verify(SystemTime::now()).is_ok());
+    /// assert!(identity.verify(SystemTime::now() - Duration::from_secs(3_600)).is_err());
+    /// # Ok::<(), regatta::cluster::IdentityError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Why the peer would refuse it: the errors of [`check`](Self::check), the certificate is not valid yet, a signature
+    /// is wrong, or a revocation list of its CAs has expired.
+    pub fn verify(&self, now: SystemTime) -> Result<(), CertificateError> {
+        self.verify_at(unix_seconds(now))
+    }
+
+    /// [`verify`](Self::verify), with seconds since 1970.
+    pub(in crate::cluster) fn verify_at(&self, now: i64) -> Result<(), CertificateError> {
+        // The verifier does this too, but TLS keeps less of the reason.
+        let chain = self.chain();
+        self.roots().admit(&chain, now)?;
+
+        let not_verified = |error: &dyn fmt::Display| CertificateError::NotVerified(error.to_string());
+        let verifier =
+            PeerVerifier::new(self, &Arc::new(provider())).map_err(|error| not_verified(&error))?;
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(now.unsigned_abs()));
+        // The profile covers all that a peer checks in addition when it is the one that dials.
+        verifier
+            .verify_client_cert(&chain[0], &chain[1..], now)
+            .map(drop)
+            .map_err(|error| not_verified(&error))
     }
 }
 
@@ -202,6 +243,8 @@ struct PeerVerifier {
 enum Trust {
     /// A trusted CA signed it.
     Authority { server: Arc<WebPkiServerVerifier>, client: Arc<dyn ClientCertVerifier> },
+    /// A path leads from it to a trusted CA of another issuer.
+    Path,
     /// It is the one that this node has.
     Shared,
 }
@@ -210,6 +253,8 @@ impl PeerVerifier {
     fn new(identity: &Identity, provider: &Arc<CryptoProvider>) -> Result<Self, TlsError> {
         let trust = if identity.is_shared() {
             Trust::Shared
+        } else if identity.issuer() == Issuer::Other {
+            Trust::Path
         } else {
             let mut roots = RootCertStore::empty();
             for root in &identity.roots().certificates {
@@ -256,7 +301,26 @@ impl PeerVerifier {
     /// Checks the profile, the period of validity and the revocation lists.
     fn admit(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<(), CertificateError> {
         self.identity.judge(leaf)?;
-        self.identity.roots().admit(&X509::parse(leaf)?, now.as_secs().cast_signed())
+        self.identity.roots().admit(std::slice::from_ref(leaf), now.as_secs().cast_signed())
+    }
+
+    /// Verifies a certificate of another issuer. As in [`with_profile`](Self::with_profile), errors about trust and time
+    /// come first.
+    fn admit_path(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<PeerCertificate, Error> {
+        let shown = intermediates.iter().take(INTERMEDIATES_MAX).map(|der| &**der);
+        let chain: Vec<_> = [&**leaf].into_iter().chain(shown).map(CertificateDer::from).collect();
+        let judged = self.identity.judge(leaf);
+        match self.identity.roots().admit(&chain, now.as_secs().cast_signed()) {
+            Ok(()) => judged,
+            Err(error @ CertificateError::NotVerified(_)) => judged.and(Err(error)),
+            Err(error) => Err(error),
+        }
+        .map_err(refusal)
     }
 }
 
@@ -264,13 +328,14 @@ impl ServerCertVerifier for PeerVerifier {
     fn verify_server_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match &self.trust {
             Trust::Shared => self.admit(leaf, now).map_err(refusal).map(|()| ServerCertVerified::assertion()),
+            Trust::Path => check_dialled(&self.admit_path(leaf, intermediates, now)?, server_name),
             Trust::Authority { server, .. } => {
                 let verified = server.verify_server_cert(leaf, &[], server_name, ocsp, now);
                 self.with_profile(leaf, now, verified)
@@ -310,11 +375,12 @@ impl ClientCertVerifier for PeerVerifier {
     fn verify_client_cert(
         &self,
         leaf: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match &self.trust {
             Trust::Shared => self.admit(leaf, now).map_err(refusal).map(|()| ClientCertVerified::assertion()),
+            Trust::Path => self.admit_path(leaf, intermediates, now).map(|_| ClientCertVerified::assertion()),
             Trust::Authority { client, .. } => {
                 let verified = client.verify_client_cert(leaf, &[], now);
                 self.with_profile(leaf, now, verified)
@@ -345,14 +411,30 @@ impl ClientCertVerifier for PeerVerifier {
     }
 }
 
+/// Checks by its SPIFFE ID that a peer is the node that was dialled. Other issuers need not add DNS names, and may
+/// give serverAuth to operators.
+fn check_dialled(peer: &PeerCertificate, dialled: &ServerName<'_>) -> Result<ServerCertVerified, Error> {
+    let dialled = dialled.to_str();
+    let is_named = |name| dialled == certificate::node_name(&peer.cluster, name);
+    if peer.role != Role::Node {
+        Err(refusal(CertificateError::NotANode { uri: peer.spiffe_id() }))
+    } else if dialled == certificate::member_name(&peer.cluster) || peer.name.as_ref().is_some_and(is_named) {
+        Ok(ServerCertVerified::assertion())
+    } else {
+        Err(TlsCertificateError::NotValidForName.into())
+    }
+}
+
 /// The error of `rustls`, which determines the alert.
 fn refusal(error: CertificateError) -> Error {
     let unix = |time: SystemTime| {
         UnixTime::since_unix_epoch(time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default())
     };
     Error::InvalidCertificate(match error {
-        CertificateError::NotShared | CertificateError::Issuer { .. } => TlsCertificateError::UnknownIssuer,
-        CertificateError::Revoked { .. } => TlsCertificateError::Revoked,
+        CertificateError::NotShared | CertificateError::Issuer { .. } | CertificateError::NoPath { .. } => {
+            TlsCertificateError::UnknownIssuer
+        }
+        CertificateError::Revoked { .. } | CertificateError::CaRevoked { .. } => TlsCertificateError::Revoked,
         CertificateError::Expired { not_after, now } => {
             TlsCertificateError::ExpiredContext { time: unix(now), not_after: unix(not_after) }
         }

@@ -329,7 +329,7 @@ fn issued_by(issuer: &rcgen::Issuer<'_, KeyPair>, chain: &str, root: &ClusterCa)
         roots: file(root.certificate_pem()),
         lists: None,
     };
-    Identity::parse(&files).expect("it fits the profile")
+    Identity::parse(&files, Issuer::Regatta).expect("it fits the profile")
 }
 
 #[test]

@@ -29,6 +29,10 @@ pub(super) struct X509<'a> {
     pub(super) public_key: &'a [u8],
     /// Whether the holder may sign certificates.
     pub(super) is_ca: bool,
+    /// How many CAs may be below it, if that is limited to fewer than 128.
+    pub(super) path_length: Option<u8>,
+    /// The first eight bits of the key usage, if it has one.
+    usage: Option<u8>,
     /// Whether the key usage is critical and exactly digitalSignature.
     pub(super) only_signs: bool,
     /// The object identifiers of the extended key usage.
@@ -44,6 +48,23 @@ pub(super) enum AltName<'a> {
     Uri(&'a str),
     /// A name of another kind.
     Other,
+}
+
+/// A bit of the key usage.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Usage {
+    Sign = 0x80,
+    SignCertificates = 0x04,
+    SignLists = 0x02,
+}
+
+/// An extension of a certificate, of a revocation list, or of an entry in one.
+pub(super) struct Extension<'a> {
+    /// Its object identifier.
+    pub(super) id: &'a [u8],
+    /// Whether a reader that does not know it must refuse the whole.
+    pub(super) is_critical: bool,
+    value: Der<'a>,
 }
 
 impl<'a> X509<'a> {
@@ -78,6 +99,8 @@ impl<'a> X509<'a> {
             subject,
             public_key,
             is_ca: false,
+            path_length: None,
+            usage: None,
             only_signs: false,
             purposes: Vec::new(),
             names: Vec::new(),
@@ -93,16 +116,30 @@ impl<'a> X509<'a> {
         self.public_key.strip_prefix(ED25519_KEY_INFO)
     }
 
+    /// The encoded algorithm of the public key, and the key itself.
+    pub(super) fn key(&self) -> Result<(&'a [u8], &'a [u8]), Malformed> {
+        let mut parts = Der(Der(self.public_key).only(SEQUENCE)?);
+        let algorithm = parts.read(SEQUENCE)?;
+        // The first byte is the number of unused bits.
+        let key = parts.only(BIT_STRING)?.strip_prefix(&[0]).ok_or(Malformed("its key is invalid"))?;
+        Ok((algorithm, key))
+    }
+
+    /// Whether the key may be used so. Without a key usage, it may be used in any way.
+    pub(super) fn allows(&self, usage: Usage) -> bool {
+        self.usage.is_none_or(|bits| bits & usage as u8 != 0)
+    }
+
     fn read_extensions(&mut self, mut extensions: Der<'a>) -> Result<(), Malformed> {
         let mut seen = Vec::new();
         while !extensions.is_empty() {
-            let mut extension = Der(extensions.read(SEQUENCE)?);
-            let id = extension.read(OBJECT_ID)?;
-            let is_critical = extension.flag()?;
-            let value = Der(extension.read(OCTET_STRING)?);
-            extension.finish()?;
+            let Extension { id, is_critical, value } = extensions.extension()?;
             match id {
-                KEY_USAGE => self.only_signs = is_critical && value.only(BIT_STRING)? == DIGITAL_SIGNATURE,
+                KEY_USAGE => {
+                    let bits = value.only(BIT_STRING)?;
+                    self.only_signs = is_critical && bits == DIGITAL_SIGNATURE;
+                    self.usage = Some(bits.get(1).copied().unwrap_or_default());
+                }
                 EXTENDED_KEY_USAGE => {
                     let mut purposes = Der(value.only(SEQUENCE)?);
                     while !purposes.is_empty() {
@@ -118,7 +155,9 @@ impl<'a> X509<'a> {
                 BASIC_CONSTRAINTS => {
                     let mut constraints = Der(value.only(SEQUENCE)?);
                     self.is_ca = constraints.flag()?;
-                    let _path_length = constraints.optional(INTEGER)?;
+                    if let Some([length]) = constraints.optional(INTEGER)? {
+                        self.path_length = Some(*length);
+                    }
                     constraints.finish()?;
                 }
                 _ => continue,
@@ -201,6 +240,14 @@ impl<'a> Der<'a> {
     /// The contents of the next value if it has this tag.
     pub(super) fn optional(&mut self, tag: u8) -> Result<Option<&'a [u8]>, Malformed> {
         if self.0.first() == Some(&tag) { self.read(tag).map(Some) } else { Ok(None) }
+    }
+
+    pub(super) fn extension(&mut self) -> Result<Extension<'a>, Malformed> {
+        let mut fields = Der(self.read(SEQUENCE)?);
+        let id = fields.read(OBJECT_ID)?;
+        let is_critical = fields.flag()?;
+        let value = Der(fields.only(OCTET_STRING)?);
+        Ok(Extension { id, is_critical, value })
     }
 
     /// A BOOLEAN that is false by default.

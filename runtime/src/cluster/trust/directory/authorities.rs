@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use regatta_proto::id::ClusterName;
 
 use super::atomic;
-use crate::cluster::trust::authority::{CA_VALID_FOR, ClusterCa, IssueOptions};
+use crate::cluster::trust::authority::{CA_FILE, CA_KEY_FILE, CA_VALID_FOR, ClusterCa, IssueOptions};
 use crate::cluster::trust::error::IdentityError;
 
 const CURRENT: &str = "ca";
@@ -86,5 +86,12 @@ fn generate(dir: &Path, name: &str, cluster: ClusterName, at: SystemTime) -> Res
         (dir.join(DRAFT), IssueOptions { valid_for: CA_VALID_FOR, at, ..IssueOptions::default() });
     atomic::remove(&draft)?;
     ClusterCa::generate_with(cluster, &options)?.save(&draft)?;
+
+    let current = dir.join(CURRENT);
+    if current.exists() {
+        for name in [CA_FILE, CA_KEY_FILE, "."] {
+            atomic::take_after(&draft.join(name), &current.join(name))?;
+        }
+    }
     atomic::rename(&draft, &dir.join(name))
 }

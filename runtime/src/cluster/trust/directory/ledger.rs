@@ -12,6 +12,7 @@ use regatta_text::Source;
 use super::atomic;
 use super::error::CaDirectoryError;
 use crate::cluster::format::Format;
+use crate::cluster::trust::authority::BACKDATE;
 use crate::cluster::trust::calendar::{system_time, unix_seconds};
 use crate::cluster::trust::certificate::Role;
 use crate::cluster::trust::error::IdentityError;
@@ -21,6 +22,8 @@ const FILE: &str = "issued.txt";
 const HEADER: &str = "# role, name, serial, issued, valid for, revoked; in seconds, times since 1970\n";
 /// How long a replaced certificate can still be revoked after it has expired: a node's clock may be behind.
 const KEEP_EXPIRED: Duration = Duration::from_secs(24 * 60 * 60);
+/// The replaced certificates of a holder that can be revoked whatever the clock says: this machine's may be ahead.
+const KEEP_REPLACED: usize = 2;
 
 /// A certificate that a [`CaDirectory`](crate::cluster::CaDirectory) has issued.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +50,11 @@ impl IssuedCertificate {
     pub fn renew_at(&self) -> SystemTime {
         let jitter = u128::from_str_radix(&self.serial, 16).unwrap_or_default() as u8;
         self.issued_at + self.valid_for / 2_048 * (1_024 + u32::from(jitter))
+    }
+
+    /// Whether it needs a renewal: it is due, or it is not valid yet, because the clock was ahead at its issue.
+    pub(super) fn is_due(&self, now: SystemTime) -> bool {
+        self.renew_at() <= now || self.issued_at > now + BACKDATE
     }
 
     fn parse(line: &str) -> Option<Self> {
@@ -123,8 +131,13 @@ impl Ledger {
 
     /// Adds a certificate, and forgets those of its holder that expired long ago without being revoked.
     pub(super) fn add(&mut self, new: IssuedCertificate) {
+        let mut later = self.entries.iter().filter(|old| old.name == new.name).count();
         self.entries.retain(|old| {
-            old.name != new.name
+            if old.name != new.name {
+                return true;
+            }
+            later -= 1;
+            later < KEEP_REPLACED
                 || old.revoked_at.is_some()
                 || old.issued_at + old.valid_for + KEEP_EXPIRED > new.issued_at
         });

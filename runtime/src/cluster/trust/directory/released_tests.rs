@@ -65,7 +65,7 @@ fn open(dir: &TempDir) -> CaDirectory {
 
 fn admits(node: &Identity, peer: &Identity) -> Result<(), CertificateError> {
     node.peer(&peer.chain())?;
-    node.roots().admit(&peer.x509(), unix_seconds(then()))
+    node.roots().admit(&peer.chain(), unix_seconds(then()))
 }
 
 #[test]

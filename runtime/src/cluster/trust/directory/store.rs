@@ -14,7 +14,7 @@ use super::authorities::{Authorities, RotationStep};
 use super::error::CaDirectoryError;
 use super::ledger::{IssuedCertificate, Ledger};
 use crate::cluster::trust::authority::{CA_VALID_FOR, ClusterCa, IssueOptions};
-use crate::cluster::trust::certificate::{PeerCertificate, Role};
+use crate::cluster::trust::certificate::{CertificateError, PeerCertificate, Role};
 use crate::cluster::trust::error::IdentityError;
 use crate::cluster::trust::files;
 use crate::cluster::trust::identity::Identity;
@@ -125,8 +125,8 @@ impl CaDirectory {
         self.publish(issued, |_| false)
     }
 
-    /// Gives `names`, and all holders that are [due](IssuedCertificate::renew_at), a new key and certificate.
-    /// Returns the holders whose files have changed.
+    /// Gives `names`, and all holders that are [due](IssuedCertificate::renew_at) or whose certificate is not valid yet,
+    /// a new key and certificate. Returns the holders whose files have changed.
     ///
     /// # Errors
     /// A name is unknown or revoked, the CA has expired, or a file cannot be written.
@@ -138,7 +138,7 @@ impl CaDirectory {
             }
         }
         let now = self.now;
-        self.publish(BTreeMap::new(), |holder| names.contains(&holder.name) || holder.renew_at() <= now)
+        self.publish(BTreeMap::new(), |holder| names.contains(&holder.name) || holder.is_due(now))
     }
 
     /// Revokes all certificates of these names, removes their folders, and updates `crl.pem` in all others.
@@ -178,8 +178,17 @@ impl CaDirectory {
     /// # Errors
     /// The CA has expired.
     pub fn temporary_operator(&self) -> Result<Identity, CaDirectoryError> {
+        Ok(self.with_current_trust(&self.sign(Role::Operator, "regatta-ca", TEMPORARY)?)?)
+    }
+
+    /// An identity with the roots and revocation lists that all folders should have now. [`Identity::verify`] then tells
+    /// whether an up-to-date peer accepts it.
+    ///
+    /// # Errors
+    /// A revocation list cannot be signed.
+    pub fn with_current_trust(&self, identity: &Identity) -> Result<Identity, IdentityError> {
         let (roots, lists) = self.trust()?;
-        Ok(self.sign(Role::Operator, "regatta-ca", TEMPORARY)?.with_roots(&roots, Some(&lists))?)
+        identity.with_roots(&roots, Some(&lists))
     }
 
     /// Writes the ledger and all folders. Holders that are not in `identities` get a new certificate if `renews`
@@ -198,6 +207,7 @@ impl CaDirectory {
                 certificate.serial == holder.serial
                     && certificate.issuer == self.ca().name()
                     && !renews(&holder)
+                    && !self.is_damaged(identity)
             });
             let identity =
                 kept.map_or_else(|| self.record(holder.role, &holder.name, holder.valid_for), Ok)?;
@@ -222,6 +232,12 @@ impl CaDirectory {
         // All are tried: one damaged folder must not keep a revocation from the others.
         let written: Vec<_> = self.holders().into_iter().map(write).collect();
         written.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    /// Whether peers refuse a certificate although it is in its period of validity and names the current CA.
+    fn is_damaged(&self, identity: &Identity) -> bool {
+        let alone = identity.with_roots(self.ca().certificate_pem(), None);
+        alone.is_ok_and(|identity| matches!(identity.verify(self.now), Err(CertificateError::NotVerified(_))))
     }
 
     /// The texts of `roots.pem` and `crl.pem`. Serial numbers are random, so each CA can list all of them.

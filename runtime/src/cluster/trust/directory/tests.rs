@@ -37,7 +37,7 @@ fn load(dir: &TempDir, name: &str) -> Identity {
 }
 
 fn admits(node: &Identity, peer: &Identity) -> Result<(), CertificateError> {
-    node.roots().admit(&peer.x509(), unix_seconds(SystemTime::now()))
+    node.roots().admit(&peer.chain(), unix_seconds(SystemTime::now()))
 }
 
 #[test]
@@ -49,10 +49,26 @@ fn renewal_is_due_between_half_and_two_thirds_of_the_lifetime_and_changes_the_ke
     assert_eq!(renewed(NODE_VALID_FOR * 2 / 3), 2);
     assert_eq!(renewed(NODE_VALID_FOR * 2 / 3), 0);
     assert_ne!(load(&dir, "a").key(), before.key());
-    assert_eq!(renewed(NODE_VALID_FOR * 9), 2);
+    for days in [9, 19, 29] {
+        assert_eq!(renewed(NODE_VALID_FOR * days), 2);
+    }
     let ledger = fs::read_to_string(dir.path().join("issued.txt")).expect("a file");
     let entries = ledger.lines().filter(|line| !line.starts_with('#'));
-    assert_eq!(entries.count(), 2, "expired certificates are forgotten: {ledger}");
+    assert_eq!(entries.count(), 2 * 3, "all but two expired certificates are forgotten: {ledger}");
+}
+
+#[test]
+fn a_renewal_with_a_clock_that_is_ahead_is_repeated_and_hides_no_certificate_from_a_revocation() {
+    let dir = directory();
+    let in_use = load(&dir, "b");
+    open_after(&dir, NODE_VALID_FOR * 30).renew(&[]).expect("renewed");
+    assert!(matches!(admits(&in_use, &load(&dir, "a")), Err(CertificateError::NotYetValid { .. })));
+
+    assert_eq!(open(&dir).renew(&[]).expect("renewed").len(), 2);
+    assert_eq!(admits(&in_use, &load(&dir, "a")), Ok(()));
+
+    open(&dir).revoke(&names("b")).expect("revoked");
+    assert!(matches!(admits(&load(&dir, "a"), &in_use), Err(CertificateError::Revoked { .. })));
 }
 
 #[test]

@@ -122,7 +122,7 @@ pub use bytes::Bytes;
 pub use clock::{Clock, SystemClock, Timer};
 #[cfg(feature = "generate")]
 pub use cluster::ClusterCa;
-pub use cluster::{ClusterClient, ClusterNode, Identity, NodeSettings, RemoteNode, SpawnRemote};
+pub use cluster::{ClusterClient, ClusterNode, Identity, Issuer, NodeSettings, RemoteNode, SpawnRemote};
 #[cfg(feature = "hostile")]
 #[doc(hidden)]
 pub use regatta_proto::hostile;

@@ -11,6 +11,8 @@ tests:
       - { series: 'regatta_leases_lost_total{node="well"}', values: 1x40 }
       - { series: 'regatta_certificate_expiry_timestamp_seconds{node="sick"}', values: 18000x40 }
       - { series: 'regatta_certificate_expiry_timestamp_seconds{node="well"}', values: 86400x40 }
+      - { series: 'regatta_crl_expiry_timestamp_seconds{node="sick"}', values: 18000x40 }
+      - { series: 'regatta_crl_expiry_timestamp_seconds{node="well"}', values: 86400x40 }
       - { series: 'regatta_messages_refused_typed_total{node="sick"}', values: 0x24 3x15 }
       - { series: 'regatta_messages_refused_typed_total{node="well"}', values: 3x40 }
       - { series: 'regatta_ca_expiry_timestamp_seconds{node="sick"}', values: 5000000x40 }
@@ -47,6 +49,7 @@ tests:
           - { labels: '{alertname="RegattaNotReady", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaLeaseLost", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaCertificateExpiring", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaRevocationListExpiring", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaMessagesUndecodable", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaCaExpiring", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaConcern", node="sick"}', value: 1 }

@@ -32,6 +32,13 @@ groups:
           summary: "The certificate of {{ $labels.node }} expires within six hours"
           description: "The node is disconnected when it does. Check the renewal with `regatta ca status`."
 
+      - alert: RegattaRevocationListExpiring
+        expr: regatta_crl_expiry_timestamp_seconds - time() < 6 * 3600
+        labels: { severity: critical }
+        annotations:
+          summary: "A revocation list of {{ $labels.node }} expires within six hours"
+          description: "The node then refuses new connections. Replace its crl.pem."
+
       - alert: RegattaMessagesUndecodable
         expr: increase(regatta_messages_refused_typed_total[15m]) > 0
         labels: { severity: critical }

@@ -157,7 +157,7 @@ impl ClusterNodeBuilder {
     /// ([`DnsSeeds`](super::DnsSeeds)), a file ([`SeedFile`](super::SeedFile)), or your own [`Discovery`].
     ///
     /// One running node is enough, because it knows the others. The node searches at least every 5 s while it
-    /// has no connection, and every 30 s afterwards.
+    /// has no connection, and every 30 s afterwards; sooner after a member has gone.
     #[must_use]
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
         self.discoveries.0.clear();

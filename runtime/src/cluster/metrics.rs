@@ -193,6 +193,15 @@ impl ClusterNode {
             gauge!(name, vec![label()]).set(value as f64);
         }
 
+        let name = "regatta_crl_expiry_timestamp_seconds";
+        describe_gauge!(
+            name,
+            Unit::Seconds,
+            "When the first revocation list expires, since 1970; infinite without one"
+        );
+        gauge!(name, vec![label()])
+            .set(identity.list_validity().map_or(f64::INFINITY, |(_, until)| until as f64));
+
         describe_gauge!(
             "regatta_connection_rtt_seconds",
             Unit::Seconds,

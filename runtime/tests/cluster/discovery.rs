@@ -241,3 +241,23 @@ fn an_address_that_led_to_the_node_itself_is_dialled_again() {
         }
     });
 }
+
+#[test]
+fn a_node_searches_again_soon_after_a_member_has_left() {
+    let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    tokio.expect("a tokio runtime").block_on(async {
+        let identity = shared();
+        let a = bind("a", &identity);
+        let script = Script::new();
+        script.answers.lock().push(Ok(vec![addr(&a)]));
+        let b = search("b", &identity, script.clone());
+        sees(&b, &["a"]).await;
+        a.shutdown();
+        sees(&b, &[]).await;
+
+        // In virtual time. The pause of a node with members is at least 22 s.
+        script.asked.forget_permits(usize::MAX);
+        tokio::time::pause();
+        assert!(tokio::time::timeout(Duration::from_secs(2), script.asked.acquire()).await.is_ok());
+    });
+}

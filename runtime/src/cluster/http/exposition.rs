@@ -124,6 +124,7 @@ impl fmt::Display for Sample {
 
         let value = self.value.load(Ordering::Relaxed);
         match self.kind {
+            Kind::Gauge if value == f64::INFINITY.to_bits() => f.write_str("} +Inf"),
             Kind::Gauge => write!(f, "}} {}", f64::from_bits(value)),
             Kind::Counter | Kind::Histogram => write!(f, "}} {value}"),
         }

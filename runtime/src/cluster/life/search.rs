@@ -22,6 +22,7 @@ use super::discovery::Discovery;
 use crate::actor::foreign;
 use crate::clock::Clock;
 use crate::cluster::core::Core;
+use crate::cluster::events::{EventsError, NodeChange, NodeEvents};
 use crate::cluster::node::MemberStatus;
 use crate::cluster::state::life::Stage;
 
@@ -30,6 +31,7 @@ pub(crate) struct Search {
     core: Weak<Core>,
     node: NodeName,
     clock: Arc<dyn Clock>,
+    events: NodeEvents,
     discovery: Arc<dyn Discovery>,
     /// Whether the node has no other discovery.
     is_only: bool,
@@ -48,18 +50,24 @@ enum Failure {
 }
 
 impl Search {
-    /// The searches of a node.
-    pub(crate) fn all(core: &Arc<Core>, discoveries: Vec<Arc<dyn Discovery>>) -> impl Iterator<Item = Self> {
-        let is_only = discoveries.len() == 1;
-        discoveries.into_iter().map(move |discovery| Self {
+    /// The search of a node that has only this discovery.
+    pub(crate) fn new(core: &Arc<Core>, discovery: Arc<dyn Discovery>) -> Self {
+        Self {
             core: Arc::downgrade(core),
             node: core.id.name.clone(),
             clock: core.runtime.clock().clone(),
+            events: core.events.subscribe(),
             discovery,
-            is_only,
+            is_only: true,
             logged: None,
             was_slow: false,
-        })
+        }
+    }
+
+    /// The searches of a node.
+    pub(crate) fn all(core: &Arc<Core>, discoveries: Vec<Arc<dyn Discovery>>) -> impl Iterator<Item = Self> {
+        let is_only = discoveries.len() == 1;
+        discoveries.into_iter().map(move |discovery| Self { is_only, ..Self::new(core, discovery) })
     }
 
     pub(crate) async fn run(mut self) {
@@ -73,6 +81,7 @@ impl Search {
 
     async fn repeat(&mut self) {
         let mut pause = ALONE_FIRST;
+        let mut misses_member = false;
         loop {
             let found = self.ask().await;
             let Some(core) = self.core.upgrade() else { return };
@@ -82,14 +91,49 @@ impl Search {
             };
             self.note(failure);
 
-            let is_connected = core.peers.has_member();
-            let next = if is_connected { TOGETHER } else { pause };
-            pause = if is_connected { ALONE_FIRST } else { (2 * pause).min(ALONE_MAX) };
+            let next = match (core.peers.has_member(), misses_member) {
+                (false, _) => pause.min(ALONE_MAX),
+                (true, true) => pause.min(TOGETHER),
+                (true, false) => TOGETHER,
+            };
+            pause = 2 * next;
             // Keeps nodes that were started together from searching at the same moments.
             let jitter =
                 fastrand::Rng::with_seed(core.id.incarnation.raw() ^ core.awaited.number()).u32(..256);
             drop(core);
-            sleep(&*self.clock, next - next * jitter / 1_024).await;
+
+            let clock = self.clock.clone();
+            let has_lost = tokio::select! {
+                biased;
+                () = sleep(&*clock, next - next * jitter / 1_024) => false,
+                () = self.member_lost() => true,
+            };
+            if has_lost {
+                misses_member = true;
+                pause = AFTER_LOSS;
+                // One search stands for all that are lost by then.
+                let until_then = async {
+                    loop {
+                        self.member_lost().await
+                    }
+                };
+                tokio::select! {
+                    biased;
+                    () = sleep(&*clock, AFTER_LOSS - AFTER_LOSS * jitter / 1_024) => {}
+                    () = until_then => {}
+                }
+            }
+        }
+    }
+
+    /// Waits until a member has left or is down. It may be a seed that restarts, and that has no seeds of its own.
+    async fn member_lost(&mut self) {
+        loop {
+            match self.events.next().await.map(|event| event.change) {
+                Ok(NodeChange::Left | NodeChange::Down { .. }) | Err(EventsError::Missed(_)) => return,
+                Ok(_) => {}
+                Err(EventsError::Ended) => std::future::pending().await,
+            }
         }
     }
 
@@ -191,6 +235,8 @@ const ALONE_FIRST: Duration = Duration::from_millis(250);
 const ALONE_MAX: Duration = Duration::from_secs(5);
 /// The pause while it has connections.
 const TOGETHER: Duration = Duration::from_secs(30);
+/// The first pause after a member has gone. They then double, up to the usual one.
+const AFTER_LOSS: Duration = Duration::from_secs(1);
 /// When a discovery that has not answered is logged, and when it is given up.
 const SLOW_AFTER: Duration = Duration::from_secs(2);
 const ANSWER_WITHIN: Duration = Duration::from_secs(60);

@@ -17,6 +17,7 @@ mod cluster {
     mod detect;
     mod discovery;
     mod groups;
+    mod leave;
     mod life;
     mod log;
     mod members;

@@ -84,6 +84,7 @@ fn node(described: &Node, view: Option<&NodeView>, label: impl Fn(Pid) -> String
         ("name", text(&described.name)),
         ("trust", text(&described.trust)),
         ("running", Value::Bool(view.is_some())),
+        ("ready", Value::Bool(counted.is_ready)),
         ("members", texts(&shown.members)),
         ("statuses", map(shown.statuses.iter().map(|(node, status)| (node.as_str(), text(status))))),
         ("view", text(&shown.view)),

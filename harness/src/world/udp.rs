@@ -110,6 +110,7 @@ pub(super) fn node_builder(
     let mut builder = ClusterNode::builder(&node.name, runtime, identity)
         .goodbye(false)
         .connect_all(node.connect_all)
+        .expect_nodes(node.expect_nodes.unwrap_or(0) as usize)
         .hidden(node.hidden);
     if let Trust::Issued { claims: Some(name), .. } = &context.scenario.trust[&node.trust] {
         builder = builder.announce(name);

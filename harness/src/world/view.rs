@@ -44,6 +44,9 @@ pub(crate) struct NodeView {
 /// The part of a view that has to be read each time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Counted {
+    /// Whether it is [ready](ClusterNode::ready).
+    #[serde(default)]
+    pub(crate) is_ready: bool,
     /// Nodes that it found to be down so far.
     pub(crate) nodes_down: u64,
     /// Connections that ended.
@@ -161,6 +164,7 @@ impl Counted {
     pub(crate) fn of(node: &ClusterNode, parts: ViewParts) -> Self {
         let (runtime, stats) = (node.runtime().stats(), node.stats());
         Self {
+            is_ready: parts.readiness && node.readiness().is_ready(),
             nodes_down: stats.nodes_down,
             connections_down: stats.connections_down,
             handshakes_refused: stats.handshakes_refused,

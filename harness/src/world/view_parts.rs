@@ -26,12 +26,14 @@ pub(crate) struct ViewParts {
     pub(crate) groups: bool,
     /// Resident memory of the node's OS process.
     pub(crate) memory: bool,
+    /// Whether the node is ready.
+    pub(crate) readiness: bool,
 }
 
 impl ViewParts {
     /// All parts, for a run that stops at a prompt.
     pub(crate) const ALL: Self =
-        Self { names: true, view: true, processes: true, groups: true, memory: true };
+        Self { names: true, view: true, processes: true, groups: true, memory: true, readiness: true };
 
     /// What the conditions, snapshots and checkers of a scenario read.
     pub(crate) fn of(scenario: &Scenario) -> Self {
@@ -51,6 +53,7 @@ impl ViewParts {
             view: words.contains("view"),
             processes: words.contains("processes") || views.contains(&View::Processes),
             groups: words.contains("groups"),
+            readiness: words.contains("ready"),
             memory: words.contains("memory_kib"),
         }
     }

@@ -101,6 +101,7 @@ impl RuntimeBuilder {
             remote: OnceLock::new(),
             timers: Default::default(),
             pending_calls: Default::default(),
+            intake: Default::default(),
             registry: Default::default(),
             aliases: Default::default(),
             groups: Default::default(),

@@ -249,6 +249,17 @@ impl ProcessCell {
     /// Puts a typed message into the mailbox and wakes the receiver. A refused message is returned, so that its sender can
     /// be told why.
     pub(crate) fn post(self: &Arc<Self>, message: PendingMessage) -> Result<(), (SendError, PendingMessage)> {
+        if self.has(TAKES_NO_REQUESTS) {
+            return Err((SendError::NoProc, message));
+        }
+        self.post_last(message)
+    }
+
+    /// [`post`](Self::post), also to a server that takes no more requests.
+    pub(crate) fn post_last(
+        self: &Arc<Self>,
+        message: PendingMessage,
+    ) -> Result<(), (SendError, PendingMessage)> {
         self.put(self.lock(), None, Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
             (error, message.received().expect_err("it is the typed message that was put"))
         })
@@ -544,3 +555,5 @@ pub(crate) const ENDING: u16 = 1 << 7;
 pub(crate) const IS_SUPERVISOR: u16 = 1 << 8;
 /// The process has received an entry out of turn.
 pub(crate) const SELECTIVE: u16 = 1 << 9;
+/// The server is about to end. New calls and casts fail as if it had, so that their senders know that it did not see them.
+pub(crate) const TAKES_NO_REQUESTS: u16 = 1 << 10;

@@ -189,7 +189,7 @@ impl Runtime {
                 self.signal(to, from, Signal::Reply { reference, result: Err(why) });
             }
         };
-        let Some(cell) = cell else {
+        let Some(cell) = cell.filter(|cell| self.inner.intake.admits(cell, reference.is_some())) else {
             refuse(ReplyError::NoProc);
             return self.count(Err(SendError::NoProc));
         };

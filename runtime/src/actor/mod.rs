@@ -24,6 +24,7 @@
 //! | `blocking` | work on threads that may block |
 //! | `typed_message`, `remote_request`, `pending_calls` | what typed servers need of the core |
 //! | `remote`, `deliver`, `hold` | signals to and from other nodes, and remote spawns |
+//! | `wind_down` | taking no new work, and knowing when the rest is done |
 //! | `foreign` | catching the panics of closures, destructors and wakers of the program |
 //! | `current` | which process a thread polls |
 //! | `models` | what the model checker runs |
@@ -88,6 +89,7 @@ pub(crate) mod tests;
 pub mod timers;
 pub(crate) mod trace;
 pub(crate) mod typed_message;
+mod wind_down;
 
 pub use abnormal_exit::AbnormalExit;
 pub use blocking::{BlockingError, BlockingTask};

@@ -31,6 +31,7 @@ impl RemoteRequest {
         body: Bytes,
     ) -> Self {
         let reference = AtomicU64::new(reference.map_or(0, Reference::raw));
+        server.runtime().inner.intake.begin();
         Self { server, from, reference, body }
     }
 
@@ -100,5 +101,6 @@ impl TypedMessage for RemoteRequest {
 impl Drop for RemoteRequest {
     fn drop(&mut self) {
         self.unanswered(ReplyError::NoReply);
+        self.server.runtime().inner.intake.end();
     }
 }

@@ -26,6 +26,7 @@ use super::table::Table;
 use super::task_tracker::TaskTracker;
 use super::timers::Timers;
 use super::trace::Traces;
+use super::wind_down::Intake;
 use super::{current, exit, links, monitors, poll};
 use crate::clock::Clock;
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -70,6 +71,7 @@ pub(crate) struct Inner {
     pub(super) aliases: Aliases,
     pub(crate) groups: Groups,
     pub(crate) pending_calls: PendingCalls,
+    pub(super) intake: Intake,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,
     pub(super) next_reference: AtomicU64,
     pub(super) next_unlink: AtomicU64,

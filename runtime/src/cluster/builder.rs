@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use regatta_proto::engine::{AddressFamilies, Engine, EngineConfig, MembershipConfig};
@@ -67,6 +68,7 @@ pub struct ClusterNodeBuilder {
     audit: Option<AuditLog>,
     limits: Limits,
     membership: MembershipConfig,
+    expected_nodes: Option<usize>,
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
     goodbye: bool,
@@ -89,6 +91,7 @@ impl ClusterNodeBuilder {
             audit: None,
             limits: Limits::default(),
             membership: MembershipConfig::default(),
+            expected_nodes: None,
             spin: None,
             fallback_driver: None,
             goodbye: true,
@@ -158,6 +161,21 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
         self.discovery = Some(Search(Arc::new(discovery)));
+        self
+    }
+
+    /// Sets how many nodes the cluster has, not counting [hidden](Self::hidden) ones, clients, and those without
+    /// [`connect_all`](Self::connect_all). Set it on every node of a cluster that uses confirmed names or unique processes.
+    ///
+    /// A name then needs the votes of more than half of so many nodes, or of the nodes that this one knows if they are
+    /// more. Without it, nodes that start before they find each other each confirm the name alone. The node is also
+    /// [ready](ClusterNode::ready) only while it is connected to more than half of them.
+    ///
+    /// Change it by one at a time, on all nodes before the next change: `docs/DEPLOY.md` has the steps. 0 means that the
+    /// number is not known, which is the default.
+    #[must_use]
+    pub fn expect_nodes(mut self, count: usize) -> Self {
+        self.expected_nodes = Some(count);
         self
     }
 
@@ -333,7 +351,7 @@ impl ClusterNodeBuilder {
             .map_err(|error| BindError::Tls(error.to_string()))?;
         let id = NodeId { name, incarnation: runtime.incarnation() };
         let credentials = NodeCredentials::new(tls, entropy);
-        let engine = Engine::new(EngineConfig {
+        let mut engine = Engine::new(EngineConfig {
             id: id.clone(),
             cluster: identity.cluster().clone(),
             membership: self.membership,
@@ -343,9 +361,11 @@ impl ClusterNodeBuilder {
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !may_fragment,
         });
+        engine.expect_voters(self.expected_nodes.unwrap_or(0));
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
+        core.life.has_discovery.store(self.discovery.is_some(), Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }

@@ -67,6 +67,8 @@ pub use events::{
     DisconnectReason, DownCause, EventsError, Evidence, NodeChange, NodeEvent, NodeEvents, ProbeResult,
 };
 pub use format::LaterFormat;
+pub use life::leave::LeaveReport;
+pub use life::readiness::{NotReady, Readiness};
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};

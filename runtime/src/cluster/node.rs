@@ -63,7 +63,7 @@ struct Handle {
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        self.core.shutdown();
+        self.core.shutdown_in_order();
     }
 }
 
@@ -229,17 +229,16 @@ impl ClusterNode {
     /// Starts to shut the node down: it delivers what was sent, says goodbye to its peers and closes the
     /// socket. Returns at once; [`ended`](Self::ended) waits for the end. The runtime and its processes
     /// continue without the cluster.
+    ///
+    /// [Unique processes](Self::run_unique) of this node first get 5 s to end. Calls in flight are not waited for:
+    /// [`leave`](Self::leave) does that.
     pub fn shutdown(&self) {
-        self.core().shutdown();
+        self.core().shutdown_in_order();
     }
 
     /// Waits until the node has shut down and its socket is closed.
-    pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static {
-        let mut life = self.core().life.subscribe();
-        async move {
-            // Fails if the node no longer exists.
-            let _ = life.wait_for(|life| *life == Stage::Over).await;
-        }
+    pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
+        self.core().reached(Stage::Over)
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::reference::ServerRef;
 use super::run::{self, Started, Stop};
 use super::{Server, StartError};
-use crate::actor::cell::IS_SERVER;
+use crate::actor::cell::{IS_SERVER, TAKES_NO_REQUESTS};
 use crate::actor::typed_message::PendingMessage;
 use crate::actor::{Context, MailboxLimits, ProcessHandle, Runtime, SendError, SpawnOptions};
 
@@ -130,9 +130,22 @@ impl Runtime {
         reason: ExitReason,
     ) -> Result<ExitReason, SendError> {
         let cell = self.find_server(server).filter(|cell| cell.has(IS_SERVER)).ok_or(SendError::NoProc)?;
-        let posted = cell.post(PendingMessage::new(std::sync::Arc::new(Stop(reason))));
+        let posted = cell.post_last(PendingMessage::new(std::sync::Arc::new(Stop(reason))));
         posted.map_err(|(error, _)| error)?;
         Ok(ProcessHandle { cell }.join().await)
+    }
+
+    /// Asks a process to end with [`ExitReason::Shutdown`]. A server handles the requests that it has, takes no more, and
+    /// runs [`Server::terminate`]. Returns `false` if its mailbox has no room for that: ask again later.
+    pub(crate) fn ask_to_end(&self, process: &ProcessHandle) -> bool {
+        if !process.cell.has(IS_SERVER) {
+            self.exit_from(self.node_pid(), process.pid(), ExitReason::Shutdown);
+            return true;
+        }
+
+        process.cell.set(TAKES_NO_REQUESTS);
+        let stop = PendingMessage::new(std::sync::Arc::new(Stop(ExitReason::Shutdown)));
+        !matches!(process.cell.post_last(stop), Err((SendError::MailboxFull, _)))
     }
 
     /// A handle to a process of this runtime. Returns `None` if it is not alive.

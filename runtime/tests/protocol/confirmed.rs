@@ -234,3 +234,47 @@ fn when_two_clusters_merge_the_holder_with_a_majority_keeps_the_name() {
     mesh.run_for(SOON);
     assert!((0..3).all(|node| owner(&mesh, node, "leader") == Some(("a".to_owned(), 1))));
 }
+
+#[test]
+fn a_claimant_without_a_majority_does_not_keep_the_vote_that_another_needs() {
+    let mut mesh = five(10);
+    // Both reach `e`. With it, `b` has a majority, and `a` has not.
+    mesh.crash(3);
+    for other in [1, 2] {
+        mesh.cut(0, other);
+        mesh.cut(other, 0);
+    }
+    mesh.run_for(2 * SOON);
+
+    confirm(&mut mesh, 0, 1, Duration::from_secs(60));
+    mesh.run_for(Duration::from_millis(100));
+
+    confirmed(&mut mesh, 1, 2).expect("three of five are a majority");
+}
+
+#[test]
+fn the_voters_decide_whether_an_unreachable_holder_still_has_its_name() {
+    let mut mesh = five(11);
+    let first = confirmed(&mut mesh, 0, 1).expect("no other node wants it");
+    let cut_off = |mesh: &mut Mesh, other| {
+        mesh.cut(0, other);
+        mesh.cut(other, 0);
+        mesh.run_for(2 * SOON);
+    };
+
+    cut_off(&mut mesh, 1);
+    assert!(
+        matches!(confirmed(&mut mesh, 1, 2), Err(ConfirmError::Taken(owner)) if owner.node.as_str() == "a")
+    );
+    assert_eq!(holders(&mesh), [0], "asking does not disturb a holder with a majority");
+
+    cut_off(&mut mesh, 2);
+    cut_off(&mut mesh, 3);
+    assert_eq!(owner(&mesh, 1, "leader"), Some(("a".to_owned(), 1)), "`b` cannot hear of the loss");
+    assert_eq!(mesh.nodes[0].engine.stats().leases_lost, 1);
+    assert!(confirmed(&mut mesh, 1, 3).expect("four of five are a majority") > first);
+    assert!(
+        mesh.run_until(SOON, |mesh| (1..5)
+            .all(|node| owner(mesh, node, "leader") == Some(("b".to_owned(), 3))))
+    );
+}

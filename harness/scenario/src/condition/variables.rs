@@ -42,6 +42,7 @@ fn node() -> Shape {
         ("name", declared(Named::Node)),
         ("trust", declared(Named::Trust)),
         ("running", Shape::Bool),
+        ("ready", Shape::Bool),
         ("members", texts()),
         ("connections", texts()),
         ("statuses", Shape::map(Shape::TEXT, words(&STATUSES))),

@@ -47,6 +47,8 @@ pub struct Node {
     pub connect_all: bool,
     /// Whether it is a hidden node.
     pub hidden: bool,
+    /// How many voting nodes it expects the cluster to have; not known if absent.
+    pub expect_nodes: Option<u64>,
 }
 
 /// The nodes that a node dials when it starts.

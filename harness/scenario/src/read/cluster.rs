@@ -74,6 +74,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         spin: f.duration("spin").optional(),
         connect_all: f.flag("connect_all").or(true),
         hidden: f.flag("hidden").or(false),
+        expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
     };
     let one = |index| {
         let mut node = Node { name: numbered(&node.group, count, index), ..node.clone() };

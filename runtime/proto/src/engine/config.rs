@@ -102,6 +102,8 @@ pub struct NodeStats {
     pub connections_cut: u64,
     /// Nodes declared down.
     pub nodes_down: u64,
+    /// Confirmed names that processes of this node lost because no majority renewed their lease.
+    pub leases_lost: u64,
     /// Group memberships that peers do not know of, because this node has reached their limit.
     pub memberships_unannounced: u64,
     /// Times that a fallback thread took over the network because processes blocked every worker. Counted by

@@ -7,11 +7,12 @@ use super::connection::{PeerConnection, Stop, encode};
 use super::state::Engine;
 use crate::cluster::confirmed::claimant::{Attempt, ClaimantAction, Electorate};
 use crate::cluster::confirmed::rules::voters_lease;
-use crate::cluster::peers::ConnectionIndex;
+use crate::cluster::names::Names;
+use crate::cluster::peers::{ConnectionIndex, PeerTable};
 use crate::host::{Event, Host};
-use crate::id::Name;
+use crate::id::{Name, NodeName};
 use crate::limits::NEVER;
-use crate::registry::{ClaimError, ConfirmError, ConflictPolicy, Quorum};
+use crate::registry::{ClaimError, ConfirmError, ConflictPolicy, Owner, Quorum};
 use crate::wire::control::{Ballots, ControlBody, Verdict, Vote, Votes};
 
 /// Ballots per control message. With the longest names it stays below the limit of a control frame.
@@ -34,7 +35,37 @@ pub struct ConfirmRequest {
     pub deadline: Duration,
 }
 
+/// The nodes that vote on confirmed names, as one node sees them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Voters {
+    /// How many the cluster [is to have](Engine::expect_voters), if that was set.
+    pub expected: Option<usize>,
+    /// How many this node knows, connected or not, including itself.
+    pub known: usize,
+    /// How many it is connected to, including itself.
+    pub connected: usize,
+    /// The time until its own votes count: zero once they do, and `None` if it is no voter.
+    pub votes_in: Option<Duration>,
+}
+
 impl Engine {
+    /// From now on a majority is one of at least so many voters, also for the peers that ask this node.
+    pub fn expect_voters(&mut self, count: usize) {
+        self.expected_voters = count;
+    }
+
+    /// The nodes that vote on confirmed names.
+    #[must_use]
+    pub fn voters(&self, now: Instant) -> Voters {
+        Voters {
+            expected: Some(self.expected_voters).filter(|count| *count > 0),
+            known: self.known_voters(now),
+            connected: self.electorate(now, None).reach,
+            votes_in: self.members.votes().then(|| self.voter.votes_in(now)),
+        }
+    }
+
     /// Asks a majority to confirm that a local process holds a name. The result arrives as
     /// [`Event::ConfirmEnded`] with the same `call`, at the latest when the deadline expires.
     /// [`unregister`](Self::unregister) cancels the request, or releases the name once it is held.
@@ -42,7 +73,7 @@ impl Engine {
         let ConfirmRequest { call, name, serial, quorum, policy, deadline } = request;
         let refused = if self.shut_down {
             Some(ConfirmError::Shutdown)
-        } else if let Some(owner) = self.names.owner(name.as_str()) {
+        } else if let Some(owner) = certain_owner(&self.names, &self.peers, &self.me.name, &name) {
             Some(ConfirmError::Taken(owner))
         } else if let Some(owner) = self.claimed_here(name.as_str()) {
             Some(ConfirmError::Taken(owner))
@@ -65,15 +96,24 @@ impl Engine {
             return;
         }
         let electorate = self.electorate(now, None);
-        let (names, me) = (&self.names, &self.me.name);
-        let owner = |name: &Name| names.owner(name.as_str()).filter(|owner| owner.node != *me);
+        let me = &self.me.name;
+        let owner =
+            |name: &Name| certain_owner(&self.names, &self.peers, me, name).filter(|owner| owner.node != *me);
         let actions = self.claimant.tick(now, host.wall_ms(), electorate, owner);
+
+        let lost = actions.iter().filter(|action| matches!(action, ClaimantAction::Lost { .. }));
+        self.stats.leases_lost += lost.count() as u64;
         self.apply_actions(now, actions, host);
+    }
+
+    fn known_voters(&self, now: Instant) -> usize {
+        self.members.voters(now, 2 * voters_lease(self.limits.lease))
     }
 
     /// The number of voters. `connection` is the one that the engine has taken out to service it.
     fn electorate(&self, now: Instant, connection: Option<&PeerConnection>) -> Electorate {
-        let voters = self.members.voters(now, 2 * voters_lease(self.limits.lease));
+        let known = self.known_voters(now);
+        let voters = known.max(self.expected_voters);
         let peer = |index: ConnectionIndex| {
             self.connections[index as usize].as_deref().or(connection)?.peer.as_ref()
         };
@@ -81,7 +121,7 @@ impl Engine {
         let connected = connected.filter(|peer| self.members.is_voter(&peer.id.name));
         Electorate {
             voters,
-            unverified: self.members.unverified_voters(),
+            unverified: (known + self.members.unverified_voters()).saturating_sub(voters),
             reach: connected.count() + usize::from(self.members.votes()),
         }
     }
@@ -182,7 +222,7 @@ impl Engine {
             let changes = self.names.granted(&vote.name, &peer, vote.token);
             self.report(changes, host);
         }
-        let voters = self.members.voters(now, 2 * voters_lease(self.limits.lease)) as u64;
+        let voters = self.known_voters(now).max(self.expected_voters) as u64;
         connection.send_control(ControlBody::Votes(Votes { votes, voters }))?;
         Ok(())
     }
@@ -206,4 +246,11 @@ impl Engine {
             self.apply_actions(now, action.into_iter().collect(), host);
         }
     }
+}
+
+/// The owner of a name, unless it may have lost its lease without this node hearing of that. The claims of an unreachable
+/// node stay, so only the voters can tell whether a confirmed one still holds.
+fn certain_owner(names: &Names, peers: &PeerTable, me: &NodeName, name: &Name) -> Option<Owner> {
+    let is_heard = |node: &NodeName| node == me || peers.live(node.as_str()).is_some();
+    names.owner(name.as_str()).filter(|owner| owner.token.is_none() || is_heard(&owner.node))
 }

@@ -39,7 +39,7 @@ mod shutdown;
 mod state;
 
 pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
-pub use self::confirmed::ConfirmRequest;
+pub use self::confirmed::{ConfirmRequest, Voters};
 #[cfg(feature = "hostile")]
 pub use self::raw::RawConnection;
 pub use self::state::Engine;

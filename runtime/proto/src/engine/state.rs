@@ -70,6 +70,8 @@ pub struct Engine {
     /// The claimant's half of confirmed names; `voter` is the other.
     pub(super) claimant: Claimant,
     pub(super) voter: Voter,
+    /// How many voters the cluster is to have; 0 if that is not known.
+    pub(super) expected_voters: usize,
     /// Ballots that the voters have not been sent yet.
     pub(super) ballots: control::Ballots,
     pub(super) calls: PendingCalls,
@@ -147,6 +149,7 @@ impl Engine {
             yielded: Vec::new(),
             claimant: Claimant::new(limits.lease, id.seed()),
             voter: Voter::new(limits.lease, limits.confirmed_names_max),
+            expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,
             features: Features::ALL,

@@ -11,6 +11,7 @@ use crate::attach::{
     PeerPage, Status,
 };
 use crate::cluster::core::Core;
+use crate::cluster::life::readiness::NotReady;
 use crate::cluster::state::concerns;
 use crate::cluster::state::name_table::hash;
 
@@ -56,7 +57,13 @@ impl Core {
             kind: kind.word().to_owned(),
             text: cut(&text, 1_024),
         };
-        Health { concerns: self.concerns.all().into_iter().map(concern).collect() }
+        let mut concerns = self.concerns.all();
+
+        let readiness = self.readiness();
+        if readiness.reasons().iter().any(|reason| matches!(reason, NotReady::TooFewNodes { .. })) {
+            concerns.insert(concerns::Concern::Minority, readiness.to_string());
+        }
+        Health { concerns: concerns.into_iter().map(concern).collect() }
     }
 
     pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {

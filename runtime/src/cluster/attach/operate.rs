@@ -1,7 +1,6 @@
 //! Carries out what operators ask for.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message;
@@ -12,7 +11,6 @@ use tracing::level_filters::LevelFilter;
 use super::page::{PAGE_BYTES, cut};
 use super::processes::{NO_PROCESS, row};
 use super::serve::{Body, ready};
-use crate::actor::cell::ProcessCell;
 use crate::actor::timers::Deadline;
 use crate::actor::{ProcessHandle, foreign};
 use crate::attach::{Action, Operate, Operated, Process};
@@ -21,13 +19,10 @@ use crate::cluster::core::Core;
 use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
 use crate::cluster::state::attach::Asker;
-use crate::cluster::state::life::Stage;
 
 /// How long an answer waits for a process: less than its client waits by default.
 const WAIT_MAX: Duration = Duration::from_secs(4);
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
-/// How often a draining node checks whether it is idle. The first pause lets peers see that it has left the groups.
-const DRAIN_PAUSE: Duration = Duration::from_millis(500);
 
 impl ClusterNode {
     /// Lets operators change the log level, with `log LEVEL` in `regatta attach`. `set` applies it, for example through
@@ -133,41 +128,9 @@ impl Core {
     }
 
     fn drain(&self, within: Duration) -> Result<(), &'static str> {
-        if !self.life.advance(Stage::Leaving) {
-            return Err("the node is already being drained");
-        }
-        let (this, runtime) = (self.this.clone(), self.runtime.clone());
-        let until = runtime.clock().now() + within;
-        self.run_boxed(Box::pin(async move {
-            loop {
-                // Each time, because a restarted process joins again.
-                for group in runtime.which_groups() {
-                    for member in runtime.local_group_members(&group) {
-                        runtime.leave_group(&group, member);
-                    }
-                }
-                Deadline::after(&runtime, None, DRAIN_PAUSE).await;
-                let Some(core) = this.upgrade().filter(|core| !core.is_over()) else { return };
-                if runtime.clock().now() >= until || core.is_idle() {
-                    return core.shutdown();
-                }
-            }
-        }));
+        let core = self.this.upgrade().filter(|core| !core.is_leaving());
+        drop(core.ok_or("the node is already being drained")?.leave(within));
         Ok(())
-    }
-
-    /// One scan would miss a message to a process that it has already passed.
-    fn is_idle(&self) -> bool {
-        let scan = || {
-            let (mut is_idle, mut arrived) = (true, 0);
-            let has_work = |_, cell: &ProcessCell| {
-                arrived += cell.shared.arrived.load(Ordering::Relaxed);
-                cell.has_work()
-            };
-            self.runtime.inner.table.scan(has_work, &mut |_| is_idle = false);
-            is_idle.then_some(arrived)
-        };
-        scan().is_some_and(|first| scan() == Some(first))
     }
 }
 

@@ -8,8 +8,6 @@ use regatta_proto::engine::Engine;
 
 use super::host::NodeHost;
 use super::shared::Core;
-use crate::actor::foreign;
-use crate::cluster::state::life::Stage;
 use crate::cluster::state::work::Work;
 
 impl Core {
@@ -56,32 +54,6 @@ impl Core {
         for item in work {
             (self.worker)(self, item);
         }
-    }
-
-    /// Starts the shutdown: nothing more can be sent; each connection delivers what was queued and says
-    /// goodbye.
-    pub(crate) fn shutdown(&self) {
-        if self.life.advance(Stage::Closing) {
-            self.with_engine(|now, engine, host| {
-                for outbox in self.peers.all() {
-                    if let Some(mut left) = outbox.close() {
-                        engine.flush(now, outbox.connection, &mut left, host);
-                    }
-                }
-                engine.shutdown(now, host);
-            });
-        }
-    }
-
-    /// The loop has ended, by a shutdown or with the tokio runtime around it. Ends everything that still
-    /// waits.
-    pub(super) fn over(&self) {
-        self.life.advance(Stage::Over);
-        self.peers.clear();
-        // Wakes those that wait for a connection.
-        let _panic = foreign::catch(|| self.changed());
-        self.runtime.forget_remote_members();
-        self.awaited.end_all();
     }
 }
 

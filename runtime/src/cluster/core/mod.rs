@@ -15,6 +15,7 @@
 //! | `remote` | the node as its runtime sees it: the way to processes of other nodes |
 //! | `dialing` | connects to other nodes, on request or when a message is first sent |
 //! | `calls` | spawns and acknowledged messages that await their outcome |
+//! | `shutdown` | the end of a node: its unique processes first, then its connections |
 //! | `trace` | shows traces what is sent |
 //! | `expiry` | warns before the node's certificate expires |
 
@@ -26,8 +27,10 @@ mod expiry;
 mod host;
 mod remote;
 mod shared;
+mod shutdown;
 mod trace;
 
 pub(super) use driven::DrivenNode;
 pub(super) use remote::RemoteNodes;
 pub(super) use shared::{Addresses, Core};
+pub(super) use shutdown::UNIQUE_GRACE;

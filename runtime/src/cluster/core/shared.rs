@@ -1,9 +1,11 @@
 //! [`Core`]: what the parts of a node share.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use regatta_proto::connection::outgoing::Outgoing;
@@ -55,7 +57,7 @@ pub(crate) struct Core {
     pub(crate) children: Mutex<Children>,
     pub(crate) attach: AttachState,
 
-    /// Counts changes to connections, members, global names, the cluster view, readiness and the identity.
+    /// Counts changes to connections, members, global names, the cluster view and the identity.
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) events: Events,
     pub(crate) concerns: Concerns,
@@ -173,6 +175,22 @@ impl Core {
     /// Whether the loop has ended: nothing is sent or received any more.
     pub(crate) fn is_over(&self) -> bool {
         self.life.stage() == Stage::Over
+    }
+
+    /// Waits until the node's clock shows `at`.
+    pub(crate) fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send + use<> {
+        let mut timer = self.runtime.clock().timer();
+        timer.set(at);
+        poll_fn(move |poller| timer.poll(poller))
+    }
+
+    /// Waits until the node has reached this stage.
+    pub(crate) fn reached(&self, stage: Stage) -> impl Future<Output = ()> + Send + use<> {
+        let mut life = self.life.subscribe();
+        async move {
+            // Fails if the node no longer exists.
+            let _ = life.wait_for(|now| *now >= stage).await;
+        }
     }
 
     /// Starts a task. One type for all of them keeps the compiled code small.

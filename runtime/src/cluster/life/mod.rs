@@ -1,9 +1,13 @@
-//! The life of a running node: how it finds its cluster, and keeps up with its files.
+//! The life of a running node: it finds its cluster, becomes ready, keeps up with its files, and leaves.
 //!
 //! | File | Its one job |
 //! |---|---|
 //! | `discovery` | finds the first nodes to connect to |
+//! | `readiness` | whether the node can serve, and why not |
 //! | `reload` | replaces the identity or the ACL |
+//! | `leave` | hands the work over, and leaves |
 
 pub mod discovery;
+pub(super) mod leave;
+pub(super) mod readiness;
 pub(super) mod reload;

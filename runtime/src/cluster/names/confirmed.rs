@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use regatta_proto::engine::ConfirmRequest;
@@ -16,11 +17,13 @@ use tokio::sync::oneshot;
 use crate::actor::{Received, RegisterError};
 use crate::cluster::core::Core;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::state::concerns::Concern;
 
 /// Options of [`ClusterNode::register_global_confirmed`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ConfirmName {
-    /// How many nodes must confirm the name. Default: more than half of the nodes that this one knows.
+    /// How many nodes must confirm the name. Default: more than half of the
+    /// [expected](crate::cluster::ClusterNodeBuilder::expect_nodes) nodes, or of those that this one knows if they are more.
     pub quorum: Quorum,
     /// How long the registration may take. Default: [`Limits::call_timeout`](crate::Limits::call_timeout), 5
     /// s.
@@ -119,7 +122,9 @@ impl ClusterNode {
     /// # let id = Identity::generate()?;
     /// # let limits = Limits { lease: std::time::Duration::from_millis(100), ..Limits::default() };
     /// # let builder = ClusterNode::builder("london", Runtime::new(), &id).limits(limits);
-    /// # let london = builder.bind("127.0.0.1:0".parse()?)?;
+    /// # let addr = "127.0.0.1:0".parse()?;
+    /// let london = builder.expect_nodes(1).bind(addr)?; // as many as the cluster has
+    ///
     /// let leader = london.runtime().spawn(|_| std::future::pending::<()>());
     /// let token = london.register_global_confirmed("leader", leader.pid(), ConfirmName::default()).await?;
     /// assert_eq!(london.fencing_token("leader"), Some(token));
@@ -189,7 +194,25 @@ impl Core {
         }
         let token = outcome.await.unwrap_or(Err(regatta_proto::registry::ConfirmError::Shutdown))?;
         attempt.confirmed = true;
+        if quorum == Quorum::Majority {
+            self.warn_if_alone(&name);
+        }
         Ok(token)
+    }
+
+    /// A node that looks for others and has confirmed a name alone may be one of several that have done so.
+    fn warn_if_alone(&self, name: &Name) {
+        if !self.life.has_discovery.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let voters = self.read_engine(|engine| engine.voters(self.runtime.clock().now()));
+        if voters.expected.is_none() && voters.known == 1 {
+            let text = format!(
+                "confirmed the name `{name}` alone, as the nodes that it had not found may have done too; set `expect_nodes`"
+            );
+            self.concerns.raise(Concern::ConfirmedAlone, text);
+        }
     }
 
     fn confirm(&self, request: ConfirmRequest) {

@@ -1,22 +1,16 @@
 //! Cluster singletons: several nodes are ready to run a process, one of them does, and another takes over
 //! when it is lost.
 
-use std::future::{Future, poll_fn};
-use std::pin::pin;
-use std::sync::{Arc, Weak};
-use std::task::Poll;
-use std::time::Duration;
+use std::sync::Arc;
 
-use regatta_proto::id::{Name, ParseIdError, Pid};
+use regatta_proto::id::{Name, ParseIdError};
 use regatta_proto::reason::ExitReason;
-use tokio::sync::oneshot;
 
-use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
+use super::candidate::{Candidate, Start};
+use super::confirmed::{FencingToken, Quorum};
 use crate::actor::{Context, IntoExitReason, ProcessHandle};
-use crate::cluster::core::Core;
 use crate::cluster::error::UniqueChildError;
 use crate::cluster::node::ClusterNode;
-use crate::cluster::state::life::Stage;
 use crate::server::{Server, ServerOptions};
 use crate::supervisor::{ChildSpec, Restart};
 
@@ -30,9 +24,12 @@ impl ClusterNode {
     /// minority side of a split, another candidate runs it with a higher fencing token. A body on a machine
     /// that was suspended may run on for a moment after that; its lower token tells it apart.
     ///
-    /// Returns the candidate, a process of this node, for example for a supervisor. When it ends, the body
-    /// ends with [`ExitReason::Shutdown`]. End it before you shut down the node: otherwise the body runs on
-    /// for a moment after the node has left the cluster.
+    /// Set [`expect_nodes`](crate::cluster::ClusterNodeBuilder::expect_nodes): otherwise nodes that start before they find
+    /// each other each run the body.
+    ///
+    /// Returns the candidate, a process of this node, for example for a supervisor. When it is told to exit, and when the
+    /// node [leaves](Self::leave) or shuts down, the body gets an exit signal with [`ExitReason::Shutdown`]. It keeps the
+    /// name until it has ended, and the candidate waits up to 5 s for that.
     ///
     /// ```
     /// use regatta::cluster::Quorum;
@@ -43,7 +40,9 @@ impl ClusterNode {
     /// # let id = Identity::generate()?;
     /// # let limits = Limits { lease: std::time::Duration::from_millis(100), ..Limits::default() };
     /// # let builder = ClusterNode::builder("london", Runtime::new(), &id).limits(limits);
-    /// # let london = builder.bind("127.0.0.1:0".parse()?)?;
+    /// # let addr = "127.0.0.1:0".parse()?;
+    /// let london = builder.expect_nodes(1).bind(addr)?; // as many as the cluster has
+    ///
     /// london.run_unique("svc/billing", Quorum::default(), |mut ctx, token| async move {
     ///     println!("this node does the billing now, under {token}");
     ///     while let Some(_bill) = ctx.recv().await.message() {}
@@ -109,6 +108,10 @@ impl ClusterNode {
     /// `args` is called for each start, with the fencing token. If the server fails, also in its `init`, that
     /// is logged and one of the candidates starts it again. Callers on any node find it by its name.
     ///
+    /// When its candidate exits or its node leaves, the server handles the requests that it has, and runs
+    /// [`Server::terminate`] whether it traps exits or not. Until another node has started it, new calls fail with an
+    /// error that is [safe to retry](crate::CallError::may_have_happened).
+    ///
     /// ```
     /// use regatta::cluster::Quorum;
     /// use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
@@ -139,7 +142,9 @@ impl ClusterNode {
     /// # let id = Identity::generate()?;
     /// # let limits = Limits { lease: std::time::Duration::from_millis(100), ..Limits::default() };
     /// # let builder = ClusterNode::builder("london", Runtime::new(), &id).limits(limits);
-    /// # let london = builder.bind("127.0.0.1:0".parse()?)?;
+    /// # let addr = "127.0.0.1:0".parse()?;
+    /// let london = builder.expect_nodes(1).bind(addr)?; // as many as the cluster has
+    ///
     /// // On each node that may run the room:
     /// london.run_unique_server::<Room>("room/42", Quorum::default(), |_token| 0)?;
     ///
@@ -214,137 +219,7 @@ impl ClusterNode {
         let core = Arc::downgrade(self.core());
         Ok(self.runtime().spawn(move |ctx| async move {
             ctx.set_label(format!("candidate for {name}"));
-            let mut candidate = Candidate { core, name, quorum, ctx };
-            candidate.stand(&start).await;
+            Candidate { core, name, quorum, ctx }.stand(&start).await
         }))
     }
 }
-
-/// Spawns the process of the body, which does nothing until it receives its token, and ends if it gets none.
-trait Start: Fn(&Context, oneshot::Receiver<FencingToken>) -> ProcessHandle + Send + Sync + 'static {}
-
-impl<F> Start for F where
-    F: Fn(&Context, oneshot::Receiver<FencingToken>) -> ProcessHandle + Send + Sync + 'static
-{
-}
-
-/// The process that waits until its node may run the body.
-struct Candidate {
-    core: Weak<Core>,
-    name: Name,
-    quorum: Quorum,
-    ctx: Context,
-}
-
-impl Candidate {
-    /// Runs the body whenever this node may, until the node shuts down.
-    async fn stand(&mut self, start: &impl Start) {
-        let seed = self.ctx.pid().incarnation().raw() ^ self.ctx.pid().serial();
-        let mut random = fastrand::Rng::with_seed(seed);
-        while self.is_free().await {
-            // Many candidates see at the same moment that the name is free. This way one of them usually asks
-            // first.
-            self.pause(STAGGER_MAX.mul_f64(random.f64())).await;
-            let Some(core) = self.core.upgrade() else { return };
-            let (confirm, confirmed) = oneshot::channel();
-            let child = Child { core: self.core.clone(), process: start(&self.ctx, confirmed) };
-            let options = ConfirmName { quorum: self.quorum, deadline: Some(ATTEMPT), on_loss: OnLoss::Kill };
-            match core.register_confirmed(self.name.clone(), child.process.pid(), options).await {
-                Ok(token) => {
-                    // Fails only if the body has been killed already.
-                    let _gone = confirm.send(token);
-                    let node = core.id.name.clone();
-                    drop(core);
-                    let reason = self.wait_for_end(&child).await;
-                    if let Some(reason) = reason.filter(|reason| !reason.is_orderly()) {
-                        let (name, pid) = (&self.name, child.process.pid());
-                        tracing::warn!(
-                            %node, %name, %pid, %reason,
-                            "a unique process failed; one of the nodes that are ready to run it starts it again"
-                        );
-                    }
-                    drop(child);
-                    // Keeps a body that fails at once from being restarted in a tight loop.
-                    self.pause(RESTART_PAUSE).await;
-                }
-                Err(ConfirmNameError::Shutdown) => return,
-                // Another candidate was faster, or this node reaches no majority.
-                Err(_) => {
-                    drop(core);
-                    self.pause(RETRY_PAUSE.mul_f64(0.5 + random.f64())).await;
-                }
-            }
-        }
-    }
-
-    /// Waits until no process holds the name, as this node sees it. Returns `false` if the node shuts down.
-    async fn is_free(&self) -> bool {
-        let Some(mut changes) = self.core.upgrade().map(|core| core.changes.subscribe()) else {
-            return false;
-        };
-        loop {
-            let Some(core) = self.core.upgrade() else { return false };
-            if core.life.is_closing() {
-                return false;
-            }
-            if core.names.read().get(self.name.as_str()).is_none() {
-                return true;
-            }
-            drop(core);
-            if changes.changed().await.is_err() {
-                return false;
-            }
-        }
-    }
-
-    /// Waits until the body ends, and returns its exit reason, or until the node shuts down.
-    async fn wait_for_end(&self, child: &Child) -> Option<ExitReason> {
-        let mut life = self.core.upgrade()?.life.subscribe();
-        let mut ended = pin!(child.process.join());
-        let mut over = pin!(life.wait_for(|life| *life >= Stage::Closing));
-        poll_fn(|poller| match ended.as_mut().poll(poller) {
-            Poll::Ready(reason) => Poll::Ready(Some(reason)),
-            Poll::Pending => over.as_mut().poll(poller).map(|_| None),
-        })
-        .await
-    }
-
-    /// Sleeps, and discards messages sent to the candidate.
-    async fn pause(&mut self, time: Duration) {
-        let clock = self.ctx.runtime().clock().clone();
-        let until = clock.now() + time;
-        loop {
-            let left = until.saturating_duration_since(clock.now());
-            if left.is_zero() || self.ctx.recv_timeout(left).await.is_none() {
-                return;
-            }
-        }
-    }
-}
-
-/// The process of the body, which starts when the name is confirmed. Dropping this ends it.
-struct Child {
-    core: Weak<Core>,
-    process: ProcessHandle,
-}
-
-impl Drop for Child {
-    fn drop(&mut self) {
-        let pid: Pid = self.process.pid();
-        match self.core.upgrade() {
-            Some(core) => {
-                core.runtime.exit_from(core.runtime.node_pid(), pid, ExitReason::Shutdown);
-            }
-            None => self.process.kill(),
-        }
-    }
-}
-
-/// Longest random delay before a candidate asks for a name that has become free.
-const STAGGER_MAX: Duration = Duration::from_millis(150);
-/// How long one attempt to get the name confirmed may take.
-const ATTEMPT: Duration = Duration::from_secs(2);
-/// Average pause after a failed attempt.
-const RETRY_PAUSE: Duration = Duration::from_millis(300);
-/// How long a node pauses after the body has ended on it. Other candidates need not.
-const RESTART_PAUSE: Duration = Duration::from_millis(200);

@@ -10,13 +10,15 @@ use regatta_proto::id::NodeName;
 pub(crate) enum Concern {
     /// A name was confirmed without a known size of the cluster.
     ConfirmedAlone,
+    /// The node reaches no majority of the expected nodes.
+    Minority,
 }
 
 impl Concern {
     /// One word for the first column of `check`.
     pub(crate) const fn word(self) -> &'static str {
         match self {
-            Self::ConfirmedAlone => "quorum",
+            Self::ConfirmedAlone | Self::Minority => "quorum",
         }
     }
 }

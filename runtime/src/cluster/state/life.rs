@@ -23,6 +23,12 @@ pub(crate) struct Life {
     stage: watch::Sender<Stage>,
     /// For the loop, which asks at every turn.
     is_closing: AtomicBool,
+    /// Whether the node looks for others, and so is not meant to be alone.
+    pub(crate) has_discovery: AtomicBool,
+    /// Whether it has been ready. From then on, the names of a new peer are not waited for.
+    pub(crate) was_ready: AtomicBool,
+    /// How many unique processes run here.
+    pub(crate) unique: watch::Sender<usize>,
 }
 
 impl Life {

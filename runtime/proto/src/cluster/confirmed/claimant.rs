@@ -3,6 +3,8 @@
 //! # Invariants
 //! - A name is held for one lease, counted from when the votes of the last successful round were requested.
 //! - A released token is never used again.
+//! - An attempt that reaches too few voters asks them only at its start and near its deadline, for its error, and
+//!   releases their votes at once.
 //! - Every attempt ends: with the name, with an error, or at its deadline.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -81,6 +83,11 @@ impl Claim {
     fn voters(&self, electorate: Electorate) -> usize {
         let all = electorate.voters + electorate.unverified;
         self.voters_at_start.map_or(all, |then| then.clamp(electorate.voters, all))
+    }
+
+    /// Whether this node is connected to enough voters for a majority.
+    fn is_in_reach(&self, electorate: Electorate) -> bool {
+        electorate.reach >= needed(self.quorum, self.voters(electorate))
     }
 
     fn next_due(&self) -> Instant {
@@ -215,6 +222,7 @@ impl Claimant {
         let names: Vec<Name> = due.map(|(name, _)| name.clone()).collect();
         for name in names {
             let claim = self.claims.get_mut(&name).expect("still there");
+            let is_in_reach = claim.is_in_reach(electorate);
             match &mut claim.state {
                 State::Held { until } if *until <= now => {
                     let (serial, token) = (claim.serial, claim.token);
@@ -243,6 +251,16 @@ impl Claimant {
                         continue;
                     }
                     if claim.due > now {
+                        continue;
+                    }
+                    // Votes that cannot make a majority here may be the ones that another claimant lacks.
+                    let is_late = |at: Instant| at + 2 * ROUND >= *deadline;
+                    let has_asked =
+                        claim.rounds.back().is_some_and(|round| is_late(round.asked_at) == is_late(now));
+                    if !is_in_reach && has_asked {
+                        actions.extend(release(&name, std::mem::take(&mut claim.token)));
+                        claim.due = now + ROUND;
+                        *is_stale = false;
                         continue;
                     }
                     if std::mem::take(is_stale) {
@@ -340,10 +358,10 @@ impl Claimant {
         if !round.has_majority(claim.quorum, claim.voters(electorate)) {
             let answered = round.granted.len() + round.refused.len();
             if let State::Trying { is_stale, .. } = claim.state
-                && is_stale
+                && (is_stale || !claim.is_in_reach(electorate))
                 && answered >= electorate.reach
             {
-                // All reachable voters have answered: try again at once.
+                // All reachable voters have answered: release their votes at once.
                 claim.due = now;
                 self.next = Some(now);
             }

@@ -14,7 +14,7 @@
 //! have expired. A member that left still counts for a while. This relies on two assumptions: the clocks of
 //! two nodes run equally fast (up to one part in [`DRIFT`](rules::DRIFT)), and both sides of a split know the
 //! same voters. Nodes that join during a split are known to one side only; to be safe against that too,
-//! configure the number of voters ([`Quorum::Of`](crate::registry::Quorum::Of)).
+//! configure the number of voters ([`Engine::expect_voters`](crate::engine::Engine::expect_voters)).
 //!
 //! # Fencing
 //! A token is a hybrid logical clock, higher than every token that the claimant or a voter of its majority

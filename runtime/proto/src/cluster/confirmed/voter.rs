@@ -58,6 +58,11 @@ impl Voter {
         }
     }
 
+    /// The time until its votes count.
+    pub(crate) fn votes_in(&self, now: Instant) -> Duration {
+        self.votes_from.map_or(voters_lease(self.lease_max), |from| from.saturating_duration_since(now))
+    }
+
     /// Votes on a ballot.
     pub(crate) fn vote(&mut self, now: Instant, wall_ms: u64, claimant: &NodeId, ballot: &Ballot) -> Vote {
         let verdict = self.judge(now, wall_ms, claimant, ballot);

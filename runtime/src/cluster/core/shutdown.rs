@@ -1,0 +1,80 @@
+//! The end of a node: its unique processes first, then its connections.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::shared::Core;
+use crate::actor::foreign;
+use crate::cluster::state::life::Stage;
+
+/// How long a unique process has to end, unless the program sets a deadline.
+pub(crate) const UNIQUE_GRACE: Duration = Duration::from_secs(5);
+
+impl Core {
+    /// [`shutdown`](Self::shutdown), once the node's unique processes have ended.
+    pub(crate) fn shutdown_in_order(self: &Arc<Self>) {
+        self.begin_to_leave();
+        if *self.life.unique.borrow() == 0 || self.life.is_closing() {
+            return self.shutdown();
+        }
+
+        let core = self.clone();
+        let until = self.runtime.clock().now() + UNIQUE_GRACE;
+        self.run_boxed(Box::pin(async move {
+            core.unique_ended(until).await;
+            core.shutdown();
+        }));
+    }
+
+    /// The node is no longer ready, refuses spawns, and asks its unique processes to end. Returns `false` if it did so
+    /// before.
+    pub(crate) fn begin_to_leave(&self) -> bool {
+        let is_first = self.life.advance(Stage::Leaving);
+        if is_first {
+            let _panic = foreign::catch(|| self.changed());
+        }
+        is_first
+    }
+
+    /// Waits until no unique process runs here, but not beyond `until`. Returns how many still do.
+    pub(crate) async fn unique_ended(&self, until: Instant) -> usize {
+        let mut running = self.life.unique.subscribe();
+        tokio::select! {
+            biased;
+            _ = running.wait_for(|count| *count == 0) => {}
+            () = self.sleep_until(until) => {}
+        }
+
+        let left = *self.life.unique.borrow();
+        if left > 0 {
+            tracing::warn!(node = %self.id.name, count = left, "unique processes have not ended in time, and are killed");
+        }
+        left
+    }
+
+    /// Starts the shutdown: nothing more can be sent; each connection delivers what was queued and says
+    /// goodbye.
+    pub(crate) fn shutdown(&self) {
+        if self.life.advance(Stage::Closing) {
+            self.with_engine(|now, engine, host| {
+                for outbox in self.peers.all() {
+                    if let Some(mut left) = outbox.close() {
+                        engine.flush(now, outbox.connection, &mut left, host);
+                    }
+                }
+                engine.shutdown(now, host);
+            });
+        }
+    }
+
+    /// The loop has ended, by a shutdown or with the tokio runtime around it. Ends everything that still
+    /// waits.
+    pub(super) fn over(&self) {
+        self.life.advance(Stage::Over);
+        self.peers.clear();
+        // Wakes those that wait for a connection.
+        let _panic = foreign::catch(|| self.changed());
+        self.runtime.forget_remote_members();
+        self.awaited.end_all();
+    }
+}

@@ -1,0 +1,184 @@
+//! The orderly way out of a cluster: the node hands its work over before it says goodbye.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use regatta_proto::limits::NEVER;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::oneshot;
+
+use crate::cluster::core::Core;
+use crate::cluster::node::ClusterNode;
+use crate::cluster::state::life::Stage;
+
+/// What a node had not finished when it [left](ClusterNode::leave).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeaveReport {
+    /// Unique processes that were killed at the deadline.
+    pub unique_killed: usize,
+    /// Calls from and to other nodes that had no reply by then. Their callers get an error.
+    pub calls_unanswered: usize,
+    /// Whether processes still had work then.
+    pub was_busy: bool,
+}
+
+impl LeaveReport {
+    /// Whether everything was finished in time.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl ClusterNode {
+    /// Hands the node's work over and leaves the cluster, within `deadline`:
+    ///
+    /// 1. The node is no longer [ready](Self::ready). It refuses spawns, and its processes leave their groups.
+    /// 2. Its [unique processes](Self::run_unique) end, all at the same time, and other nodes take them over. Until then
+    ///    the node serves calls, for at least half a second, so that peers have seen the first step.
+    /// 3. New calls from other nodes fail with an error that is [safe to retry](crate::CallError::may_have_happened).
+    ///    The node waits until no call is in flight and no process has work.
+    /// 4. It [shuts down](Self::shutdown). Its other processes continue to run without the cluster.
+    ///
+    /// At the deadline the node goes on to the last step, and logs what it had not finished. It starts to leave when this is
+    /// called, and goes on if the future is dropped. A server that awaits it in a handler counts as having work.
+    ///
+    /// ```
+    /// # use regatta::{ClusterNode, Identity, Runtime};
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &Identity::generate()?)?;
+    /// let report = london.leave(std::time::Duration::from_secs(20)).await;
+    /// assert!(report.is_complete());
+    /// # Ok(()) }
+    /// ```
+    pub fn leave(&self, deadline: Duration) -> impl Future<Output = LeaveReport> + Send + use<> {
+        let report = self.core().leave(deadline);
+        let ended = self.ended();
+        // Dropping the last handle would shut the node down early.
+        let node = self.clone();
+        async move {
+            let report = report.await.unwrap_or_default();
+            ended.await;
+            drop(node);
+            report
+        }
+    }
+
+    /// The end of a service's `main`: waits for SIGTERM or SIGINT, [leaves](Self::leave) within `deadline`, and then
+    /// [shuts down the runtime](crate::Runtime::shutdown), which takes up to 5 s more.
+    ///
+    /// A second signal ends the wait for work. This also returns if the node ends for another reason, such as an operator's
+    /// `drain`. The signals are caught from this call on, so you can make it before you wait for [`ready`](Self::ready).
+    ///
+    /// # Panics
+    /// Outside of a tokio runtime with I/O enabled.
+    pub fn leave_on_signal(&self, deadline: Duration) -> impl Future<Output = LeaveReport> + Send + use<> {
+        let mut signals = StopSignals::listen();
+        let node = self.clone();
+        async move {
+            let report = tokio::select! {
+                () = signals.received() => node.leave_unless(signals.received(), deadline).await,
+                () = node.ended() => LeaveReport::default(),
+            };
+            node.runtime().shutdown().await;
+            report
+        }
+    }
+
+    async fn leave_unless(&self, impatient: impl Future<Output = ()>, deadline: Duration) -> LeaveReport {
+        tokio::select! {
+            report = self.leave(deadline) => report,
+            () = impatient => self.leave(Duration::ZERO).await,
+        }
+    }
+}
+
+impl Core {
+    /// Starts to leave. Of several deadlines, the earliest applies.
+    pub(crate) fn leave(self: &Arc<Self>, deadline: Duration) -> oneshot::Receiver<LeaveReport> {
+        if self.begin_to_leave() {
+            tracing::info!(node = %self.id.name, ?deadline, "leaving the cluster");
+        }
+        self.runtime.leave_all_groups();
+
+        let until = self.runtime.clock().now() + deadline.min(NEVER);
+        let (done, report) = oneshot::channel();
+        let core = self.clone();
+        self.run_boxed(Box::pin(async move {
+            let report = core.hand_over(until).await;
+            core.shutdown();
+            // Fails if the caller has stopped waiting.
+            let _ = done.send(report);
+        }));
+        report
+    }
+
+    async fn hand_over(&self, until: Instant) -> LeaveReport {
+        let noticed = self.runtime.clock().now() + NOTICE;
+        let unique_killed = self.unique_ended(until).await;
+        self.pause_until(noticed.min(until)).await;
+
+        self.runtime.refuse_remote_calls();
+        let was_busy = !self.becomes_idle(until).await;
+        let calls_unanswered = if was_busy { self.runtime.calls_in_flight() } else { 0 };
+        if was_busy {
+            tracing::warn!(node = %self.id.name, calls_unanswered, "leaving although processes still have work");
+        }
+        LeaveReport { unique_killed, calls_unanswered, was_busy }
+    }
+
+    async fn becomes_idle(&self, until: Instant) -> bool {
+        let mut pause = IDLE_PAUSE_MIN;
+        loop {
+            // Each time, because a restarted process joins again.
+            self.runtime.leave_all_groups();
+            if self.runtime.is_idle() {
+                return true;
+            }
+
+            let now = self.runtime.clock().now();
+            if now >= until || self.life.is_closing() {
+                return false;
+            }
+            self.pause_until(until.min(now + pause)).await;
+            pause = IDLE_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Waits, unless the node shuts down.
+    async fn pause_until(&self, at: Instant) {
+        tokio::select! {
+            biased;
+            () = self.reached(Stage::Closing) => {}
+            () = self.sleep_until(at) => {}
+        }
+    }
+}
+
+/// SIGTERM and SIGINT.
+struct StopSignals(Vec<Signal>);
+
+impl StopSignals {
+    fn listen() -> Self {
+        let listen = |kind| {
+            signal(kind).inspect_err(|error| tracing::error!(?kind, %error, "cannot catch this signal, so it ends the node at once")).ok()
+        };
+        Self([SignalKind::terminate(), SignalKind::interrupt()].into_iter().filter_map(listen).collect())
+    }
+
+    async fn received(&mut self) {
+        std::future::poll_fn(|poller| {
+            let has_come = self.0.iter_mut().any(|signal| signal.poll_recv(poller).is_ready());
+            if has_come { std::task::Poll::Ready(()) } else { std::task::Poll::Pending }
+        })
+        .await;
+    }
+}
+
+/// How long peers have to see that the node's processes have left their groups.
+const NOTICE: Duration = Duration::from_millis(500);
+/// The pause between two scans of all processes doubles from the first of these to the second.
+const IDLE_PAUSE_MIN: Duration = Duration::from_millis(5);
+const IDLE_PAUSE_MAX: Duration = Duration::from_millis(200);

@@ -1,0 +1,164 @@
+//! Whether a node is ready: it can serve, and the cluster can do without one of the others.
+
+use std::fmt;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use regatta_proto::engine::Engine;
+
+use crate::cluster::core::Core;
+use crate::cluster::node::ClusterNode;
+
+/// Whether a node is ready, and why not. Returned by [`ClusterNode::readiness`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readiness {
+    reasons: Vec<NotReady>,
+}
+
+impl Readiness {
+    /// Whether the node is ready.
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.reasons.is_empty()
+    }
+
+    /// Why it is not. Empty if it is.
+    #[must_use]
+    pub fn reasons(&self) -> &[NotReady] {
+        &self.reasons
+    }
+}
+
+impl fmt::Display for Readiness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_ready() {
+            return f.write_str("ready");
+        }
+        let reasons: Vec<String> = self.reasons.iter().map(ToString::to_string).collect();
+        write!(f, "not ready: {}", reasons.join("; "))
+    }
+}
+
+/// A reason why a node is not ready.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NotReady {
+    /// It is not connected to more than half of the [expected](crate::cluster::ClusterNodeBuilder::expect_nodes) nodes.
+    TooFewNodes {
+        /// How many it is connected to, including itself.
+        connected: usize,
+        /// How many it needs. A node that does not vote needs one.
+        needed: usize,
+    },
+    /// It is still receiving the global names of the nodes that it has found.
+    NamesPending {
+        /// The number of these nodes.
+        nodes: usize,
+    },
+    /// Its votes on confirmed names do not count yet, because it may have voted before it was restarted.
+    NotVoting {
+        /// The time until they do.
+        left: Duration,
+    },
+    /// It is leaving the cluster, or has left.
+    Leaving,
+}
+
+impl fmt::Display for NotReady {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TooFewNodes { connected, needed } => {
+                write!(f, "reaches {connected} of the {needed} nodes that it needs")
+            }
+            Self::NamesPending { nodes: 1 } => f.write_str("waits for the names of 1 node"),
+            Self::NamesPending { nodes } => write!(f, "waits for the names of {nodes} nodes"),
+            Self::NotVoting { left } => write!(f, "has just started, and votes in {left:.1?}"),
+            Self::Leaving => f.write_str("leaves the cluster"),
+        }
+    }
+}
+
+impl ClusterNode {
+    /// Whether the node is [ready](Self::ready) now, and why not.
+    #[must_use]
+    pub fn readiness(&self) -> Readiness {
+        self.core().readiness()
+    }
+
+    /// Waits until the node is ready: it is connected to more than half of the
+    /// [expected](crate::cluster::ClusterNodeBuilder::expect_nodes) nodes, has received their global names, and votes on
+    /// confirmed names. A node votes a little more than one [`Limits::lease`](crate::Limits::lease) after its start.
+    ///
+    /// In a rolling restart, stop a node only when the previous one is ready. A ready node stops being so when it loses its
+    /// majority or [leaves](Self::leave).
+    ///
+    /// This also returns if the node leaves first; the result tells which. It is cancel safe.
+    ///
+    /// ```
+    /// # use regatta::{ClusterNode, Identity, Limits, Runtime};
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let limits = Limits { lease: std::time::Duration::from_millis(100), ..Limits::default() };
+    /// # let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?).limits(limits);
+    /// let london = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
+    /// assert!(london.ready().await.is_ready());
+    /// # Ok(()) }
+    /// ```
+    pub async fn ready(&self) -> Readiness {
+        let core = self.core();
+        let mut changes = self.changes();
+        loop {
+            let readiness = core.readiness();
+            if readiness.is_ready() || readiness.reasons == [NotReady::Leaving] {
+                return readiness;
+            }
+
+            // The start of voting is no change that the engine reports.
+            let votes_in = readiness.reasons.iter().find_map(|reason| match reason {
+                NotReady::NotVoting { left } => Some(*left),
+                _ => None,
+            });
+            let look_again = core.runtime.clock().now() + votes_in.unwrap_or(LOOK_AGAIN);
+            tokio::select! {
+                biased;
+                _ = changes.changed() => {}
+                () = core.sleep_until(look_again) => {}
+            }
+        }
+    }
+}
+
+impl Core {
+    pub(crate) fn readiness(&self) -> Readiness {
+        if self.is_leaving() {
+            return Readiness { reasons: vec![NotReady::Leaving] };
+        }
+
+        let now = self.runtime.clock().now();
+        let voters = self.read_engine(|engine| engine.voters(now));
+        let mut reasons = Vec::new();
+
+        if let Some(expected) = voters.expected {
+            let needed = if voters.votes_in.is_some() { expected / 2 + 1 } else { 1 };
+            if voters.connected < needed {
+                reasons.push(NotReady::TooFewNodes { connected: voters.connected, needed });
+            }
+        }
+        // Otherwise each node and client that connects would make all nodes unready for a moment.
+        if !self.life.was_ready.load(Ordering::Relaxed) {
+            let nodes = self.read_engine(Engine::awaited).len();
+            if nodes > 0 {
+                reasons.push(NotReady::NamesPending { nodes });
+            }
+        }
+        if let Some(left) = voters.votes_in.filter(|left| !left.is_zero()) {
+            reasons.push(NotReady::NotVoting { left });
+        }
+
+        self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
+        Readiness { reasons }
+    }
+}
+
+/// The longest time between two looks of a task that waits for readiness.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -102,6 +102,8 @@ impl RuntimeBuilder {
             timers: Default::default(),
             pending_calls: Default::default(),
             intake: Default::default(),
+            calls: Default::default(),
+            refusals: Default::default(),
             registry: Default::default(),
             aliases: Default::default(),
             groups: Default::default(),

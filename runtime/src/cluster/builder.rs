@@ -72,6 +72,7 @@ pub struct ClusterNodeBuilder {
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
     goodbye: bool,
+    version: String,
     /// The name that the node announces, if not its own.
     announced: Option<String>,
     entropy: Option<[u8; 32]>,
@@ -95,6 +96,7 @@ impl ClusterNodeBuilder {
             spin: None,
             fallback_driver: None,
             goodbye: true,
+            version: String::new(),
             announced: None,
             entropy: None,
             key_log: Arc::new(NoKeyLog),
@@ -248,6 +250,14 @@ impl ClusterNodeBuilder {
         self
     }
 
+    /// The version of your application, such as `env!("CARGO_PKG_VERSION")`. The node announces its first 64 bytes:
+    /// `nodes` in `regatta attach` shows them, and peers read them with [`ClusterNode::version_of`].
+    #[must_use]
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.version = version.into();
+        self
+    }
+
     /// Announces another name than the identity's, which peers refuse. For tests of that refusal.
     #[doc(hidden)]
     #[must_use]
@@ -362,6 +372,8 @@ impl ClusterNodeBuilder {
             may_discover_mtu: !may_fragment,
         });
         engine.expect_voters(self.expected_nodes.unwrap_or(0));
+        engine.announce_encodings();
+        engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);

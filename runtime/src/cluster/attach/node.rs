@@ -33,6 +33,7 @@ impl Core {
             ("datagrams", node.datagrams_dropped),
             ("requests that its ACL denies", node.requests_denied),
             ("handshakes", node.handshakes_refused),
+            ("requests and replies of servers (the log has the causes)", runtime.refused_typed),
         ];
         let names = self.names.read();
         Status {
@@ -63,7 +64,10 @@ impl Core {
         if readiness.reasons().iter().any(|reason| matches!(reason, NotReady::TooFewNodes { .. })) {
             concerns.insert(concerns::Concern::Minority, readiness.to_string());
         }
-        Health { concerns: concerns.into_iter().map(concern).collect() }
+        Health {
+            concerns: concerns.into_iter().map(concern).collect(),
+            version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),
+        }
     }
 
     pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {

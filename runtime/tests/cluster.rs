@@ -22,6 +22,7 @@ mod cluster {
     mod members;
     mod metrics;
     mod names;
+    mod network;
     mod restart;
     mod send;
     mod spawn;

@@ -22,6 +22,7 @@ mod protocol {
     mod leaving;
     mod loss;
     mod names;
+    mod paths;
     mod releases;
     mod restart;
     mod scale;

@@ -109,6 +109,9 @@ impl ConnectError {
             Self::Incompatible(_) => {
                 Some("run the same version on both nodes, and use the same cluster name")
             }
+            Self::Address { .. } => {
+                Some("give, or let the other node advertise, an address that this node can send to")
+            }
             _ => None,
         }
     }

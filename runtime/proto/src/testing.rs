@@ -268,6 +268,13 @@ impl Mesh {
         self.by_addr.extend([(addrs.0, other), (addrs.1, one)]);
     }
 
+    /// Gives a node another address, without telling it or its peers.
+    pub fn move_to(&mut self, node: usize, addr: SocketAddr) {
+        let before = std::mem::replace(&mut self.nodes[node].addr, addr);
+        self.by_addr.remove(&before);
+        self.by_addr.insert(addr, node);
+    }
+
     /// Starts a dial. [`Node::dialed`] returns its result.
     pub fn connect(&mut self, from: usize, to: usize) -> u64 {
         let (token, addr) = (self.next_token, self.nodes[to].addr);

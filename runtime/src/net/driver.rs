@@ -6,13 +6,15 @@
 //! at once. With nothing left to do, the loop looks again for a bounded time if that pays (`spin`), and then
 //! sleeps.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
+
+use tokio::task::coop::unconstrained;
 
 use super::budget::DeliveryBudget;
 use super::driven::Driven;
@@ -166,7 +168,10 @@ impl<D: Driven, S: Socket> Driver<D, S> {
                 self.armed = Some(timeout);
             }
         }
-        let due = self.timer.poll(cx).is_ready();
+        // Processes may have used up the task's budget. A tokio timer would then not take the waker, and the first
+        // arm above relies on it.
+        let timer = unconstrained(poll_fn(|cx| self.timer.poll(cx)));
+        let due = pin!(timer).poll(cx).is_ready();
         if due {
             self.armed = None;
         }
@@ -176,7 +181,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
 
 /// Has this task polled again after the other ready tasks and a look at the sockets.
 fn look_again(cx: &mut Context<'_>) {
-    let again = std::pin::pin!(tokio::task::yield_now());
+    let again = pin!(tokio::task::yield_now());
     // Its first poll is always pending, and has registered the waker.
     let _ = again.poll(cx);
 }

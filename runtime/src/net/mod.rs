@@ -3,6 +3,8 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `socket`, `udp` | the [`Socket`] trait, and UDP on tokio |
+//! | `buffer` | the size of a socket's receive buffer, and what has not fitted into it |
+//! | `no_tokio` | a tokio runtime without I/O or time, as an error |
 //! | `driven` | what the loop drives: an engine, seen from the loop |
 //! | `turn` | one turn: receive, deliver, send |
 //! | `driver` | the loop's task, which decides when the next turn is |
@@ -12,19 +14,23 @@
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
 mod budget;
+mod buffer;
 pub(crate) mod driven;
 #[doc(hidden)]
 #[expect(rustdoc::private_intra_doc_links, reason = "public only for programs of an earlier release")]
 pub mod driver;
 mod fallback;
 mod handoff;
+mod no_tokio;
 pub mod socket;
 mod spin;
 mod spinner;
 mod turn;
 pub mod udp;
 
+pub use buffer::ReceiveBuffer;
 pub(crate) use driver::Driver;
+pub(crate) use no_tokio::NoTokio;
 pub use quinn_proto::EcnCodepoint;
 pub use socket::{Received, Socket, Transmit};
 pub use udp::UdpSocket;

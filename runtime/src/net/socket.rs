@@ -11,6 +11,8 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use quinn_proto::EcnCodepoint;
 
+use super::buffer::ReceiveBuffer;
+
 /// One or more datagrams to one address, sent in one call.
 #[derive(Debug, Clone, Copy)]
 pub struct Transmit<'a> {
@@ -94,4 +96,10 @@ pub trait Socket: Send + 'static {
 
     /// Whether the network may fragment large datagrams. QUIC then does not probe for a larger datagram size.
     fn may_fragment(&self) -> bool;
+
+    /// The system's buffer for received datagrams, which the node watches. A socket that wraps a
+    /// [`UdpSocket`](super::UdpSocket) should pass that one's on.
+    fn receive_buffer(&self) -> Option<ReceiveBuffer> {
+        None
+    }
 }

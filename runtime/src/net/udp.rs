@@ -19,6 +19,8 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::Sleep;
 
+use super::buffer::ReceiveBuffer;
+use super::no_tokio::NoTokio;
 use super::socket::{Received, Socket, Transmit};
 
 /// Room for the largest datagram, or for as many as the system coalesces into one.
@@ -43,19 +45,45 @@ pub struct UdpSocket {
     readiness: Option<Readiness>,
     inbound: Inbound,
     retry: Option<Pin<Box<Sleep>>>,
+    receive_buffer: ReceiveBuffer,
 }
 
 impl UdpSocket {
-    /// Binds a socket to `addr`. Port 0 lets the system choose. Must be called inside a tokio runtime.
+    /// Binds a socket to `addr`, with buffers of 4 MiB if the system grants them. Port 0 lets the system choose.
     ///
     /// # Errors
-    /// The operating system's error.
+    /// The operating system's error; `Unsupported` outside a tokio runtime with I/O and time enabled.
     pub fn bind(addr: SocketAddr) -> io::Result<Self> {
+        Self::bind_with_buffers(addr, SOCKET_BUFFER_BYTES)
+    }
+
+    /// Like [`bind`](Self::bind), and asks for a send and a receive buffer of `bytes` each.
+    ///
+    /// ```
+    /// use regatta::net::UdpSocket;
+    /// use regatta::{ClusterNode, Identity, Runtime};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let socket = UdpSocket::bind_with_buffers("127.0.0.1:0".parse()?, 16 << 20)?;
+    /// let node = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?).start(socket)?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`bind`](Self::bind). Smaller buffers are no error: see [`Socket::receive_buffer`].
+    pub fn bind_with_buffers(addr: SocketAddr, bytes: usize) -> io::Result<Self> {
+        // The timer is needed only when the send buffer is full, which is too late to report its lack.
+        NoTokio::catch(|| drop(tokio::time::sleep(RETRY)))?;
+
+        // The system takes an `int`.
+        let bytes = bytes.min(i32::MAX as usize);
         let domain = socket2::Domain::for_address(addr);
         let socket = socket2::Socket::new(domain, socket2::Type::DGRAM, Some(socket2::Protocol::UDP))?;
         // Best effort: smaller buffers only cost speed.
-        let _ = socket.set_recv_buffer_size(SOCKET_BUFFER_BYTES);
-        let _ = socket.set_send_buffer_size(SOCKET_BUFFER_BYTES);
+        let _ = socket.set_recv_buffer_size(bytes);
+        let _ = socket.set_send_buffer_size(bytes);
         if addr.is_ipv6() {
             // Dual-stack whatever the system's default. A system without IPv4 refuses, and the socket is IPv6
             // only.
@@ -66,7 +94,8 @@ impl UdpSocket {
         let socket = std::net::UdpSocket::from(socket);
         let state = UdpSocketState::new((&socket).into())?;
         let socket = Arc::new(socket);
-        let readiness = Some(register(&socket)?);
+        let readiness = Some(NoTokio::catch(|| register(&socket))??);
+        let receive_buffer = ReceiveBuffer::of(&socket, bytes);
         let buffer = vec![0; RECEIVE_BYTES * BATCH_SIZE].into();
         let inbound = Inbound {
             state,
@@ -75,11 +104,9 @@ impl UdpSocket {
             pinned: !addr.ip().is_unspecified(),
             is_v6: addr.is_ipv6(),
         };
-        Ok(Self { socket, readiness, inbound, retry: None })
+        Ok(Self { socket, readiness, inbound, retry: None, receive_buffer })
     }
-}
 
-impl UdpSocket {
     /// Ready [`RETRY`] after the first call, then starts over.
     fn poll_retry(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let retry = self.retry.get_or_insert_with(|| Box::pin(tokio::time::sleep(RETRY)));
@@ -228,6 +255,10 @@ impl Socket for UdpSocket {
 
     fn may_fragment(&self) -> bool {
         self.inbound.state.may_fragment()
+    }
+
+    fn receive_buffer(&self) -> Option<ReceiveBuffer> {
+        Some(self.receive_buffer.clone())
     }
 }
 

@@ -155,3 +155,49 @@ fn a_cut_of_two_nodes_leaves_the_others_alone_and_heals() {
     assert!(mesh.run_until(Duration::from_secs(2), |mesh| is_full(mesh, &[0, 1, 2, 3, 4])));
     assert_eq!(mesh.nodes[0].downs(), 1);
 }
+
+#[test]
+fn the_long_pauses_of_an_earlier_start_do_not_apply_to_the_next() {
+    let ca = ca();
+    let start = |name: &str, incarnation| engine(name, incarnation, &issue(&ca, name), Limits::default());
+    let mut mesh = mesh(1);
+    mesh.add(start("a", 1));
+    mesh.add(start("b", 2));
+    connect(&mut mesh, 0, 1);
+    mesh.crash(1);
+    mesh.run_for(Duration::from_secs(3_600));
+
+    // It comes back and crashes at once. Its third start knows no other node.
+    mesh.restart(1, start("b", 3));
+    connect(&mut mesh, 1, 0);
+    mesh.crash(1);
+    assert!(mesh.run_until(EVENTUALLY, |mesh| mesh.nodes[0].downs() == 2));
+    mesh.restart(1, start("b", 4));
+    assert!(mesh.run_until(Duration::from_millis(2_100), |mesh| is_full(mesh, &[0, 1])));
+}
+
+#[test]
+fn news_of_a_restart_ends_a_long_pause_also_while_a_dial_is_under_way() {
+    let ca = ca();
+    let start = |name: &str, incarnation| engine(name, incarnation, &issue(&ca, name), Limits::default());
+    let mut mesh = mesh(1);
+    for (incarnation, name) in (1..).zip(["a", "b", "c"]) {
+        mesh.add(start(name, incarnation));
+    }
+    connect(&mut mesh, 1, 0);
+    connect(&mut mesh, 2, 0);
+    assert!(mesh.run_until(SOON, |mesh| is_full(mesh, &[0, 1, 2])));
+    mesh.crash(2);
+    mesh.run_for(Duration::from_secs(3_600));
+
+    // `c` returns at another address just when `a` has dialled the old one. Its packets do not reach `a`.
+    let dials = |mesh: &Mesh| mesh.nodes[0].engine.members().map(|member| member.dials).sum::<u64>();
+    let before = dials(&mesh);
+    assert!(mesh.run_until(EVENTUALLY, |mesh| dials(mesh) > before));
+    mesh.move_to(2, ([10, 9, 9, 9], 4_000).into());
+    mesh.cut(2, 0);
+    mesh.restart(2, start("c", 9));
+    connect(&mut mesh, 2, 1);
+    mesh.run_for(SOON);
+    assert!(dials(&mesh) > before + 2, "`a` dials every second again");
+}

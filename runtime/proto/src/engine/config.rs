@@ -77,6 +77,8 @@ pub struct NodeStats {
     pub connections_up: u64,
     /// Connections ended.
     pub connections_down: u64,
+    /// Times that a connection followed its peer to another address or port.
+    pub paths_changed: u64,
     /// Signals that were queued for a connection when it was lost.
     pub signals_dropped: u64,
     /// Messages dropped because the connection's datagram buffer was full.
@@ -109,6 +111,9 @@ pub struct NodeStats {
     pub takeovers: u64,
     /// Times that a separate thread started to spin in place of the network loop. Counted by the host.
     pub spins: u64,
+    /// UDP datagrams that the system dropped because the socket's receive buffer was full. QUIC sends their content
+    /// again. Counted by the host, on Linux only.
+    pub socket_drops: u64,
 }
 
 /// A live connection.

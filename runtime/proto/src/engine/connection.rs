@@ -10,6 +10,7 @@ use quinn_proto::{Connection, ConnectionError, StreamId};
 use rustc_hash::FxHashMap;
 
 use super::access::PeerAccess;
+use super::path::PathChange;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
@@ -106,7 +107,9 @@ pub(crate) struct RecentMessages {
 pub(crate) struct PeerConnection {
     pub(crate) id: PeerConnectionId,
     pub(crate) quic: Connection,
+    /// Where the connection was opened, or the latest address at which the peer has answered a challenge.
     pub(crate) addr: SocketAddr,
+    pub(crate) path: PathChange,
     pub(crate) side: Side,
     pub(crate) phase: Phase,
     /// The member that the engine dialled.
@@ -186,6 +189,7 @@ impl PeerConnection {
             id,
             quic,
             addr,
+            path: PathChange::default(),
             side,
             phase: Phase::Handshaking,
             wanted: None,

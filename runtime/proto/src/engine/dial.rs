@@ -8,6 +8,7 @@ use quinn_proto::{ConnectionError, ConnectionHandle};
 
 use super::connection::{Dial, PeerConnection, Phase, Side};
 use super::state::{Engine, SupersededDial};
+use crate::cluster::members::lacks_scope;
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason, DisconnectReason};
 use crate::connection::loss_probe::PathObserver;
@@ -45,6 +46,12 @@ impl Engine {
                 "this node's socket does not support the address family; bind it to [::] for both".to_owned()
             );
         }
+        if lacks_scope(&addr) {
+            return Err(
+                "a link-local address needs the number of its interface, as in [fe80::1%2]:4000".to_owned()
+            );
+        }
+
         let (name, mut config) = (self.credentials.server_name(), self.credentials.client());
         let (transport, observer) = transport::config(&self.limits, now);
         config.transport_config(transport);

@@ -40,8 +40,7 @@ impl Engine {
         match self.endpoint.handle(now, from, to, ecn, data, &mut response) {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(Some(connection)) = self.connections.get_mut(handle.0) {
-                    connection.arrived = Some(now);
-                    connection.quic.handle_event(event);
+                    connection.handle_datagram(now, from, event);
                     self.mark_dirty(handle.0 as ConnectionIndex);
                 }
             }
@@ -212,6 +211,9 @@ impl Engine {
                 end = Some(reason);
                 break;
             }
+        }
+        if end.is_none() && connection.phase == Phase::Live {
+            self.follow_path(now, &mut connection, host);
         }
         if end.is_none() {
             end = self.resume_contest(now, &mut connection, host).err();

@@ -185,7 +185,7 @@ pub(super) fn update_last_heard(connection: &mut PeerConnection, detector: &mut 
 }
 
 /// Frames of all types.
-fn frames(stats: &FrameStats) -> u64 {
+pub(super) fn frames(stats: &FrameStats) -> u64 {
     let streams = stats.stream + stats.reset_stream + stats.stop_sending + stats.crypto;
     let flow = stats.max_data + stats.max_stream_data + stats.max_streams_bidi + stats.max_streams_uni;
     let blocked = stats.data_blocked

@@ -170,9 +170,9 @@ impl Engine {
                     connection.wanted = Some(name);
                     connection.open_by = Some(now + self.limits.redial_timeout);
                 }
-                // The socket cannot use this address; the next attempt takes another.
+                // The socket cannot use this address, which is as lasting as a refusal.
                 Err(detail) => {
-                    self.members.dial_ended(&name, false, now);
+                    self.members.dial_ended(&name, true, now);
                     host.event(Event::DialFailed { addr, error: ConnectError::Address { addr, detail } });
                 }
             }

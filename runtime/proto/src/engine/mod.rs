@@ -30,6 +30,7 @@ mod heartbeats;
 mod members;
 mod memory;
 mod names;
+mod path;
 mod queries;
 #[cfg(feature = "hostile")]
 mod raw;

@@ -124,7 +124,7 @@ impl Engine {
         endpoint.supported_versions(vec![QUIC_V1]);
         endpoint.max_udp_payload_size(MTU_MAX).expect("QUIC takes datagrams of this size");
         let mut server = credentials.server();
-        server.migration(false).max_incoming(limits.half_open_max);
+        server.migration(true).max_incoming(limits.half_open_max);
         let endpoint =
             Endpoint::new(Arc::new(endpoint), Some(Arc::new(server.clone())), may_discover_mtu, None);
         Self {

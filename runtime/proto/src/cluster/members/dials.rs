@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::entry::Entry;
+use super::scope::lacks_scope;
 use super::status::MemberStatus;
 use super::table::Members;
 use crate::cluster::backoff::Backoff;
@@ -34,6 +35,10 @@ impl Members {
             let entry = self.entries.get_mut(&name).expect("every due name has an entry");
             let mut candidates = [moved_to, entry.candidates()].concat();
             candidates.retain(|addr| self.families.has(addr));
+            // If no other is left, the dial fails with the cause.
+            if !candidates.iter().all(lacks_scope) {
+                candidates.retain(|addr| !lacks_scope(addr));
+            }
             if candidates.is_empty() {
                 self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
                 // Gossip may still bring an address.
@@ -140,9 +145,9 @@ impl Members {
         self.dialing.remove(name);
         let refused = refused && self.vacated_for(name).is_empty();
         let Some(entry) = self.entries.get_mut(name) else { return };
-        // Its other addresses are tried soon.
-        let refused =
-            refused && (entry.backoff.attempts() as usize).is_multiple_of(entry.candidates().len().max(1));
+        // A refusal counts once all of its addresses have been tried since the last news of it.
+        let attempts = entry.backoff.attempts() as usize;
+        let refused = refused && attempts > 0 && attempts.is_multiple_of(entry.candidates().len().max(1));
         match entry.status {
             // The reported newer incarnation is not there.
             MemberStatus::Up | MemberStatus::Suspect => entry.newer_start = None,
@@ -177,10 +182,11 @@ impl Members {
             MemberStatus::Up | MemberStatus::Suspect | MemberStatus::Unreachable | MemberStatus::Down => true,
             MemberStatus::Left => false,
         };
+        // Also while a dial is under way: that one was started before the news, and its failure says little.
+        entry.backoff = Backoff::new(now);
         if self.dialing.contains(name) {
             return;
         }
-        entry.backoff = Backoff::new(now);
         // A member that is not dialled is due when it can be forgotten.
         let due = if wanted {
             // Members do not dial hidden nodes, so those need not wait for that.

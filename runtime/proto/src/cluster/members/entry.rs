@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::scope::with_scope;
 use super::status::MemberStatus;
 use crate::cluster::backoff::Backoff;
 use crate::cluster::evidence::Evidence;
@@ -151,10 +152,11 @@ impl Row {
         now.checked_sub(self.disconnected).unwrap_or(now)
     }
 
-    /// `None` if the name is invalid in this version, which then cannot dial the node.
-    pub(super) fn read(member: &control::Member) -> Option<Self> {
+    /// `None` if the name is invalid in this version, which then cannot dial the node. Link-local addresses get `scope`.
+    pub(super) fn read(member: &control::Member, scope: u32) -> Option<Self> {
         let name = NodeName::new(&member.node).ok()?;
-        let addrs = member.addrs.iter().filter_map(|bytes| address::read(bytes)).filter(dialable);
+        let read = |bytes: &[u8]| address::read(bytes).filter(dialable).map(|addr| with_scope(addr, scope));
+        let addrs = member.addrs.iter().filter_map(|bytes| read(bytes));
         Some(Self {
             id: NodeId { name, incarnation: Incarnation::from_raw(member.incarnation) },
             term: member.term,
@@ -163,7 +165,7 @@ impl Row {
             hidden: member.hidden,
             sparse: member.sparse,
             left: member.left,
-            seen: address::read(&member.seen).filter(dialable),
+            seen: read(&member.seen),
             disconnected: Duration::from_secs(member.disconnected_s),
         })
     }

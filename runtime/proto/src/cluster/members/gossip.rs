@@ -35,7 +35,8 @@ impl Members {
         now: Instant,
     ) -> GossipOutcome {
         let mut outcome = GossipOutcome::default();
-        for row in message.members.iter().filter_map(Row::read) {
+        let scope = self.scope_for(&from.name);
+        for row in message.members.iter().filter_map(|member| Row::read(member, scope)) {
             if row.id.name == self.me.name {
                 continue;
             }

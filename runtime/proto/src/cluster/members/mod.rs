@@ -26,6 +26,7 @@ mod dials;
 mod entry;
 mod forgetting;
 mod gossip;
+mod scope;
 mod sources;
 mod status;
 mod table;
@@ -34,6 +35,7 @@ mod tests;
 
 pub use self::config::{AddressFamilies, MembershipConfig};
 pub(crate) use self::gossip::in_messages;
+pub(crate) use self::scope::lacks_scope;
 pub(crate) use self::status::Loss;
 pub use self::status::{MemberInfo, MemberStatus};
 pub(crate) use self::table::Members;

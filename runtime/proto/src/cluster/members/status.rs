@@ -22,6 +22,28 @@ pub enum MemberStatus {
     Left,
 }
 
+impl MemberStatus {
+    /// Its name in lower case, as commands show it and attach sends it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Discovered => "discovered",
+            Self::Up => "up",
+            Self::Suspect => "suspect",
+            Self::Unreachable => "unreachable",
+            Self::Down => "down",
+            Self::Left => "left",
+        }
+    }
+
+    /// The opposite of [`as_str`](Self::as_str). `None` for any other text.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let all = [Self::Discovered, Self::Up, Self::Suspect, Self::Unreachable, Self::Down, Self::Left];
+        all.into_iter().find(|status| status.as_str() == text)
+    }
+}
+
 /// What the end of a connection means for the member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {

@@ -117,6 +117,8 @@ impl Members {
             let reported = entry.newer_start.take().filter(|(incarnation, _)| *incarnation == id.incarnation);
             entry.id = id.clone();
             entry.version = 0;
+            // How long an earlier start was away says nothing about this one.
+            entry.backoff = Backoff::new(now);
             entry.addrs = reported.map(|(_, addrs)| addrs).unwrap_or_default();
         }
         if !entry.is_verified {
@@ -128,17 +130,24 @@ impl Members {
         entry.status = MemberStatus::Up;
         entry.since = now;
         entry.connection = Some(generation);
-        let before = std::mem::replace(&mut entry.last_addr, Some(addr).filter(dialable));
         (entry.newer_start, entry.reported_addr) = (None, None);
         (entry.wanted, entry.retry_after, entry.dial_not_before) = (None, None, None);
-        let has_moved = before.is_some() && before != entry.last_addr;
-        if has_moved {
-            entry.former_addr = before;
-            // Members that lost it may not find it at its announced addresses.
-            self.announce(&id.name, &id.name, now);
-            self.dial_displaced(now);
-        }
+        self.moved(&id.name, addr, now);
         self.set_due(&id.name, None);
+    }
+
+    /// A connected member is at this address, which may be another than before.
+    pub(crate) fn moved(&mut self, name: &NodeName, addr: SocketAddr, now: Instant) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        let before = std::mem::replace(&mut entry.last_addr, Some(addr).filter(dialable));
+        if before.is_none() || before == entry.last_addr {
+            return;
+        }
+
+        entry.former_addr = before;
+        // Members that lost it may not find it at its announced addresses.
+        self.announce(name, name, now);
+        self.dial_displaced(now);
     }
 
     /// Removes a client whose connection ended. Returns `false` for a member.

@@ -1,0 +1,108 @@
+//! Follows a peer whose address changes, as behind a NAT that gives its flow another port (RFC 9000, section 9).
+//!
+//! QUIC lets only the dialer move. It switches to the new address at the first authentic packet from there, challenges
+//! that address, and switches back unless the peer answers. This file adds three rules:
+//! - A connection stays at its address until it is live, because the limits on handshakes count by address.
+//! - The node reports and gossips the new address only once the peer has answered there.
+//! - Packets from other addresses have a budget. QUIC answers each with a full datagram, so a member that forges its
+//!   source could otherwise flood a third party through this node.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use quinn_proto::{Connection, ConnectionEvent};
+
+use super::connection::{PeerConnection, Phase};
+use super::heartbeats::frames;
+use super::state::Engine;
+use crate::host::{Event, Host};
+
+/// Authentic packets from other addresses that a connection takes at once.
+const BUDGET_PACKETS: u32 = 8;
+/// The budget grows by one packet in this time.
+const REFILL: Duration = Duration::from_millis(500);
+
+/// How far a connection is in following its peer.
+#[derive(Debug, Default)]
+pub(crate) struct PathChange {
+    /// When the budget is full again. `None` until it is used.
+    full_at: Option<Instant>,
+    /// What had been sent at the last look, while QUIC uses another address than the node reports.
+    trial: Option<Sent>,
+}
+
+/// Where QUIC sends, and what it has sent so far.
+#[derive(Debug, Clone, Copy)]
+struct Sent {
+    to: SocketAddr,
+    challenges: u64,
+    /// Frames that only regular packets carry, unlike probes.
+    frames: u64,
+}
+
+impl Sent {
+    fn by(quic: &Connection) -> Self {
+        let sent = quic.stats().frame_tx;
+        Self {
+            to: quic.remote_address(),
+            challenges: sent.path_challenge,
+            frames: sent.acks + sent.stream + sent.datagram,
+        }
+    }
+
+    /// quinn-proto does not tell when a path is validated. But until then, every regular packet carries a challenge.
+    fn is_validated_since(self, before: Self) -> bool {
+        self.to == before.to && self.challenges == before.challenges && self.frames > before.frames
+    }
+}
+
+impl PeerConnection {
+    /// Passes a datagram to QUIC, unless it is from an address that the peer may not move to now.
+    pub(super) fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: ConnectionEvent) {
+        if from == self.quic.remote_address() {
+            self.arrived = Some(now);
+            return self.quic.handle_event(datagram);
+        }
+
+        let full_at = self.path.full_at.map_or(now, |full_at| full_at.max(now)) + REFILL;
+        // The way back to the proven address is always open.
+        let is_allowed = from == self.addr || full_at <= now + BUDGET_PACKETS * REFILL;
+        if self.phase != Phase::Live || !is_allowed {
+            return;
+        }
+
+        let frames_before = frames(&self.quic.stats().frame_rx);
+        self.quic.handle_event(datagram);
+        // Only authentic packets count, so that a stranger cannot use up the budget.
+        if frames(&self.quic.stats().frame_rx) != frames_before {
+            self.arrived = Some(now);
+            if from != self.addr {
+                self.path.full_at = Some(full_at);
+            }
+        }
+    }
+}
+
+impl Engine {
+    /// Takes over the address that QUIC has moved a connection to, once the peer has answered there.
+    pub(super) fn follow_path(
+        &mut self,
+        now: Instant,
+        connection: &mut PeerConnection,
+        host: &mut impl Host,
+    ) {
+        if connection.quic.remote_address() == connection.addr || connection.quic.is_closed() {
+            connection.path.trial = None;
+            return;
+        }
+
+        let sent = Sent::by(&connection.quic);
+        let before = connection.path.trial.replace(sent);
+        if before.is_some_and(|before| sent.is_validated_since(before)) {
+            connection.addr = sent.to;
+            self.stats.paths_changed += 1;
+            self.members.moved(&connection.peer_id().name, sent.to, now);
+            host.event(Event::ViewChanged);
+        }
+    }
+}

@@ -1,9 +1,9 @@
 //! Which process waited for which: the calls that took long, and the cycles among them.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use regatta::Pid;
+use regatta::attach::{Waiter, deadlocks};
 use regatta_scenario::document::ProcessWait;
 
 use super::observe::Views;
@@ -72,31 +72,19 @@ impl Waits {
     }
 }
 
-/// Which of the calls form cycles. A process waits in one call at a time, so each leads to at most one other.
+/// For each of the calls, whether it is part of a cycle.
 fn in_cycles(calls: &[(&String, &LongCall)]) -> Vec<bool> {
-    let mut by_pid = BTreeMap::new();
-    let mut by_name = BTreeMap::new();
-    for (index, (_, call)) in calls.iter().enumerate() {
-        by_pid.insert(call.process, index);
-        by_name.extend(call.names.iter().map(|name| ((call.process.incarnation(), name), index)));
+    let waiters = calls.iter().map(|(_, call)| Waiter {
+        pid: call.process,
+        names: &call.names,
+        to: call.to,
+        to_name: call.name.as_deref(),
+    });
+    let mut in_cycle = vec![false; calls.len()];
+    for index in deadlocks(&waiters.collect::<Vec<_>>()).into_iter().flatten() {
+        in_cycle[index] = true;
     }
-    let next = |call: &LongCall| match &call.name {
-        Some(name) => by_name.get(&(call.to.incarnation(), name)).copied(),
-        None => by_pid.get(&call.to).copied(),
-    };
-    let next: Vec<_> = calls.iter().map(|(_, call)| next(call)).collect();
-    let mut callers = vec![0_u32; calls.len()];
-    next.iter().flatten().for_each(|index| callers[*index] += 1);
-    // A process that no other waits for is in no cycle. Without it, the same holds for the next one.
-    let mut left = vec![true; calls.len()];
-    for start in 0..calls.len() {
-        let mut at = Some(start);
-        while let Some(index) = at.filter(|index| left[*index] && callers[*index] == 0) {
-            left[index] = false;
-            at = next[index].inspect(|next| callers[*next] -= 1);
-        }
-    }
-    left
+    in_cycle
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use regatta::attach::{Answer, Entry, EntryPage, ListEntries, ListPeers, Peer};
+use regatta::attach::{Answer, Entry, EntryPage, ListEntries, ListPeers, Pages, Peer};
 use regatta::{NodeId, Pid};
 use regatta_console::{Command, Console, Response};
 use regatta_scenario::Words;
@@ -19,7 +19,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(1_500);
 pub(crate) const REFRESH_EVERY: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_secs(3);
 /// Peers that are read from one node.
-const PEERS_MAX: usize = 10_000;
+const PEERS_MAX: u32 = 10_000;
 const CACHED_MAX: usize = 64;
 
 /// The pause after a refresh: long enough to keep refreshes below 1 % of a core.
@@ -160,15 +160,14 @@ impl Attached {
     }
 
     async fn ask(&self, node: &str) -> Option<(Vec<Peer>, Answer<EntryPage>)> {
-        let (attach, mut peers, mut more) = (&self.console.attach, Vec::<Peer>::new(), true);
-        while more {
-            let after = peers.last().map(|peer| peer.name.clone()).unwrap_or_default();
-            let page = attach.ask(node, &ListPeers { after }).await.ok()?.reply;
-            more = page.more && !page.peers.is_empty() && peers.len() < PEERS_MAX;
-            peers.extend(page.peers);
+        let attach = &self.console.attach;
+        let mut pages = Pages::new(ListPeers::default(), PEERS_MAX);
+        while let Some(request) = pages.request() {
+            pages.add(attach.ask(node, request).await.ok()?.reply);
         }
+
         let names = ListEntries { max: FRAME_NAMES_MAX as u32, ..ListEntries::default() };
-        Some((peers, attach.ask(node, &names).await.ok()?))
+        Some((pages.take().peers, attach.ask(node, &names).await.ok()?))
     }
 
     fn gauge(&self, node: &str, peer: Peer) -> Option<ConnectionGauge> {

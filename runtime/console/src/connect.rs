@@ -1,9 +1,11 @@
 //! Finds a node, and connects to its cluster.
 
+use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
 use regatta::attach::LocalNode;
+use regatta::cluster::{Discovery, Found};
 use regatta::{ClusterClient, Identity};
 use regatta_text::diagnostic::suggestion;
 
@@ -28,14 +30,16 @@ impl Destination {
     /// # Errors
     /// A message for the user.
     pub async fn connect(&self) -> Result<(ClusterClient, Console), String> {
-        let (addrs, listed) = self.find()?;
+        let first = || Some(LocalNode::all().ok()?.first()?.name.to_string());
+        let named = Self { address: self.address.clone().or_else(first), ..self.clone() };
+        let (addrs, listed) = named.find()?;
         let folder = self.identity.clone().or(listed);
         let identity = folder
             .as_ref()
             .map_or_else(Identity::development, Identity::watch)
             .map_err(|error| error.to_string())?;
         let client =
-            ClusterClient::connect(addrs.clone(), &identity).await.map_err(|error| match folder {
+            ClusterClient::discover(Lookup(named), &identity).await.map_err(|error| match folder {
                 Some(_) => error.to_string(),
                 None => format!("{error}; unless the node uses the development identity, give --identity"),
             })?;
@@ -72,6 +76,19 @@ impl Destination {
                 ))
             }
         }
+    }
+}
+
+/// Finds the node again for each search: after a restart, its name may stand for another address.
+struct Lookup(Destination);
+
+impl Discovery for Lookup {
+    fn addresses(&self) -> Found<'_> {
+        let destination = self.0.clone();
+        Box::pin(async move {
+            let found = tokio::task::spawn_blocking(move || destination.find()).await?;
+            found.map(|(addrs, _)| addrs).map_err(io::Error::other)
+        })
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use regatta::attach::{
-    Attach, AttachError, Entry, EntryTable, ListEntries, ListPeers, ListProcesses, Peer, Process, ProcessId,
-    ProcessPage, QueryKind, Request, Target,
+    Attach, AttachError, Entry, EntryTable, ListEntries, ListPeers, Paged, Pages, Peer, Process, ProcessId,
+    QueryKind, Request, Target,
 };
 use regatta::{NodeId, Pid};
 use regatta_text::diagnostic::suggestion;
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::response::{Cost, Failure, Response};
 
 /// Peers that are read from one node.
-const PEERS_MAX: usize = 10_000;
+const PEERS_MAX: u32 = 10_000;
 /// The pauses before a request that a node has limited is sent again.
 const BACKOFF_MS: [u64; 3] = [100, 300, 1_000];
 
@@ -80,16 +80,25 @@ impl Inquiry {
         request: &R,
         payloads: bool,
     ) -> Result<R::Reply> {
+        self.exchange(node, request, payloads).await.map_err(|error| failure(node, &error, R::KIND, payloads))
+    }
+
+    /// Sends a request, again if the node limits it, and counts the cost.
+    async fn exchange<R: Request>(
+        &self,
+        node: &str,
+        request: &R,
+        payloads: bool,
+    ) -> std::result::Result<R::Reply, AttachError> {
         let attach = if payloads { self.attach.with_payloads() } else { self.attach.clone() };
-        let failure =
-            |error| Failure { node: Some(node.to_owned()), error: explain(&error, R::KIND, payloads) };
         let mut pauses = BACKOFF_MS.into_iter().map(Duration::from_millis);
         let answer = loop {
             match (attach.ask(node, request).await, pauses.next()) {
                 (Err(AttachError::Limited), Some(pause)) => tokio::time::sleep(pause).await,
-                (answer, _) => break answer.map_err(failure)?,
+                (answer, _) => break answer?,
             }
         };
+
         let mut cost = self.cost.lock();
         cost.answers += 1;
         cost.work = cost.work.saturating_add(answer.cost);
@@ -124,17 +133,33 @@ impl Inquiry {
         names.filter(|name| !failures.iter().any(|failure| failure.node.as_deref() == Some(name))).collect()
     }
 
-    pub(crate) async fn peers(&self, node: &str) -> Result<Vec<Peer>> {
-        let mut peers: Vec<Peer> = Vec::new();
-        loop {
-            let after = peers.last().map(|peer| peer.name.clone()).unwrap_or_default();
-            let page = self.ask(node, &ListPeers { after }).await?;
-            let is_last = !page.more || page.peers.is_empty();
-            peers.extend(page.peers);
-            if is_last || peers.len() >= PEERS_MAX {
-                return Ok(peers);
+    /// As many pages as `rows_max` rows need, as one. An interrupt ends the list early.
+    pub(crate) async fn list<R: Paged>(&self, node: &str, first: R, rows_max: u32) -> Result<R::Reply> {
+        self.join_pages(node, Pages::new(first, rows_max), true).await
+    }
+
+    /// The same for a short list that is of use only as a whole.
+    pub(crate) async fn list_whole<R: Paged>(&self, node: &str, first: R, rows_max: u32) -> Result<R::Reply> {
+        self.join_pages(node, Pages::new(first, rows_max), false).await
+    }
+
+    async fn join_pages<R: Paged>(
+        &self,
+        node: &str,
+        mut pages: Pages<R>,
+        may_end_early: bool,
+    ) -> Result<R::Reply> {
+        while let Some(request) = pages.request() {
+            pages.add(self.ask(node, request).await?);
+            if may_end_early && self.is_interrupted() {
+                break;
             }
         }
+        Ok(pages.take())
+    }
+
+    pub(crate) async fn peers(&self, node: &str) -> Result<Vec<Peer>> {
+        Ok(self.list_whole(node, ListPeers::default(), PEERS_MAX).await?.peers)
     }
 
     pub(crate) async fn all_peers(&self) -> ByNode<Vec<Peer>> {
@@ -149,34 +174,10 @@ impl Inquiry {
         prefix: &str,
         max: u32,
     ) -> Result<(Vec<Entry>, bool)> {
-        let mut request =
+        let first =
             ListEntries { table: table.into(), prefix: prefix.to_owned(), max, ..ListEntries::default() };
-        let mut entries = Vec::new();
-        loop {
-            let page = self.ask(node, &request).await?;
-            request.after = page.entries.last().map(|entry| entry.name.clone()).unwrap_or_default();
-            request.max = request.max.saturating_sub(page.entries.len() as u32);
-            entries.extend(page.entries);
-            if !page.more || request.max == 0 || request.after.is_empty() || self.is_interrupted() {
-                return Ok((entries, page.more));
-            }
-        }
-    }
-
-    /// As many pages as `request.max` processes need, as one. A window has only one page.
-    pub(crate) async fn processes(&self, node: &str, request: &ListProcesses) -> Result<ProcessPage> {
-        let mut all = self.ask(node, request).await?;
-        while all.next.is_some()
-            && all.processes.len() < request.max as usize
-            && !request.window
-            && !self.is_interrupted()
-        {
-            let max = request.max - all.processes.len() as u32;
-            let page = self.ask(node, &ListProcesses { after: all.next, max, ..request.clone() }).await?;
-            all.next = page.next.filter(|_| !page.processes.is_empty());
-            all.processes.extend(page.processes);
-        }
-        Ok(all)
+        let page = self.list(node, first, max).await?;
+        Ok((page.entries, page.more))
     }
 
     /// The node with this name, or else the current one.
@@ -226,10 +227,8 @@ impl Inquiry {
                 Ok(Some(node)) => return Ok((node, text.into())),
                 Ok(None) => {}
                 // The command may need another right than this lookup.
-                Err(failure) if failure.error.starts_with(&AttachError::Denied.to_string()) => {
-                    return Ok((&self.node, text.into()));
-                }
-                Err(failure) => return Err(failure),
+                Err(AttachError::Denied) => return Ok((&self.node, text.into())),
+                Err(error) => return Err(failure(&self.node, &error, ListEntries::KIND, false)),
             }
         }
         // A global name may not have reached the current node.
@@ -252,19 +251,20 @@ impl Inquiry {
     }
 
     /// The node of the process that has a name, as `node` sees it.
-    async fn holder(&self, node: &str, table: EntryTable, name: &str) -> Result<Option<&str>> {
+    async fn holder(
+        &self,
+        node: &str,
+        table: EntryTable,
+        name: &str,
+    ) -> std::result::Result<Option<&str>, AttachError> {
         let request = ListEntries {
             table: table.into(),
             prefix: name.to_owned(),
             exact: true,
             ..ListEntries::default()
         };
-        Ok(self
-            .ask(node, &request)
-            .await?
-            .entries
-            .first()
-            .and_then(|entry| self.node_of(*entry.processes.first()?)))
+        let page = self.exchange(node, &request, false).await?;
+        Ok(page.entries.first().and_then(|entry| self.node_of(*entry.processes.first()?)))
     }
 }
 
@@ -284,13 +284,14 @@ pub(crate) fn word(variant: impl std::fmt::Debug) -> String {
     format!("{variant:?}").to_lowercase()
 }
 
-fn explain(error: &AttachError, kind: QueryKind, payloads: bool) -> String {
+/// Explains why a node has not answered a request of this kind.
+fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads: bool) -> Failure {
     let right = match kind {
         QueryKind::Trace | QueryKind::TraceRead => "attach:trace",
         QueryKind::Operate => "attach:operate",
         _ => "attach:observe",
     };
-    match error {
+    let error = match error {
         AttachError::Denied if payloads => {
             format!("{error}; this needs the rights `{right}` and `attach:payload`")
         }
@@ -301,5 +302,6 @@ fn explain(error: &AttachError, kind: QueryKind, payloads: bool) -> String {
             format!("{error}; the operation may have happened")
         }
         _ => error.to_string(),
-    }
+    };
+    Failure { node: Some(node.to_owned()), error }
 }

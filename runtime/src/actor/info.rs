@@ -139,14 +139,6 @@ impl ProcessCell {
     pub(crate) fn memory_with(&self, (entries, bytes): (u64, u64)) -> u64 {
         size_of::<Self>() as u64 + u64::from(self.body_bytes) + entries * size_of::<Envelope>() as u64 + bytes
     }
-
-    /// Whether its label, one of its names or its initial call contains `text`.
-    pub(crate) fn mentions(&self, text: &str) -> bool {
-        (self.meta.initial_call)().contains(text)
-            || self.lock().relations_if_any().is_some_and(|my| {
-                my.names.iter().map(Name::as_str).chain(my.label.as_deref()).any(|name| name.contains(text))
-            })
-    }
 }
 
 /// A snapshot with at most `max` names, links and monitors each.

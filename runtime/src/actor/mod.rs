@@ -18,7 +18,8 @@
 //! | `groups`, `group_table` | process groups |
 //! | `links`, `monitors`, `exit` | linking, monitoring, and what the end of a process notifies |
 //! | `info`, `calling`, `control` | inspecting processes; suspending them, counters, shutdown |
-//! | `message_kind`, `arrivals`, `trace` | what operators see of messages: in a mailbox, and on their way |
+//! | `message_kind`, `arrivals`, `trace` | what is noted of messages for operators: in a mailbox, and on their way |
+//! | `inspect` | what attach sees of all this |
 //! | `abnormal_exit` | reporting processes that end abnormally |
 //! | `timers` | deadlines, delayed messages, intervals |
 //! | `blocking` | work on threads that may block |
@@ -41,7 +42,7 @@
 
 mod abnormal_exit;
 mod alias;
-pub(crate) mod arrivals;
+mod arrivals;
 mod blocking;
 mod builder;
 pub(crate) mod calling;
@@ -58,6 +59,7 @@ mod group_table;
 pub mod groups;
 pub(crate) mod hold;
 pub mod info;
+pub(crate) mod inspect;
 mod join;
 pub(crate) mod links;
 pub mod mailbox;

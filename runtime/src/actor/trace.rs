@@ -100,11 +100,11 @@ struct Unhandled {
 }
 
 /// One trace on one node.
-pub(crate) struct Trace {
+pub(super) struct Trace {
     spec: TraceSpec,
-    pub(crate) state: TraceState,
-    pub(crate) events: VecDeque<Record>,
-    pub(crate) lost: u64,
+    pub(super) state: TraceState,
+    pub(super) events: VecDeque<Record>,
+    pub(super) lost: u64,
     /// The wall-clock time at which the runtime started. The trace adds the runtime's age, which cannot jump.
     epoch_us: u64,
     now_us: u64,
@@ -210,7 +210,7 @@ impl Runtime {
     }
 
     /// Calls `read` with a trace, if it exists.
-    pub(crate) fn read_trace(&self, owner: u64, id: u64, read: &mut dyn FnMut(&mut Trace)) {
+    pub(super) fn read_trace(&self, owner: u64, id: u64, read: &mut dyn FnMut(&mut Trace)) {
         self.each_trace(&mut |trace| {
             if (trace.spec.owner, trace.spec.id) == (owner, id) {
                 read(trace);

@@ -27,7 +27,9 @@
 //! |---|---|
 //! | `client`, `error` | sends requests, and why that fails |
 //! | `request` | what all requests share |
-//! | `node`, `process`, `trace`, `operation` | the requests and their replies |
+//! | `node`, `names`, `process`, `trace`, `operation` | the requests and their replies |
+//! | `pages` | joins the pages of a list |
+//! | `words` | the values that replies carry as text |
 //! | `local` | the nodes of the current user on this machine |
 //!
 //! The answering side is in `cluster/attach`.
@@ -35,27 +37,34 @@
 mod client;
 mod error;
 mod local;
+mod names;
 mod node;
 mod operation;
+mod pages;
 mod process;
 mod request;
 mod trace;
+mod words;
 
 pub use client::{Answer, Attach, Exchange, Transport};
 pub use error::AttachError;
 pub use local::{Listing, LocalNode, state_dir};
+pub use names::{DigestNames, ListNames, NAME_BUCKETS, NameDigests};
 pub use node::{
     Concern, Connection, Counter, Entry, EntryPage, EntryTable, GetHealth, GetStatus, Health, ListEntries,
     ListPeers, Peer, PeerPage, Status,
 };
 pub use operation::{Action, Operate, Operated};
+pub use pages::{Paged, Pages};
 pub use process::{
-    Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessOrder,
-    ProcessPage, Rank, TreePage, TreeRow,
+    Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessPage, Rank,
+    TreePage, TreeRow,
 };
 pub use regatta_proto::wire::query::{Query, QueryAnswer, QueryKind};
 pub use request::{ProcessId, Request, Target, VERSION};
 pub use trace::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
+pub use words::{Dropped, TreeState};
 
-pub use crate::actor::message_kind::MessageKind;
-pub use crate::actor::trace::{TraceStage, TraceState};
+pub use crate::actor::inspect::{
+    Activity, MessageKind, ProcessOrder, TraceStage, TraceState, Waiter, deadlocks,
+};

@@ -1,9 +1,7 @@
 //! Requests about processes. They need `attach:observe`.
 
-use prost::Enumeration;
-
 use super::request::{ProcessId, Target, messages};
-use crate::actor::message_kind::MessageKind;
+use crate::actor::inspect::{MessageKind, ProcessOrder};
 
 messages! {
     /// Lists processes. Each page reads all processes once, without stopping any.
@@ -52,7 +50,7 @@ messages! {
         2 label: String = (string),
         /// Its first 16 names.
         3 names: Vec<String> = (string, repeated),
-        /// `waiting`, `running`, `calling` or `suspended`.
+        /// `waiting`, `running`, `calling` or `suspended`: an [`Activity`](super::Activity).
         4 status: String = (string),
         /// Entries in its mailbox.
         5 mailbox: u64 = (uint64),
@@ -161,19 +159,4 @@ messages! {
         /// The time since the last restart.
         6 since_restart_ns: Option<u64> = (uint64, optional),
     }
-}
-
-/// Which processes come first in a list.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
-pub enum ProcessOrder {
-    /// The oldest.
-    Age = 0,
-    /// Those with the longest mailboxes.
-    Mailbox = 1,
-    /// Those that have received the most messages.
-    Messages = 2,
-    /// The largest.
-    Memory = 3,
-    /// Those that have waited longest for the reply to a call.
-    Call = 4,
 }

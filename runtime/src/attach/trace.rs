@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use super::request::{ProcessId, messages};
-use crate::actor::message_kind::MessageKind;
-use crate::actor::trace::{TraceStage, TraceState};
+use crate::actor::inspect::{MessageKind, TraceStage, TraceState};
 
 /// The highest count limit of a trace.
 pub const TRACE_MESSAGES_MAX: u32 = 100_000;

@@ -27,7 +27,7 @@ use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfig
 use super::work;
 use crate::actor::Runtime;
 use crate::clock::Clock;
-use crate::net::{Driver, Socket, UdpSocket};
+use crate::net::{Driver, NoTokio, Socket, UdpSocket};
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.
 const SPIN: Duration = Duration::from_micros(100);
@@ -270,9 +270,9 @@ impl ClusterNodeBuilder {
     /// # Errors
     /// [`BindError`]. The node was not started, and the address is free.
     pub fn bind(self, addr: SocketAddr) -> Result<ClusterNode, BindError> {
-        // Without tokio, binding the socket would panic.
-        Handle::try_current().map_err(|_| BindError::NoTokio)?;
-        let socket = UdpSocket::bind(addr).map_err(|source| BindError::Address { addr, source })?;
+        let socket = UdpSocket::bind(addr).map_err(|source| {
+            if NoTokio::caused(&source) { BindError::NoTokio } else { BindError::Address { addr, source } }
+        })?;
         self.start(socket)
     }
 
@@ -283,12 +283,22 @@ impl ClusterNodeBuilder {
     pub fn start(self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
         let (spin, goodbye, fallback_driver) = (self.spin, self.goodbye, self.fallback_driver);
         let (addr, may_fragment) = (socket.local_addr(), socket.may_fragment());
+        let timer = NoTokio::catch(|| self.runtime.clock().timer()).map_err(|NoTokio| BindError::NoTokio)?;
         let start_driver = move |core: &Arc<Core>, tokio: &Handle, span: &Span| {
             let runtime = &core.runtime;
+            if let Some(buffer) = socket.receive_buffer() {
+                super::life::socket::watch_buffer(core, buffer);
+            }
             let has_one_worker = tokio.metrics().num_workers() == 1;
             let spin = spin.unwrap_or(if has_one_worker { SPIN } else { Duration::ZERO });
             let own_spin = if has_one_worker { spin } else { Duration::ZERO };
-            let driver = Driver::new(DrivenNode(core.clone()), socket, own_spin, runtime.clock().clone());
+            let driver = Driver::with_timer(
+                DrivenNode(core.clone()),
+                socket,
+                own_spin,
+                runtime.clock().clone(),
+                timer,
+            );
             let mut driver = driver.goodbye(goodbye);
             if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
                 driver = span.in_scope(|| driver.with_spinner(spin)).map_err(BindError::Thread)?;

@@ -1,7 +1,9 @@
 //! [`ClusterClient`]: the cluster as a program sees it that is no member.
 
 use std::future::{Future, poll_fn};
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::Pid;
@@ -10,6 +12,8 @@ use thiserror::Error;
 use super::attach::RemoteProcess;
 use super::builder::ClusterNodeBuilder;
 use super::error::{BindError, SpawnError};
+use super::life::discovery::{Discovery, StaticSeeds};
+use super::life::rejoin::rejoin;
 use super::node::{ClusterNode, MemberInfo};
 use super::spawn::{RemoteChild, SpawnRemote};
 use super::trust::{Identity, IdentitySummary, SetIdentityError};
@@ -23,6 +27,9 @@ pub enum ClientError {
     /// No address was given.
     #[error("no address was given; give that of at least one node of the cluster")]
     NoAddress,
+    /// The discovery returned an error instead of addresses.
+    #[error("the search for nodes failed: {0}")]
+    Discovery(io::Error),
     /// The client was not started.
     #[error(transparent)]
     Start(#[from] BindError),
@@ -43,7 +50,8 @@ fn list(errors: &[(SocketAddr, ConnectError)]) -> String {
 /// majorities, report no events about it, and forget it with its connection. It registers no global names and
 /// runs no unique processes, so it never takes part in a conflict.
 ///
-/// It connects to all members, as a node does, and dials lost ones again. Members never dial a client, so it
+/// It connects to all members, as a node does, and dials lost ones again. If none is left, it searches at its seeds
+/// and where the members were, at least every 5 s, so it outlives restarts. Members never dial a client, so it
 /// needs no address that they can reach. Any identity of the cluster will do, also that of a running node,
 /// and any number of clients can use the same one. With that of an [operator](super::Role::Operator), a program
 /// can only be a client, and can only [attach](Self::attach): nodes deny its own messages, calls and spawns.
@@ -89,7 +97,36 @@ impl ClusterClient {
         seeds: impl IntoIterator<Item = SocketAddr>,
         identity: &Identity,
     ) -> Result<Self, ClientError> {
-        let seeds: Vec<SocketAddr> = seeds.into_iter().collect();
+        Self::discover(StaticSeeds(seeds.into_iter().collect()), identity).await
+    }
+
+    /// Like [`connect`](Self::connect), with seeds that may change. The discovery is asked now, and again whenever the
+    /// client has no member left. The client can use IPv6 only if the first result has such an address.
+    ///
+    /// ```
+    /// use regatta::cluster::{ClusterClient, DnsSeeds};
+    /// # use regatta::{ClusterNode, Identity, Runtime};
+    ///
+    /// # #[tokio::main]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+    /// # let port = london.local_addr()?.port();
+    /// let client = ClusterClient::discover(DnsSeeds::new("localhost", port), &identity).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`ClientError`].
+    pub async fn discover(discovery: impl Discovery, identity: &Identity) -> Result<Self, ClientError> {
+        let seeds = discovery.addresses().await.map_err(ClientError::Discovery)?;
+        let client = Self::connect_once(&seeds, identity).await?;
+        rejoin(client.node.core(), Arc::new(discovery));
+        Ok(client)
+    }
+
+    async fn connect_once(seeds: &[SocketAddr], identity: &Identity) -> Result<Self, ClientError> {
         let own = match seeds.iter().any(SocketAddr::is_ipv6) {
             _ if seeds.is_empty() => return Err(ClientError::NoAddress),
             // Both protocols.

@@ -95,6 +95,16 @@ impl ClusterNode {
             ),
             ("regatta_datagrams_sent_total", node.datagrams_sent, "UDP datagrams sent"),
             ("regatta_datagrams_received_total", node.datagrams_received, "UDP datagrams received"),
+            (
+                "regatta_socket_drops_total",
+                node.socket_drops,
+                "UDP datagrams dropped at the full receive buffer",
+            ),
+            (
+                "regatta_paths_changed_total",
+                node.paths_changed,
+                "Times that a connection followed its peer to another address",
+            ),
             ("regatta_takeovers_total", node.takeovers, "Times that a fallback thread took over the network"),
             ("regatta_spins_total", node.spins, "Times that a separate thread started to spin"),
             ("regatta_processes_spawned_total", spawned, "Processes spawned"),

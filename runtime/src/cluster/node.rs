@@ -203,6 +203,7 @@ impl ClusterNode {
         let mut stats = core.read_engine(regatta_proto::engine::Engine::stats);
         stats.takeovers = core.handovers.takeovers.load(Ordering::Relaxed);
         stats.spins = core.handovers.spins.load(Ordering::Relaxed);
+        stats.socket_drops = core.socket_drops();
         stats
     }
 

@@ -53,6 +53,17 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     /// A loop that looks again for up to `spin` before it sleeps. Must be called inside a tokio runtime.
     pub fn new(driven: D, socket: S, spin: Duration, clock: Arc<dyn Clock>) -> Self {
         let timer = clock.timer();
+        Self::with_timer(driven, socket, spin, clock, timer)
+    }
+
+    /// The same with a timer of `clock` that the caller has made.
+    pub(crate) fn with_timer(
+        driven: D,
+        socket: S,
+        spin: Duration,
+        clock: Arc<dyn Clock>,
+        timer: Box<dyn Timer>,
+    ) -> Self {
         let shared = Arc::new(LoopState::new(driven, socket));
         Self {
             shared,

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::attach::{
-    Action, Attach, AttachError, EntryTable, GetStatus, Inspect, ListEntries, ListProcesses, Operate,
-    ProcessOrder, Query, ReadTrace, StartTrace, TraceEvent, TracePage, TraceStage, TraceState, Transport,
+    Action, Activity, Attach, AttachError, DigestNames, Dropped, Entry, EntryPage, EntryTable, GetStatus,
+    Inspect, ListEntries, ListNames, ListProcesses, NAME_BUCKETS, Operate, Pages, ProcessOrder, ProcessPage,
+    Query, Rank, ReadTrace, StartTrace, TraceEvent, TracePage, TraceStage, TraceState, Transport, TreeState,
     VERSION,
 };
-use regatta::cluster::SpawnRefusal;
+use regatta::cluster::{MemberStatus, SpawnRefusal};
 use regatta::{ClusterClient, ExitReason, Pid};
 
 use super::world::{Probe, pair, park, run};
@@ -27,14 +28,11 @@ fn trace_of(process: Pid, id: u64) -> StartTrace {
 
 /// Reads a trace on `b` to its end.
 async fn end_trace(attach: &Attach, id: u64) -> TracePage {
-    let mut events = Vec::new();
-    loop {
-        let mut page = attach.ask("b", &ReadTrace { id, end: true }).await.expect("it exists").reply;
-        events.append(&mut page.events);
-        if !page.more {
-            return TracePage { events, ..page };
-        }
+    let mut pages = Pages::new(ReadTrace { id, end: true }, u32::MAX);
+    while let Some(request) = pages.request() {
+        pages.add(attach.ask("b", request).await.expect("it exists").reply);
     }
+    pages.take()
 }
 
 #[test]
@@ -352,5 +350,64 @@ fn a_table_or_order_of_a_later_release_is_refused_and_not_taken_for_the_default(
             processes.err(),
             Some(AttachError::Refused("this node does not know the order 99".into()))
         );
+    });
+}
+
+#[test]
+fn the_words_that_earlier_releases_send_are_understood() {
+    let activities = [Activity::Waiting, Activity::Running, Activity::Calling, Activity::Suspended];
+    assert_eq!(["waiting", "running", "calling", "suspended"].map(Activity::parse), activities.map(Some));
+    let states = [TreeState::Running, TreeState::Restarting, TreeState::Stopped, TreeState::Busy];
+    assert_eq!(["running", "restarting", "stopped", "busy"].map(TreeState::parse), states.map(Some));
+    assert_eq!(Dropped::parse("messages to full mailboxes"), Some(Dropped::Messages));
+    for word in ["discovered", "up", "suspect", "unreachable", "down", "left"] {
+        // They sent the name of the variant.
+        let status = MemberStatus::parse(word).expect("a status");
+        assert_eq!(format!("{status:?}").to_lowercase(), word);
+    }
+    assert_eq!((Activity::parse("hibernating"), MemberStatus::parse("")), (None, None));
+}
+
+#[test]
+fn a_list_ends_at_a_page_that_does_not_move_on_or_after_too_many() {
+    let page = |serial| ProcessPage { next: Some(Rank { key: 0, serial }), ..ProcessPage::default() };
+    let mut endless = Pages::new(ListProcesses::default(), u32::MAX);
+    let mut count = 0;
+    while endless.request().is_some() {
+        count += 1;
+        endless.add(page(count));
+    }
+    assert_eq!((count, endless.take().next.is_some()), (8_192, true));
+
+    let mut stuck = Pages::new(ListEntries::default(), u32::MAX);
+    let same = EntryPage { entries: vec![Entry { name: "x".to_owned(), ..Entry::default() }], more: true };
+    stuck.add(same.clone());
+    assert_eq!(stuck.request().map(|next| next.after.as_str()), Some("x"));
+    stuck.add(same);
+    assert!(stuck.request().is_none() && stuck.take().more);
+}
+
+#[test]
+fn the_digests_of_buckets_lead_to_the_one_name_that_differs() {
+    run(async {
+        let (a, b) = pair().await;
+        for number in 0..2_000 {
+            assert!(b.register_global(&format!("name-{number}"), b.runtime().spawn(|_| park()).pid()));
+        }
+        a.settled(|a| a.global_names().len() == 2_000).await;
+        let attach = a.attach();
+        let digests =
+            async |node| attach.ask(node, &DigestNames { digests: true }).await.expect("it answers");
+        let before = digests("a").await.reply.digests;
+        assert_eq!(before, digests("b").await.reply.digests);
+
+        assert!(b.register_global("new", b.runtime().spawn(|_| park()).pid()));
+        let after = digests("b").await.reply.digests;
+        let buckets: Vec<u32> =
+            (0..NAME_BUCKETS).filter(|at| before[*at as usize] != after[*at as usize]).collect();
+        assert_eq!(buckets, [311], "nodes of all releases must agree on the bucket of a name");
+        let request = ListNames { buckets, max: 1_000, ..ListNames::default() };
+        let listed = attach.ask("b", &request).await.expect("it answers").reply.entries;
+        assert!(listed.len() < 20 && listed.iter().any(|entry| entry.name == "new"), "{listed:?}");
     });
 }

@@ -1,9 +1,12 @@
 //! Clients of a cluster, which are no members.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
-use regatta::cluster::{ClientError, ClusterClient, ConfirmName};
-use regatta::{ClusterCa, ClusterNode, Limits, Received, Runtime, SpawnRemote};
+use parking_lot::Mutex;
+use regatta::cluster::{ClientError, ClusterClient, ConfirmName, Discovery, Found};
+use regatta::{ClusterCa, ClusterNode, Identity, Limits, Received, Runtime, SpawnRemote};
 
 use super::world::{Probe, anywhere, bind, connect, park, run, shared};
 
@@ -109,5 +112,91 @@ fn a_client_that_finds_no_node_gives_the_reason_for_each_address() {
         assert!(matches!(&failed, ClientError::NoConnection(errors) if errors[0].0 == seed), "{failed}");
         let failed = ClusterClient::connect([], &stranger).await.expect_err("no address");
         assert!(matches!(failed, ClientError::NoAddress), "{failed}");
+    });
+}
+
+/// Shuts a node down in order, and waits until the client has noticed. Returns the address that it had.
+async fn leave(node: ClusterNode, client: &ClusterClient) -> SocketAddr {
+    let addr = node.local_addr().expect("it runs");
+    node.shutdown();
+    node.ended().await;
+    client.settled(|client| client.member_at(addr).is_none()).await;
+    addr
+}
+
+/// Starts a node that knows no other, and waits until the client can send to it.
+async fn is_found_at(
+    name: &str,
+    addr: SocketAddr,
+    identity: &Identity,
+    client: &ClusterClient,
+) -> ClusterNode {
+    let node = ClusterNode::bind(name, Runtime::new(), addr, identity).expect("it starts");
+    reaches(client, &node).await;
+    node
+}
+
+async fn reaches(client: &ClusterClient, node: &ClusterNode) {
+    let mut front = Probe::start(node);
+    let pid = front.pid();
+    assert!(node.register_global("front", pid));
+    client.settled(|client| client.whereis_global_pid("front") == Some(pid)).await;
+    client.send_global("front", b"again").await.expect("accepted");
+    assert_eq!(front.message().await, "again");
+}
+
+#[test]
+fn a_client_finds_its_only_node_again_after_each_orderly_restart() {
+    run(async {
+        let identity = shared();
+        let mut a = bind("a", &identity);
+        let client = ClusterClient::connect(a.local_addr(), &identity).await.expect("it connects");
+        for _ in 0..3 {
+            let addr = leave(a, &client).await;
+            a = is_found_at("a", addr, &identity, &client).await;
+        }
+    });
+}
+
+#[test]
+fn a_client_whose_seed_is_gone_for_good_finds_another_member_that_returns() {
+    run(async {
+        let identity = shared();
+        let [a, b] = ["a", "b"].map(|name| bind(name, &identity));
+        connect(&a, &b).await;
+        let client = ClusterClient::connect(a.local_addr(), &identity).await.expect("it connects");
+        let addr = b.local_addr().expect("it runs");
+        client.settled(|client| client.member_at(addr).is_some()).await;
+        leave(a, &client).await;
+        leave(b, &client).await;
+        is_found_at("b", addr, &identity, &client).await;
+    });
+}
+
+/// A name whose address changes.
+#[derive(Clone)]
+struct Moving(Arc<Mutex<SocketAddr>>);
+
+impl Discovery for Moving {
+    fn addresses(&self) -> Found<'_> {
+        Box::pin(async { Ok(vec![*self.0.lock()]) })
+    }
+}
+
+#[test]
+fn a_client_asks_its_discovery_again_and_drops_it_when_it_ends() {
+    run(async {
+        let identity = shared();
+        let [a, b] = ["a", "b"].map(|name| bind(name, &identity));
+        let name = Moving(Arc::new(Mutex::new(a.local_addr().expect("it runs"))));
+        let client = ClusterClient::discover(name.clone(), &identity).await.expect("it connects");
+        *name.0.lock() = b.local_addr().expect("it runs");
+        leave(a, &client).await;
+        reaches(&client, &b).await;
+
+        drop(client);
+        while Arc::strong_count(&name.0) > 1 {
+            tokio::task::yield_now().await;
+        }
     });
 }

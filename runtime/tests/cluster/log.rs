@@ -5,7 +5,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use regatta::attach::{Dropped, GetHealth, GetStatus};
 use regatta::cluster::{IssueOptions, Quorum, SpawnRefusal, StaticSeeds};
+use regatta::net::{Socket, UdpSocket};
 use regatta::{ClusterCa, ClusterNode, ExitReason, Identity, Limits, Runtime};
 use tokio::sync::watch;
 use tracing_subscriber::fmt::MakeWriter;
@@ -162,5 +164,39 @@ fn a_bad_acl_file_is_logged_and_neither_replaces_an_acl_nor_starts_a_node() {
             assert_eq!(b.spawn_remote("a", "x", Vec::new()).await, Err(SpawnRefusal::Denied.into()));
             assert!(start("c").is_err_and(|refused| refused.to_string().contains(error)));
         }
+    });
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_capped_socket_buffer_is_mentioned_once_and_is_a_concern_only_while_it_overflows() {
+    logged(|log| async move {
+        // No system grants this much.
+        let socket = UdpSocket::bind_with_buffers(anywhere(), usize::MAX).expect("it is bound");
+        let granted = socket.receive_buffer().expect("it has one").granted_bytes();
+        let builder = ClusterNode::builder("a", Runtime::new(), &shared()).fallback_driver(false);
+        let node = builder.start(socket).expect("it starts");
+        log.has(&["INFO", &format!("a receive buffer of {granted} bytes"), "net.core.rmem_max"]).await;
+        let concerns =
+            async || node.attach().ask("a", &GetHealth {}).await.expect("it answers").reply.concerns;
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!((concerns().await, node.stats().socket_drops), (vec![], 0));
+
+        // The loop does not run while this thread sends.
+        let sender = std::net::UdpSocket::bind(anywhere()).expect("a socket");
+        let datagram = vec![0; 60_000];
+        while node.stats().socket_drops == 0 {
+            sender.send_to(&datagram, node.local_addr().expect("it runs")).expect("loopback takes it");
+        }
+        log.has(&["WARN", "1 packet so far", "net.core.rmem_max"]).await;
+        assert_eq!(concerns().await[0].kind, "socket");
+        let status = node.attach().ask("a", &GetStatus {}).await.expect("it answers").reply;
+        let counter = status.drops.iter().find(|counter| counter.dropped() == Some(Dropped::Packets));
+        assert_eq!(counter.map(|counter| counter.value), Some(1));
+
+        log.has(&["no longer so", "receive buffer"]).await;
+        assert_eq!(concerns().await, []);
+        assert_eq!(log.0.borrow().matches("receive buffer").count(), 3);
     });
 }

@@ -39,7 +39,7 @@ fn counters_and_gauges_are_exported_with_the_name_of_their_node() {
         ] {
             assert!(shown.lines().any(|shown| shown == line), "{line:?} in:\n{shown}");
         }
-        assert_eq!(shown.lines().filter(|line| line.starts_with("# TYPE")).count(), 43, "{shown}");
+        assert_eq!(shown.lines().filter(|line| line.starts_with("# TYPE")).count(), 45, "{shown}");
         // Recording again does not add to the counters.
         assert!(record().contains("regatta_connections_up_total{node=\"a\"} 1\n"));
     });

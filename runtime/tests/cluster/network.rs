@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use regatta::cluster::{BindError, ClientError, ConnectError};
+use regatta::cluster::{BindError, ClientError, ConnectError, StaticSeeds};
 use regatta::net::{Received, Socket, Transmit, UdpSocket};
 use regatta::{ClusterClient, ClusterNode, Runtime};
 use tokio::runtime::Builder;
@@ -149,5 +149,59 @@ fn a_connection_and_its_monitors_outlive_a_nat_that_changes_the_port() {
             assert_eq!(watcher.message().await, "still here", "and no `Down` came before");
         }
         assert_eq!((a.stats().paths_changed, a.stats().connections_down), (3, 0));
+    });
+}
+
+/// One address in front of two nodes. It leads each node to itself until that has failed, and then to the other node.
+async fn balance(front: Arc<tokio::net::UdpSocket>, nodes: [SocketAddr; 2]) {
+    let mut flows = Vec::new();
+    for node in nodes {
+        let back = Arc::new(tokio::net::UdpSocket::bind(anywhere()).await.expect("a socket"));
+        flows.push((back.clone(), None));
+        let front = front.clone();
+        tokio::spawn(async move {
+            let mut data = vec![0; 65_536];
+            while let Ok(length) = back.recv(&mut data).await {
+                front.send_to(&data[..length], node).await.expect("loopback takes it");
+            }
+        });
+    }
+
+    let mut data = vec![0; 65_536];
+    while let Ok((length, from)) = front.recv_from(&mut data).await {
+        let source = usize::from(from == nodes[1]);
+        let (back, first_dial) = &mut flows[source];
+        // A long header has the sender's connection id behind the receiver's (RFC 9000, section 17.2).
+        let dial = (data[0] & 0x80 != 0).then(|| data[7 + usize::from(data[5])..][..8].to_vec());
+        let to = match (&*first_dial, dial) {
+            (None, dial) => {
+                *first_dial = dial.map(|dial| (dial, source));
+                source
+            }
+            (Some((first, _)), Some(dial)) if *first != dial => {
+                *first_dial = Some((dial, 1 - source));
+                1 - source
+            }
+            (Some((_, to)), _) => *to,
+        };
+        back.send_to(&data[..length], nodes[to]).await.expect("loopback takes it");
+    }
+}
+
+#[test]
+fn nodes_find_each_other_through_a_balancer_that_first_leads_each_to_itself() {
+    run(async {
+        let identity = shared();
+        let front = tokio::net::UdpSocket::bind(anywhere()).await.expect("a socket");
+        let seeds = StaticSeeds(vec![front.local_addr().expect("it is bound")]);
+        let nodes = ["a", "b"].map(|name| {
+            let builder = ClusterNode::builder(name, Runtime::new(), &identity).discovery(seeds.clone());
+            builder.bind(anywhere()).expect("it starts")
+        });
+        tokio::spawn(balance(
+            Arc::new(front),
+            nodes.each_ref().map(|node| node.local_addr().expect("it runs")),
+        ));
+        nodes[0].settled(|a| a.peers() == ["b"]).await;
     });
 }

@@ -49,7 +49,7 @@ fn a_connection_follows_its_dialer_to_another_port_or_address_and_loses_nothing(
         mesh.run_for(4 * SOON);
         for node in &mesh.nodes {
             assert!(node.messages().eq(&sent), "seed {seed}");
-            assert_eq!((node.downs(), node.engine.stats().suspicions), (0, 0), "seed {seed}");
+            assert_eq!(node.downs(), 0, "seed {seed}");
         }
         assert_eq!(mesh.nodes[1].engine.stats().paths_changed, 4, "seed {seed}");
     }

@@ -1,8 +1,10 @@
 //! `regatta node` and `regatta attach` in several terminals.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -129,6 +131,32 @@ fn a_script_with_a_mistake_changes_nothing_and_operations_are_logged_at_any_leve
     }
     assert_eq!(script("log error\nsuspend front\n").0, 0);
     a.wait_for("attach: suspend");
+}
+
+#[test]
+fn a_prompt_finds_its_node_again_after_a_restart_at_another_port() {
+    let home = tempfile::tempdir().expect("a folder");
+    let file = "name = 'a'\n[[process]]\nbehaviour = 'echo'\nglobal = 'front'";
+    fs::write(home.path().join("a.toml"), file).expect("written");
+    let mut prompt = None;
+    for start in ["first", "second"] {
+        let mut node = Terminal::start(home.path(), "node a.toml");
+        node.wait_for("ready");
+        let prompt = prompt.get_or_insert_with(|| Terminal::start(home.path(), "attach a --json"));
+
+        let deadline = Instant::now() + Duration::from_secs(150);
+        loop {
+            prompt.text.clear();
+            writeln!(prompt.child.stdin.as_mut().expect("a pipe"), "call front {start}").expect("it reads");
+            if prompt.wait_for("\"errors\":").starts_with("[]") {
+                break;
+            }
+            assert!(Instant::now() < deadline, "the {start} start is not found: {}", prompt.text);
+        }
+
+        assert_eq!(once(home.path(), "attach a drain a").0, 0);
+        node.finish("");
+    }
 }
 
 #[test]

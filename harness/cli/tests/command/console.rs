@@ -5,11 +5,12 @@ use std::future::pending;
 use std::time::{Duration, SystemTime};
 
 use regatta::actor::{MailboxLimits, SpawnOptions};
+use regatta::attach::{Attach, Exchange, Query, QueryKind, Transport};
 use regatta::cluster::{IssueOptions, Role};
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{
-    ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, Pid, ReplyTo, Runtime, Server,
+    ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, NodeId, Pid, ReplyTo, Runtime, Server,
     ServerRef,
 };
 use regatta_console::{Command, Console, Response};
@@ -199,6 +200,55 @@ async fn nodes_that_connect_only_on_demand_do_not_disagree() {
         .await;
     let diff = world.run("diff").await;
     assert!(!diff.has_findings, "{diff}");
+}
+
+/// Two nodes. One of them may be of a release without buckets of names.
+#[derive(Debug)]
+struct Split {
+    nodes: [ClusterNode; 2],
+    earlier: Option<&'static str>,
+}
+
+impl Transport for Split {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.nodes.iter().map(|node| node.id().clone()).collect()
+    }
+
+    fn exchange<'a>(&'a self, node: &'a str, mut query: Query) -> Exchange<'a> {
+        // Such a node skips field 6, which is all that a `DigestNames` has.
+        if self.earlier == Some(node) && query.kind() == QueryKind::Entries && query.body == [6 << 3, 1] {
+            query.body.clear();
+        }
+        self.nodes[usize::from(node == "b")].exchange(node, query)
+    }
+}
+
+#[tokio::test]
+async fn diff_reads_only_the_names_near_a_difference_unless_a_node_is_of_an_earlier_release() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let nodes = ["a", "b", "c"].map(|name| start(&ca, name));
+    let [a, b, c] = &nodes;
+    for number in 0..5_000 {
+        assert!(c.register_global(&format!("name-{number}"), c.runtime().spawn(|_| pending::<()>()).pid()));
+    }
+    // `a` and `b` both know the names of `c`, and deny each other's.
+    for node in [a, b] {
+        node.set_acl("grant = [{ peer = 'node:c', verb = '*', target = '*' }]".parse().expect("an ACL"));
+        node.connect(c.local_addr().expect("it runs")).await.expect("it connects");
+        node.settled(|node| node.global_names_count() == 5_000).await;
+    }
+    assert!(b.register_global("only-on-b", b.runtime().spawn(|_| pending::<()>()).pid()));
+
+    let mut bytes = Vec::new();
+    for earlier in [None, Some("a")] {
+        let split = Split { nodes: [a.clone(), b.clone()], earlier };
+        let diff =
+            Console::new(Attach::new(split), "a").run(&Command::parse("diff").expect("a command")).await;
+        let names = diff.table.rows.iter().filter(|row| row[0].to_string() == "name");
+        assert_eq!(names.map(|row| row[1].to_string()).collect::<Vec<_>>(), ["only-on-b"; 2], "{diff}");
+        bytes.push(diff.cost.bytes);
+    }
+    assert!(bytes[0] < 20_000 && bytes[1] > 400_000, "{bytes:?}");
 }
 
 #[tokio::test]

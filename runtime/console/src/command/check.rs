@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta::attach::{
-    GetHealth, GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder, Status,
+    Activity, Dropped, GetHealth, GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder,
+    Status, TreeState,
 };
+use regatta::cluster::MemberStatus;
 use regatta_text::plural;
 
 use super::nodes::{change, loss_percent};
@@ -68,7 +70,7 @@ pub(super) async fn run(inquiry: &Inquiry, window: Duration) -> Response {
         Check { inquiry, window_ns, before, now, findings: Vec::new(), explained: BTreeSet::new() };
     check.connections();
     check.calls().await;
-    check.processes(&busy, &processes(inquiry, "suspended").await);
+    check.processes(&busy, &processes(inquiry, Some(Activity::Suspended)).await);
     check.disagreements().await;
     check.nodes();
     check.concerns().await;
@@ -80,26 +82,26 @@ pub(super) async fn run(inquiry: &Inquiry, window: Duration) -> Response {
 impl Look {
     async fn at(inquiry: &Inquiry) -> Self {
         let statuses = inquiry.ask_all(&GetStatus {}).await;
-        Self { statuses, peers: inquiry.all_peers().await, backlogs: processes(inquiry, "").await }
+        Self { statuses, peers: inquiry.all_peers().await, backlogs: processes(inquiry, None).await }
     }
 }
 
-async fn processes(inquiry: &Inquiry, status: &str) -> Processes {
+async fn processes(inquiry: &Inquiry, activity: Option<Activity>) -> Processes {
+    let status = activity.map_or("", Activity::as_str).to_owned();
     let order = ProcessOrder::Mailbox.into();
-    let request =
-        ListProcesses { order, status: status.to_owned(), max: PROCESSES_MAX, ..ListProcesses::default() };
+    let request = ListProcesses { order, status, max: PROCESSES_MAX, ..ListProcesses::default() };
     let pages = inquiry.ask_all(&request).await;
     pages.into_values().flat_map(|page| page.processes).map(|process| (process.pid, process)).collect()
 }
 
 /// Waits for the window. Returns the processes that ran at each look, with their messages in between.
 async fn always_running(inquiry: &Inquiry, window: Duration) -> Option<Vec<(Process, u64)>> {
-    let first = processes(inquiry, "running").await;
+    let first = processes(inquiry, Some(Activity::Running)).await;
     let mut left = first.clone();
     for _ in 1..LOOKS {
         inquiry.wait(window / (LOOKS - 1)).await.then_some(())?;
         if !left.is_empty() {
-            let mut running = processes(inquiry, "running").await;
+            let mut running = processes(inquiry, Some(Activity::Running)).await;
             running.retain(|pid, _| left.contains_key(pid));
             left = running;
         }
@@ -116,7 +118,9 @@ impl Check<'_> {
         let mut lost: BTreeMap<&str, Vec<(&str, &Peer)>> = BTreeMap::new();
         for (node, peers) in &self.now.peers {
             for peer in peers {
-                if matches!(peer.status.as_str(), "suspect" | "unreachable" | "down") {
+                if let Some(MemberStatus::Suspect | MemberStatus::Unreachable | MemberStatus::Down) =
+                    peer.member_status()
+                {
                     lost.entry(&peer.name).or_default().push((node, peer));
                 }
                 let Some((change, _)) = change(&self.before.peers[node], peer) else { continue };
@@ -135,9 +139,12 @@ impl Check<'_> {
         }
         let lost = lost.into_iter().map(|(name, views)| {
             let observers: Vec<&str> = views.iter().map(|(node, _)| *node).collect();
-            let (status, since) = (&views[0].1.status, Nanos(views[0].1.since_ns));
-            let since = if status == "suspect" { String::new() } else { format!(", lost {since} ago") };
-            let evidence = format!("{name} is {status} for {}{since}", some_of(&observers));
+            let (_, peer) = views[0];
+            let since = match peer.member_status() {
+                Some(MemberStatus::Suspect) => String::new(),
+                _ => format!(", lost {} ago", Nanos(peer.since_ns)),
+            };
+            let evidence = format!("{name} is {} for {}{since}", peer.status, some_of(&observers));
             Finding { problem: "lost node", evidence, more: format!("why-down {name}") }
         });
         self.findings.splice(..0, lost);
@@ -219,7 +226,7 @@ impl Check<'_> {
             for (now, before) in status.drops.iter().zip(&self.before.statuses[node].drops) {
                 if now.value > before.value {
                     let evidence = format!("{node} dropped {}: {}", now.name, now.value - before.value);
-                    let more = if now.name.contains("mailbox") {
+                    let more = if now.dropped() == Some(Dropped::Messages) {
                         format!("ps {node} --sort mailbox")
                     } else {
                         format!("connections {node}")
@@ -242,7 +249,7 @@ impl Check<'_> {
     async fn restarts(&mut self) {
         let request = ListTree { restarts_min: RESTARTS_MANY, skip: 0, max: u32::MAX };
         for (node, page) in self.inquiry.ask_all(&request).await {
-            if page.more || page.rows.iter().any(|row| row.state == "busy") {
+            if page.more || page.rows.iter().any(|row| row.tree_state() == Some(TreeState::Busy)) {
                 self.inquiry
                     .fail(format!("not all supervisors on {node} were checked; see `tree {node}`").into());
             }

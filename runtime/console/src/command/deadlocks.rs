@@ -1,9 +1,8 @@
 //! `deadlocks`: cycles of processes that wait in calls.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use regatta::attach::{ListProcesses, PendingCall, Process, ProcessId, ProcessOrder};
+use regatta::attach::{Activity, ListProcesses, PendingCall, Process, ProcessOrder, Waiter, deadlocks};
 use tokio::time::Instant;
 
 use super::processes::callee;
@@ -44,13 +43,14 @@ pub(super) async fn run(inquiry: &Inquiry) -> Response {
 pub(super) async fn waits(inquiry: &Inquiry) -> Vec<Wait> {
     let request = &ListProcesses {
         order: ProcessOrder::Call.into(),
-        status: "calling".to_owned(),
+        status: Activity::Calling.to_string(),
         max: CALLS_MAX,
         ..ListProcesses::default()
     };
     let (begun, mut waits) = (Instant::now(), Vec::new());
-    let pages =
-        inquiry.each(|node| async move { Ok((inquiry.processes(node, request).await?, begun.elapsed())) });
+    let pages = inquiry.each(|node| async move {
+        Ok((inquiry.list(node, request.clone(), CALLS_MAX).await?, begun.elapsed()))
+    });
     for (node, (page, elapsed)) in pages.await {
         let is_earlier = |process: &Process| {
             process.call.as_ref().is_some_and(|call| Duration::from_nanos(call.waited_ns) >= elapsed)
@@ -69,25 +69,12 @@ pub(super) async fn waits(inquiry: &Inquiry) -> Vec<Wait> {
 }
 
 pub(super) fn cycles(waits: &[Wait]) -> Vec<Vec<&Wait>> {
-    let mut places: BTreeMap<(ProcessId, &str), usize> = BTreeMap::new();
-    for (place, (process, _)) in waits.iter().enumerate() {
-        places.insert((process.pid, ""), place);
-        places.extend(
-            process.names.iter().map(|name| ((ProcessId { serial: 0, ..process.pid }, name.as_str()), place)),
-        );
-    }
-    let (mut is_visited, mut cycles) = (vec![false; waits.len()], Vec::new());
-    for start in 0..waits.len() {
-        let (mut path, mut next) = (Vec::new(), Some(start));
-        while let Some(place) = next.filter(|place| !is_visited[*place]) {
-            is_visited[place] = true;
-            path.push(place);
-            let (_, call) = &waits[place];
-            next = places.get(&(call.to, call.name.as_str())).copied();
-        }
-        if let Some(first) = path.iter().position(|place| Some(*place) == next) {
-            cycles.push(path[first..].iter().map(|place| &waits[*place]).collect());
-        }
-    }
-    cycles
+    let waiters = waits.iter().map(|(process, call)| Waiter {
+        pid: process.pid.into(),
+        names: &process.names,
+        to: call.to.into(),
+        to_name: Some(call.name.as_str()).filter(|name| !name.is_empty()),
+    });
+    let cycles = deadlocks(&waiters.collect::<Vec<_>>());
+    cycles.into_iter().map(|cycle| cycle.into_iter().map(|index| &waits[index]).collect()).collect()
 }

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regatta::attach::{Entry, EntryTable, GetStatus, Peer, Status};
+use regatta::attach::{
+    DigestNames, Entry, EntryPage, EntryTable, GetStatus, ListEntries, ListNames, NAME_BUCKETS, Peer, Status,
+};
+use regatta::cluster::MemberStatus;
 
 use crate::inquiry::{ByNode, Inquiry};
 use crate::response::{Response, some_of};
@@ -11,6 +14,8 @@ use crate::table::{Table, row};
 
 /// Names or groups that are read from all nodes together.
 const ENTRIES_MAX: u32 = 500_000;
+/// So many names are no larger than the digests of their buckets.
+const NAMES_FEW: u64 = 200;
 
 /// Something on which nodes disagree.
 pub(super) struct Difference {
@@ -78,13 +83,15 @@ fn of_members(peers: &ByNode<Vec<Peer>>) -> Vec<Difference> {
         let latest = starts.max();
         for (node, known) in peers {
             let peer = known.iter().find(|peer| peer.name == member);
-            let status = match peer.map(|peer| peer.status.as_str()) {
-                _ if node == member => "up",
+            let status = match peer.map(|peer| (peer, peer.member_status())) {
+                _ if node == member => MemberStatus::Up.as_str(),
                 // The node has only heard of it.
-                Some("discovered") => continue,
-                None | Some("left") => "no member",
-                Some("up") if peer.map(|peer| peer.incarnation) < latest => "up (an earlier start)",
-                Some(status) => status,
+                Some((_, Some(MemberStatus::Discovered))) => continue,
+                None | Some((_, Some(MemberStatus::Left))) => "no member",
+                Some((peer, Some(MemberStatus::Up))) if Some(peer.incarnation) < latest => {
+                    "up (an earlier start)"
+                }
+                Some((peer, _)) => &peer.status,
             };
             difference.add(node, (0, status.to_owned()), peer.map(|peer| peer.since_ns));
         }
@@ -98,34 +105,59 @@ pub(super) async fn of_names_and_groups(
     statuses: &ByNode<Status>,
     peers: &ByNode<Vec<Peer>>,
 ) -> Vec<Difference> {
-    let digests: BTreeSet<u64> = statuses.values().map(|status| status.names_digest).collect();
+    let max = ENTRIES_MAX / inquiry.nodes.len().max(1) as u32;
     let mut differences = Vec::new();
-    if digests.len() > 1 {
-        differences = of_table(inquiry, "name", EntryTable::GlobalNames, peers).await;
+    if let Some(buckets) = buckets_that_differ(inquiry, statuses).await {
+        let first = ListNames { max, buckets, ..ListNames::default() };
+        let names = inquiry.each(|node| inquiry.list(node, first.clone(), max)).await;
+        differences = of_table(inquiry, "name", &names, peers);
     }
-    differences.extend(of_table(inquiry, "group", EntryTable::Groups, peers).await);
+
+    let first = ListEntries { table: EntryTable::Groups.into(), max, ..ListEntries::default() };
+    let groups = inquiry.each(|node| inquiry.list(node, first.clone(), max)).await;
+    differences.extend(of_table(inquiry, "group", &groups, peers));
     differences
 }
 
-async fn of_table(
+/// The value for [`ListNames::buckets`]. `None` if the nodes agree on all names.
+async fn buckets_that_differ(inquiry: &Inquiry, statuses: &ByNode<Status>) -> Option<Vec<u32>> {
+    let digests: BTreeSet<u64> = statuses.values().map(|status| status.names_digest).collect();
+    if digests.len() <= 1 {
+        return None;
+    }
+    if statuses.values().all(|status| status.names <= NAMES_FEW) {
+        return Some(Vec::new());
+    }
+
+    let replies = inquiry.ask_all(&DigestNames { digests: true }).await;
+    // A node of an earlier release has no buckets.
+    if replies.values().any(|reply| reply.digests.len() != NAME_BUCKETS as usize) {
+        return Some(Vec::new());
+    }
+    let first = replies.values().next()?;
+    let differs =
+        |bucket: usize| replies.values().any(|reply| reply.digests[bucket] != first.digests[bucket]);
+    let buckets: Vec<u32> = (0..NAME_BUCKETS).filter(|bucket| differs(*bucket as usize)).collect();
+    (!buckets.is_empty()).then_some(buckets)
+}
+
+fn of_table(
     inquiry: &Inquiry,
     kind: &'static str,
-    table: EntryTable,
+    tables: &ByNode<EntryPage>,
     peers: &ByNode<Vec<Peer>>,
 ) -> Vec<Difference> {
-    let max = ENTRIES_MAX / inquiry.nodes.len().max(1) as u32;
-    let tables = inquiry.each(|node| inquiry.entries(node, table, "", max)).await;
     let last = tables
         .values()
-        .filter(|(_, more)| *more)
-        .filter_map(|(entries, _)| Some(&entries.last()?.name))
+        .filter(|table| table.more)
+        .filter_map(|table| Some(&table.entries.last()?.name))
         .min();
     if let Some(last) = last {
         inquiry.fail(format!("only the {kind}s up to `{last}` were compared").into());
     }
     let mut by_name: BTreeMap<&str, BTreeMap<&str, &Entry>> = BTreeMap::new();
-    for (node, (entries, _)) in &tables {
-        for entry in entries.iter().filter(|entry| last.is_none_or(|last| entry.name <= *last)) {
+    for (node, table) in tables {
+        for entry in table.entries.iter().filter(|entry| last.is_none_or(|last| entry.name <= *last)) {
             by_name.entry(&entry.name).or_default().insert(node, entry);
         }
     }
@@ -137,7 +169,7 @@ async fn of_table(
                 || peers.get(node).into_iter().flatten().filter(|peer| homes.contains(&peer.incarnation));
             match entries.get(node.as_str()) {
                 // Without a full mesh, entries reach only the nodes that are connected to their home.
-                _ if homes().any(|peer| peer.status == "discovered") => {}
+                _ if homes().any(|peer| peer.member_status() == Some(MemberStatus::Discovered)) => {}
                 Some(entry) => {
                     difference.add(node, (entry.digest, holders(inquiry, entry)), Some(entry.since_ns));
                 }

@@ -5,16 +5,20 @@ use std::time::Duration;
 use clap::{Args, ValueEnum, value_parser};
 use regatta::Pid;
 use regatta::attach::{
-    Inspect, Inspection, ListProcesses, ListTree, PendingCall, ProcessId, ProcessOrder, TreeRow,
+    Activity, Inspect, Inspection, ListProcesses, ListTree, PendingCall, ProcessId, ProcessOrder, TreePage,
+    TreeRow,
 };
 use regatta_text::plural;
 use regatta_text::units::duration;
 
-use crate::inquiry::{Inquiry, Result, name_of, word};
+use crate::inquiry::{Inquiry, Result, name_of};
 use crate::payload;
 use crate::response::Response;
 use crate::table::Value::{self, Bytes, Nanos};
 use crate::table::{Table, row};
+
+const ACTIVITIES: [Activity; 4] =
+    [Activity::Waiting, Activity::Running, Activity::Calling, Activity::Suspended];
 
 #[derive(Debug, Clone, Args)]
 pub struct Limit {
@@ -35,7 +39,7 @@ pub struct Ps {
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
     /// Only processes with this status.
-    #[arg(long, value_parser = ["waiting", "running", "calling", "suspended"])]
+    #[arg(long, value_parser = ACTIVITIES.map(Activity::as_str))]
     status: Option<String>,
     /// Wait, and count only the messages of that time. Shows one page: about 300 rows at most.
     #[arg(long, value_name = "TIME", value_parser = duration)]
@@ -54,6 +58,12 @@ pub(crate) enum Sort {
 }
 
 impl Sort {
+    /// Its value of `--sort`.
+    #[cfg(feature = "top")]
+    pub(crate) fn name(self) -> String {
+        self.to_possible_value().expect("no variant is skipped").get_name().to_owned()
+    }
+
     pub(crate) const fn order(self) -> ProcessOrder {
         match self {
             Self::Mailbox => ProcessOrder::Mailbox,
@@ -79,12 +89,14 @@ impl Ps {
             max: self.limit.limit,
             window: self.window.is_some(),
         };
-        let (page, mut table) = (inquiry.processes(node, &request).await?, Table::default());
-        if request.window && page.window_ns.is_none() {
+        let page = inquiry.list(node, request, self.limit.limit).await?;
+        if self.window.is_some() && page.window_ns.is_none() {
             return Err("the node has dropped the window for those of other clients; try again"
                 .to_owned()
                 .into());
         }
+
+        let mut table = Table::default();
         for process in &page.processes {
             row!(
                 table,
@@ -153,7 +165,7 @@ pub(crate) async fn mailbox(inquiry: &Inquiry, process: &str, mailbox_max: u32, 
         row!(
             table,
             position = entry.position,
-            kind = word(entry.kind()),
+            kind = entry.kind().as_str(),
             from = entry.from.map(|pid| inquiry.pid(pid)),
             size_bytes = Bytes(entry.bytes),
             age_at_least_ns = Nanos(entry.waited_ns),
@@ -175,13 +187,9 @@ pub(crate) async fn mailbox(inquiry: &Inquiry, process: &str, mailbox_max: u32, 
 
 pub(super) async fn tree(inquiry: &Inquiry, node: Option<&String>, limit: u32) -> Result {
     let node = inquiry.node_or_current(node)?;
-    let (mut rows, mut more): (Vec<TreeRow>, _) = (Vec::new(), true);
-    while more && rows.len() < limit as usize {
-        let skip = rows.len() as u32;
-        let page = inquiry.ask(node, &ListTree { restarts_min: 0, skip, max: limit - skip }).await?;
-        more = page.more && !page.rows.is_empty();
-        rows.extend(page.rows);
-    }
+    let first = ListTree { restarts_min: 0, skip: 0, max: limit };
+    let TreePage { rows, more } = inquiry.list(node, first, limit).await?;
+
     let mut table = Table::default();
     for row in &rows {
         row!(

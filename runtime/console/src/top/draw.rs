@@ -9,7 +9,6 @@ use ratatui::widgets::{Block, BorderType, List, ListState};
 
 use super::sample::{Focus, Pane};
 use super::screen::{KEYS, Screen};
-use crate::inquiry::word;
 
 const HINTS: &str = " ←→ node  ↑↓ row  Enter open  Tab connections  s sort  / filter  ? help  q quit";
 /// The lines of a box besides its rows: two borders and the heading.
@@ -45,8 +44,8 @@ impl Screen {
         }
         let (Focus { node, pane, sort, filter, .. }, response) = (&self.sample.focus, &self.sample.response);
         let mut block = boxed(&match pane {
-            Pane::Processes if filter.is_empty() => format!("Processes of {node}, by {}", word(sort)),
-            Pane::Processes => format!("Processes of {node} with {filter:?}, by {}", word(sort)),
+            Pane::Processes if filter.is_empty() => format!("Processes of {node}, by {}", sort.name()),
+            Pane::Processes => format!("Processes of {node} with {filter:?}, by {}", sort.name()),
             Pane::Connections => format!("Connections of {node}"),
             Pane::Process(pid) => format!("Process {node}#{}", pid.serial),
         });

@@ -4,7 +4,7 @@ use regatta::Pid;
 use regatta::attach::{Inspect, MessageKind, Process, ProcessId};
 
 use super::sequence::Message;
-use crate::inquiry::{Inquiry, name_of, word};
+use crate::inquiry::{Inquiry, name_of};
 use crate::payload;
 use crate::table::Value::{self, Bytes, Nanos};
 use crate::table::{one_line, shortened};
@@ -47,7 +47,7 @@ impl Diagram {
             time: between(begun(&messages[0]), begun(message)),
             from: lifeline(message.event.from),
             to: lifeline(message.event.to),
-            kind: word(message.event.kind()),
+            kind: message.event.kind().to_string(),
             note: note(message),
         };
         let mut diagram = Self { arrows: messages.iter().map(arrow).collect(), lifelines: Vec::new() };

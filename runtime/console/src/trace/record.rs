@@ -21,8 +21,8 @@ use crate::payload;
 use crate::response::Response;
 
 const READ_EVERY: Duration = Duration::from_millis(50);
-/// Pages that are read from a node at a time: more than it keeps.
-const PAGES_MAX: usize = 64;
+/// Events that are read from a node at a time: more than it keeps.
+const READ_EVENTS_MAX: u32 = 25_000;
 /// Events that are kept, even if a node ignores the limits of the trace.
 const EVENTS_MAX: usize = 1_000_000;
 
@@ -193,14 +193,9 @@ impl Recording<'_> {
     }
 
     async fn read_from(&self, node: &str, end: bool) -> Result<TracePage> {
-        let mut all = TracePage { more: self.only.is_none_or(|only| only == node), ..TracePage::default() };
-        for _ in 0..PAGES_MAX {
-            if all.more {
-                let mut page = self.inquiry.ask(node, &ReadTrace { id: self.id, end }).await?;
-                all.events.append(&mut page.events);
-                all = TracePage { events: all.events, ..page };
-            }
+        if self.only.is_some_and(|only| only != node) {
+            return Ok(TracePage::default());
         }
-        Ok(all)
+        self.inquiry.list_whole(node, ReadTrace { id: self.id, end }, READ_EVENTS_MAX).await
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use regatta::attach::{ProcessId, TraceEvent, TraceStage};
 
-use crate::inquiry::{Inquiry, word};
+use crate::inquiry::Inquiry;
 use crate::payload;
 use crate::table::Value::Bytes;
 use crate::table::{Table, row};
@@ -48,7 +48,7 @@ pub(super) fn table(inquiry: &Inquiry, messages: &[Message]) -> Table {
             table,
             from = inquiry.pid(event.from),
             to = inquiry.pid(event.to),
-            kind = word(event.kind()),
+            kind = event.kind().as_str(),
             size_bytes = Bytes(event.bytes),
             sent_unix_us = *sent,
             delivered_unix_us = *delivered,

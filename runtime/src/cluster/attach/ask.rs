@@ -9,13 +9,14 @@ use regatta_proto::id::{NodeId, Pid};
 use regatta_proto::limits::CONTROL_FRAME_BYTES_MAX;
 use regatta_proto::wire::query::{Query, QueryReplyKind};
 
-use crate::attach::{Attach, AttachError, Exchange, GetStatus, ListProcesses, Listing, LocalNode, Transport};
+use crate::attach::{
+    Attach, AttachError, Exchange, GetStatus, ListProcesses, Listing, LocalNode, Pages, Transport,
+};
 use crate::cluster::node::ClusterNode;
 use crate::cluster::trust::IdentitySummary;
 
-/// Bounds for a list of all processes, which a hostile peer would never end.
-const PROCESSES_MAX: usize = 2_000_000;
-const PAGES_MAX: usize = 8_192;
+/// Bounds a list of all processes, which a hostile peer would never end.
+const PROCESSES_MAX: u32 = 2_000_000;
 
 /// A process of another node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,22 +62,20 @@ impl ClusterNode {
     /// [`AttachError`]; `BadReply` for more than 2,000,000 processes or 8,192 pages. Read those with
     /// [`ListProcesses`].
     pub async fn remote_processes(&self, to_node: &str) -> Result<Vec<RemoteProcess>, AttachError> {
-        let (attach, mut all) = (self.attach(), Vec::new());
-        let mut request = ListProcesses { max: u32::MAX, ..ListProcesses::default() };
-        for _ in 0..PAGES_MAX {
-            let page = attach.ask(to_node, &request).await?.reply;
-            if all.len() + page.processes.len() > PROCESSES_MAX {
-                break;
-            }
+        let attach = self.attach();
+        let mut pages = Pages::new(ListProcesses { max: PROCESSES_MAX, ..Default::default() }, PROCESSES_MAX);
+        let mut all = Vec::new();
+        while let Some(request) = pages.request() {
+            pages.add(attach.ask(to_node, request).await?.reply);
+            // Page by page, because a row is much larger than what is kept of it.
+            let page = pages.take();
             all.extend(page.processes.into_iter().map(|row| RemoteProcess {
                 pid: row.pid.into(),
                 label: row.label,
                 names: row.names,
                 mailbox: row.mailbox,
             }));
-            request.after =
-                page.next.filter(|next| request.after.is_none_or(|last| next.serial > last.serial));
-            if request.after.is_none() {
+            if page.next.is_none() {
                 return Ok(all);
             }
         }

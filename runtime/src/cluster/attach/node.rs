@@ -1,14 +1,14 @@
 //! Answers about the node as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regatta_proto::engine::ConnectionInfo;
-use regatta_proto::id::{Name, Pid};
+use regatta_proto::id::{Incarnation, Name, Pid};
 
 use super::page::{cut, fill, nanos, rows_max};
 use crate::attach::{
-    Concern, Connection, Counter, Entry, EntryPage, EntryTable, Health, ListEntries, ListPeers, Peer,
-    PeerPage, Status,
+    Concern, Connection, Counter, Dropped, Entry, EntryPage, EntryTable, Health, ListEntries, ListPeers,
+    NAME_BUCKETS, NameDigests, Peer, PeerPage, Status,
 };
 use crate::cluster::core::Core;
 use crate::cluster::state::concerns;
@@ -27,11 +27,12 @@ impl Core {
         let expires_soon = expires_in_s <= self.guard.expiry.lock().soon();
         let windows = self.attach.windows.lock().len() as u64;
         let drops = [
-            ("messages to full mailboxes", runtime.refused_full + runtime.dropped_overflow),
-            ("signals on lost connections", node.signals_dropped),
-            ("datagrams", node.datagrams_dropped),
-            ("requests that its ACL denies", node.requests_denied),
-            ("handshakes", node.handshakes_refused),
+            (Dropped::Messages, runtime.refused_full + runtime.dropped_overflow),
+            (Dropped::Signals, node.signals_dropped),
+            (Dropped::Datagrams, node.datagrams_dropped),
+            (Dropped::Requests, node.requests_denied),
+            (Dropped::Handshakes, node.handshakes_refused),
+            (Dropped::Packets, self.socket_drops()),
         ];
         let names = self.names.read();
         Status {
@@ -43,7 +44,7 @@ impl Core {
             names: names.len() as u64,
             names_digest: names.digest(),
             signals_received: node.signals_received,
-            drops: drops.map(|(name, value)| Counter { name: name.to_owned(), value }).into(),
+            drops: drops.map(|(what, value)| Counter { name: what.to_string(), value }).into(),
             traces: self.runtime.trace_count() as u64,
             windows,
             draining: self.is_leaving(),
@@ -68,7 +69,7 @@ impl Core {
             let mut rows = members.map(|member| Peer {
                 name: member.id.name.to_string(),
                 incarnation: member.id.incarnation.raw(),
-                status: format!("{:?}", member.status).to_lowercase(),
+                status: member.status.as_str().to_owned(),
                 since_ns: nanos(now.saturating_duration_since(member.since)),
                 connection: connections.iter().find(|info| info.peer == member.id).map(connection),
                 evidence: engine
@@ -79,7 +80,17 @@ impl Core {
         })
     }
 
-    pub(super) fn list_entries(&self, request: &ListEntries) -> EntryPage {
+    pub(super) fn digest_names(&self) -> NameDigests {
+        let mut digests = vec![0_u64; NAME_BUCKETS as usize];
+        for (name, owner, _) in self.names.read().iter() {
+            let digest = &mut digests[bucket(name) as usize];
+            *digest = digest.wrapping_add(hash(name.as_str(), owner.pid));
+        }
+        NameDigests { digests }
+    }
+
+    /// Global names are limited to `buckets`, unless that is empty.
+    pub(super) fn list_entries(&self, request: &ListEntries, buckets: &BTreeSet<u32>) -> EntryPage {
         let (max, now) = (rows_max(request.max), self.runtime.age());
         // One more than a page shows whether more follow.
         let mut first: BTreeMap<Name, Entry> = BTreeMap::new();
@@ -113,18 +124,16 @@ impl Core {
             }
             EntryTable::GlobalNames => {
                 for (name, owner, changed_at) in self.names.read().iter() {
-                    offer(name, &mut Some(owner.pid).into_iter(), changed_at);
+                    if buckets.is_empty() || buckets.contains(&bucket(name)) {
+                        offer(name, &mut Some(owner.pid).into_iter(), changed_at);
+                    }
                 }
             }
-            EntryTable::LocalNames => self.runtime.inner.registry.each(|name, cell| {
-                offer(name, &mut Some(cell.pid()).into_iter(), now);
+            EntryTable::LocalNames => self.runtime.each_name(&mut |name, pid| {
+                offer(name, &mut Some(pid).into_iter(), now);
             }),
             EntryTable::Groups => {
-                let start = request.prefix.as_str().max(&request.after);
-                self.runtime
-                    .inner
-                    .groups
-                    .each_from(start, |name, members, at| offer(name, &mut members.keys().copied(), at));
+                self.runtime.each_group_from(request.prefix.as_str().max(&request.after), &mut offer);
             }
             EntryTable::Factories => {
                 for name in self.factories.names() {
@@ -135,6 +144,12 @@ impl Core {
         let mut rows = first.into_values();
         EntryPage { entries: fill(&mut rows, max), more: rows.next().is_some() }
     }
+}
+
+/// The same on all nodes and in all releases.
+fn bucket(name: &Name) -> u32 {
+    let nobody = Pid::new(Incarnation::from_raw(0), 0);
+    (hash(name.as_str(), nobody) % u64::from(NAME_BUCKETS)) as u32
 }
 
 fn connection(info: &ConnectionInfo) -> Connection {

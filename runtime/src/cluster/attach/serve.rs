@@ -12,7 +12,8 @@ use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, Que
 
 use super::page::cut;
 use crate::attach::{
-    EntryTable, Inspect, ListEntries, ListProcesses, ProcessOrder, StartTrace, Target, VERSION,
+    DigestNames, EntryTable, Inspect, ListEntries, ListNames, ListProcesses, ProcessOrder, StartTrace,
+    Target, VERSION,
 };
 use crate::cluster::access::{Audited, Verb};
 use crate::cluster::core::Core;
@@ -126,15 +127,17 @@ impl Core {
                 Body::Ready([self.status().encode_to_vec(), self.health().encode_to_vec()].concat())
             }
             QueryKind::Peers => ready(&self.list_peers(&decode(query)?)),
+            QueryKind::Entries if decode::<DigestNames>(query)?.digests => ready(&self.digest_names()),
             QueryKind::Entries => {
                 let request: ListEntries = decode(query)?;
                 check_known::<EntryTable>("table", request.table)?;
-                ready(&self.list_entries(&request))
+                let ListNames { buckets, .. } = decode(query)?;
+                ready(&self.list_entries(&request, &buckets.into_iter().collect()))
             }
             QueryKind::List => {
                 let request: ListProcesses = decode(query)?;
                 check_known::<ProcessOrder>("order", request.order)?;
-                ready(&self.list_processes(owner, &request))
+                ready(&self.list_processes(owner, &request)?)
             }
             QueryKind::Tree => self.list_tree(decode(query)?),
             QueryKind::Inspect => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::processes::RELATIONS_MAX;
-use crate::actor::trace::{Record, TRACES_MAX, TraceSpec};
+use crate::actor::inspect::{Record, TRACES_MAX, TraceBatch, TraceSpec};
 use crate::attach::{ReadTrace, StartTrace, TRACE_DURATION_MAX, TRACE_MESSAGES_MAX, TraceEvent, TracePage};
 use crate::cluster::core::Core;
 
@@ -29,20 +29,13 @@ impl Core {
     }
 
     pub(super) fn read_trace(&self, owner: u64, request: &ReadTrace) -> Result<TracePage, &'static str> {
-        let mut page = None;
-        self.runtime.read_trace(owner, request.id, &mut |trace| {
-            page = Some(TracePage {
-                events: trace.events.drain(..trace.events.len().min(EVENTS_MAX)).map(event).collect(),
-                more: !trace.events.is_empty(),
-                lost: trace.lost,
-                state: trace.state.into(),
-            });
-        });
-        let page = page.ok_or("no such trace; a trace ends with the connection that started it")?;
-        if request.end && !page.more {
+        let batch = self.runtime.take_trace_events(owner, request.id, EVENTS_MAX);
+        let TraceBatch { events, more, lost, state } =
+            batch.ok_or("no such trace; a trace ends with the connection that started it")?;
+        if request.end && !more {
             self.runtime.end_traces(owner, Some(request.id));
         }
-        Ok(page)
+        Ok(TracePage { events: events.into_iter().map(event).collect(), more, lost, state: state.into() })
     }
 }
 

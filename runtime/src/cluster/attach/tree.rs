@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::page::{cut, fill, nanos, rows_max};
 use super::serve::{Body, ready};
-use crate::attach::{ListTree, TreePage, TreeRow};
+use crate::attach::{ListTree, TreePage, TreeRow, TreeState};
 use crate::cluster::core::Core;
 use crate::supervisor::{ChildState, SupervisorTree, TreeChild};
 
@@ -34,14 +34,16 @@ impl Core {
                 all.push(TreeRow {
                     id,
                     pid: Some(tree.pid.into()),
-                    state: state(&tree).to_owned(),
+                    state: state(&tree).to_string(),
                     ..TreeRow::default()
                 });
                 add_children(&tree, 1, &mut all);
             }
             let mut rows = all
                 .into_iter()
-                .filter(|row| row.restarts >= request.restarts_min || row.state == "busy")
+                .filter(|row| {
+                    row.restarts >= request.restarts_min || row.tree_state() == Some(TreeState::Busy)
+                })
                 .skip(request.skip as usize);
             Ok(TreePage { rows: fill(&mut rows, rows_max(request.max)), more: rows.next().is_some() }
                 .encode_to_vec())
@@ -52,15 +54,15 @@ impl Core {
 fn add_children(tree: &SupervisorTree, depth: u32, rows: &mut Vec<TreeRow>) {
     for TreeChild { info, subtree } in tree.children.iter().flatten() {
         let state = match info.state {
-            ChildState::Running(_) => subtree.as_ref().map_or("running", state),
-            ChildState::Restarting => "restarting",
-            ChildState::Stopped => "stopped",
+            ChildState::Running(_) => subtree.as_ref().map_or(TreeState::Running, state),
+            ChildState::Restarting => TreeState::Restarting,
+            ChildState::Stopped => TreeState::Stopped,
         };
         rows.push(TreeRow {
             depth,
             id: cut(&info.id, 255),
             pid: info.pid().map(Into::into),
-            state: state.to_owned(),
+            state: state.to_string(),
             restarts: info.restarts,
             since_restart_ns: info.since_restart.map(nanos),
         });
@@ -70,6 +72,6 @@ fn add_children(tree: &SupervisorTree, depth: u32, rows: &mut Vec<TreeRow>) {
     }
 }
 
-fn state(supervisor: &SupervisorTree) -> &'static str {
-    if supervisor.children.is_ok() { "running" } else { "busy" }
+fn state(supervisor: &SupervisorTree) -> TreeState {
+    if supervisor.children.is_ok() { TreeState::Running } else { TreeState::Busy }
 }

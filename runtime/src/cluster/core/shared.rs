@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Mutex, RwLock};
 use regatta_proto::connection::outgoing::Outgoing;
@@ -27,6 +27,7 @@ use crate::cluster::state::peers::Peers;
 use crate::cluster::state::queues::Queues;
 use crate::cluster::state::resolvers::Resolvers;
 use crate::cluster::state::work::Work;
+use crate::net::ReceiveBuffer;
 
 /// The shared state of one node.
 pub(crate) struct Core {
@@ -42,6 +43,8 @@ pub(crate) struct Core {
     /// Does the engine's [`Work`]. The capabilities that it calls lie above this module.
     pub(super) worker: fn(&Self, Work),
     pub(crate) handovers: Handovers,
+    /// That of the socket, if it has one.
+    pub(crate) receive_buffer: OnceLock<ReceiveBuffer>,
     pub(crate) awaited: Awaited,
     pub(crate) peers: Peers,
     /// Whether there may be members that are dialled only when a message is sent to them.
@@ -101,6 +104,7 @@ impl Core {
             queues: Queues::default(),
             worker,
             handovers: Handovers::default(),
+            receive_buffer: OnceLock::new(),
             peers: Peers::default(),
             names: RwLock::default(),
             resolvers: Resolvers::default(),
@@ -158,6 +162,11 @@ impl Core {
     /// Wakes the loop.
     pub(crate) fn wake(&self) {
         self.queues.waker.wake();
+    }
+
+    /// The datagrams that have not fitted into the socket's receive buffer.
+    pub(crate) fn socket_drops(&self) -> u64 {
+        self.receive_buffer.get().and_then(ReceiveBuffer::dropped).unwrap_or(0)
     }
 
     /// Tells the tasks that wait for a change.

@@ -7,8 +7,9 @@ use parking_lot::Mutex;
 use regatta_proto::access::Principal;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::wire::query::Query;
-use rustc_hash::FxHashMap;
 use tracing::level_filters::LevelFilter;
+
+use crate::actor::inspect::MessageCounts;
 
 type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
 
@@ -45,5 +46,5 @@ pub(crate) struct Window {
     pub(crate) owner: u64,
     /// The age of the runtime then.
     pub(crate) begun: u64,
-    pub(crate) handled: FxHashMap<u64, u64>,
+    pub(crate) handled: MessageCounts,
 }

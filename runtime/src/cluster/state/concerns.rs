@@ -10,6 +10,8 @@ use regatta_proto::id::NodeName;
 pub(crate) enum Concern {
     /// A name was confirmed without a known size of the cluster.
     ConfirmedAlone,
+    /// Datagrams do not fit into a receive buffer that the system has capped.
+    SocketBuffer,
 }
 
 impl Concern {
@@ -17,6 +19,7 @@ impl Concern {
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::ConfirmedAlone => "quorum",
+            Self::SocketBuffer => "socket",
         }
     }
 }

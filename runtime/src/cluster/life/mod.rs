@@ -4,10 +4,14 @@
 //! |---|---|
 //! | `discovery` | finds the first nodes to connect to |
 //! | `readiness` | whether the node can serve, and why not |
+//! | `rejoin` | brings a client back after it has lost the last member |
 //! | `reload` | replaces the identity or the ACL |
+//! | `socket` | watches a receive buffer that the system has capped |
 //! | `leave` | hands the work over, and leaves |
 
 pub mod discovery;
 pub(super) mod leave;
 pub(super) mod readiness;
+pub(super) mod rejoin;
 pub(super) mod reload;
+pub(super) mod socket;

@@ -12,6 +12,8 @@ pub(crate) enum Concern {
     ConfirmedAlone,
     /// The node reaches no majority of the expected nodes.
     Minority,
+    /// Datagrams do not fit into a receive buffer that the system has capped.
+    SocketBuffer,
 }
 
 impl Concern {
@@ -19,6 +21,7 @@ impl Concern {
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::ConfirmedAlone | Self::Minority => "quorum",
+            Self::SocketBuffer => "socket",
         }
     }
 }

@@ -2,11 +2,11 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use regatta::attach::LocalNode;
 use regatta::cluster::{Discovery, Found};
-use regatta::{ClusterClient, Identity};
+use regatta::{ClusterClient, Identity, Issuer};
 use regatta_text::diagnostic::suggestion;
 
 use super::command::Console;
@@ -34,10 +34,12 @@ impl Destination {
         let named = Self { address: self.address.clone().or_else(first), ..self.clone() };
         let (addrs, listed) = named.find()?;
         let folder = self.identity.clone().or(listed);
-        let identity = folder
-            .as_ref()
-            .map_or_else(Identity::development, Identity::watch)
-            .map_err(|error| error.to_string())?;
+        let identity = match &folder {
+            Some(folder) => Identity::watch_with(folder, issuer_of(folder)?),
+            None => Identity::development(),
+        };
+        let identity = identity.map_err(|error| error.to_string())?;
+
         let client =
             ClusterClient::discover(Lookup(named), &identity).await.map_err(|error| match folder {
                 Some(_) => error.to_string(),
@@ -92,5 +94,18 @@ impl Discovery for Lookup {
     }
 }
 
+/// The issuer of the identity in a folder, for a tool: the one that `REGATTA_ISSUER` names, or else the one that the
+/// file names suggest.
+///
+/// # Errors
+/// A message for the user, if the variable names no issuer.
+pub fn issuer_of(folder: &Path) -> Result<Issuer, String> {
+    match std::env::var_os(ISSUER_VARIABLE).filter(|name| !name.is_empty()) {
+        Some(name) => name.to_string_lossy().parse().map_err(|error| format!("{ISSUER_VARIABLE}: {error}")),
+        None => Ok(Issuer::of_folder(folder)),
+    }
+}
+
+const ISSUER_VARIABLE: &str = "REGATTA_ISSUER";
 pub(crate) const NO_NODES: &str =
     "you run no nodes on this machine; start one with `regatta node FILE`, or give HOST:PORT";

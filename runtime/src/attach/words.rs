@@ -42,6 +42,8 @@ pub enum Dropped {
     Handshakes,
     /// UDP datagrams that did not fit into the socket's receive buffer.
     Packets,
+    /// Requests and replies of servers that could not be encoded or decoded.
+    Typed,
 }
 
 impl Peer {
@@ -126,6 +128,7 @@ words! {
         Requests = "requests that its ACL denies",
         Handshakes = "handshakes",
         Packets = "packets at its full socket buffer",
+        Typed = "requests and replies of servers (the log has the causes)",
     }
     MessageKind {
         Message = "message",

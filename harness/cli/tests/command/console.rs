@@ -10,8 +10,8 @@ use regatta::cluster::{IssueOptions, Role};
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use regatta::{
-CallError,     ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, NodeId, Pid, ReplyTo, Runtime, Server,
-    ServerRef,
+    CallError, ClusterCa, ClusterClient, ClusterNode, Context, ExitReason, Next, NodeId, Pid, ReplyTo,
+    Runtime, Server, ServerRef,
 };
 use regatta_console::{Command, Console, Response};
 

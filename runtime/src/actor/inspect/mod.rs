@@ -25,6 +25,6 @@ pub(crate) use ranking::{MessageCounts, Place, Selection};
 pub(crate) use traces::TraceBatch;
 
 pub(crate) use super::arrivals::Waiting;
-pub use super::message_kind::MessageKind;
+pub use super::message_kind::{CBOR_PREFIX, MessageKind};
 pub(crate) use super::trace::{Record, TRACES_MAX, TraceSpec};
 pub use super::trace::{TraceStage, TraceState};

@@ -34,7 +34,7 @@ impl Core {
             (Dropped::Requests, node.requests_denied),
             (Dropped::Handshakes, node.handshakes_refused),
             (Dropped::Packets, self.socket_drops()),
-(Dropped::Typed, runtime.refused_typed),
+            (Dropped::Typed, runtime.refused_typed),
         ];
         let names = self.names.read();
         Status {
@@ -55,6 +55,9 @@ impl Core {
     }
 
     pub(super) fn health(&self) -> Health {
+        // A node without peers has no timer that would do this.
+        self.check_certificate(self.runtime.clock().now());
+
         let concern = |(kind, text): (concerns::Concern, String)| Concern {
             kind: kind.word().to_owned(),
             text: cut(&text, 1_024),

@@ -6,9 +6,11 @@
 //! | `readiness` | whether the node can serve, and why not |
 //! | `rejoin` | brings a client back after it has lost the last member |
 //! | `reload` | replaces the identity or the ACL |
+//! | `audit` | reports an audit log that cannot be written |
 //! | `socket` | watches a receive buffer that the system has capped |
 //! | `leave` | hands the work over, and leaves |
 
+pub(super) mod audit;
 pub mod discovery;
 pub(super) mod leave;
 pub(super) mod readiness;

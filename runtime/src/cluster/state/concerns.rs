@@ -14,6 +14,16 @@ pub(crate) enum Concern {
     Minority,
     /// Datagrams do not fit into a receive buffer that the system has capped.
     SocketBuffer,
+    /// Peers refuse the node's certificate.
+    CertificateRefused,
+    /// A revocation list expires soon, or has expired.
+    RevocationList,
+    /// The files of the identity have changed, and cannot be used.
+    IdentityFiles,
+    /// The file of the ACL has changed, and cannot be used.
+    AclFile,
+    /// The audit log cannot be written.
+    AuditLog,
 }
 
 impl Concern {
@@ -22,6 +32,9 @@ impl Concern {
         match self {
             Self::ConfirmedAlone | Self::Minority => "quorum",
             Self::SocketBuffer => "socket",
+            Self::CertificateRefused | Self::RevocationList | Self::IdentityFiles => "identity",
+            Self::AclFile => "ACL",
+            Self::AuditLog => "audit",
         }
     }
 }
@@ -44,6 +57,11 @@ impl Concerns {
         if is_new {
             tracing::warn!(node = %self.node, "{text}");
         }
+    }
+
+    /// Notes a problem that the caller logs itself.
+    pub(crate) fn note(&self, concern: Concern, text: String) {
+        self.raised.lock().insert(concern, text);
     }
 
     /// Notes that a problem is over.

@@ -23,6 +23,7 @@ mod cluster {
     #[cfg(feature = "http")]
     mod http;
     mod issuers;
+    mod leave;
     mod life;
     mod log;
     mod members;
@@ -30,6 +31,7 @@ mod cluster {
     #[cfg(feature = "http")]
     mod monitoring;
     mod names;
+    mod network;
     mod restart;
     mod send;
     mod settings;

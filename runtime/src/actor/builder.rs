@@ -101,6 +101,7 @@ impl RuntimeBuilder {
             remote: OnceLock::new(),
             timers: Default::default(),
             pending_calls: Default::default(),
+            intake: Default::default(),
             calls: Default::default(),
             refusals: Default::default(),
             registry: Default::default(),

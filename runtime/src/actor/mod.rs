@@ -18,13 +18,15 @@
 //! | `groups`, `group_table` | process groups |
 //! | `links`, `monitors`, `exit` | linking, monitoring, and what the end of a process notifies |
 //! | `info`, `calling`, `control` | inspecting processes; suspending them, counters, shutdown |
-//! | `message_kind`, `arrivals`, `trace` | what operators see of messages: in a mailbox, and on their way |
+//! | `message_kind`, `arrivals`, `trace` | what is noted of messages for operators: in a mailbox, and on their way |
+//! | `inspect` | what attach sees of all this |
 //! | `abnormal_exit` | reporting processes that end abnormally |
 //! | `timers` | deadlines, delayed messages, intervals |
 //! | `blocking` | work on threads that may block |
 //! | `typed_message`, `remote_request`, `pending_calls` | what typed servers need of the core |
 //! | `call_stats`, `refusals` | counting calls; counting and logging the typed messages that are refused |
 //! | `remote`, `deliver`, `hold` | signals to and from other nodes, and remote spawns |
+//! | `wind_down` | taking no new work, and knowing when the rest is done |
 //! | `foreign` | catching the panics of closures, destructors and wakers of the program |
 //! | `current` | which process a thread polls |
 //! | `models` | what the model checker runs |
@@ -42,7 +44,7 @@
 
 mod abnormal_exit;
 mod alias;
-pub(crate) mod arrivals;
+mod arrivals;
 mod blocking;
 mod builder;
 pub(crate) mod call_stats;
@@ -60,6 +62,7 @@ mod group_table;
 pub mod groups;
 pub(crate) mod hold;
 pub mod info;
+pub(crate) mod inspect;
 mod join;
 pub(crate) mod links;
 pub mod mailbox;
@@ -91,6 +94,7 @@ pub(crate) mod tests;
 pub mod timers;
 pub(crate) mod trace;
 pub(crate) mod typed_message;
+mod wind_down;
 
 pub use abnormal_exit::AbnormalExit;
 pub use blocking::{BlockingError, BlockingTask};

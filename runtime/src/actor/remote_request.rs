@@ -33,6 +33,7 @@ impl RemoteRequest {
         body: Encoded,
     ) -> Self {
         let reference = AtomicU64::new(reference.map_or(0, Reference::raw));
+        server.runtime().inner.intake.begin();
         Self { server, from, reference, body }
     }
 
@@ -137,5 +138,6 @@ impl TypedMessage for RemoteRequest {
 impl Drop for RemoteRequest {
     fn drop(&mut self) {
         self.unanswered(ReplyError::NoReply);
+        self.server.runtime().inner.intake.end();
     }
 }

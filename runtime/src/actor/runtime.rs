@@ -28,6 +28,7 @@ use super::table::Table;
 use super::task_tracker::TaskTracker;
 use super::timers::Timers;
 use super::trace::Traces;
+use super::wind_down::Intake;
 use super::{current, exit, links, monitors, poll};
 use crate::clock::Clock;
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -72,6 +73,7 @@ pub(crate) struct Inner {
     pub(super) aliases: Aliases,
     pub(crate) groups: Groups,
     pub(crate) pending_calls: PendingCalls,
+    pub(super) intake: Intake,
     pub(crate) calls: CallCounters,
     pub(super) refusals: Refusals,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use regatta_proto::engine::{AddressFamilies, Engine, EngineConfig, MembershipConfig};
@@ -28,7 +29,7 @@ use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfig
 use super::work;
 use crate::actor::Runtime;
 use crate::clock::Clock;
-use crate::net::{Driver, Socket, UdpSocket};
+use crate::net::{Driver, NoTokio, Socket, UdpSocket};
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.
 const SPIN: Duration = Duration::from_micros(100);
@@ -68,6 +69,7 @@ pub struct ClusterNodeBuilder {
     audit: Option<AuditLog>,
     limits: Limits,
     membership: MembershipConfig,
+    expected_nodes: Option<usize>,
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
     goodbye: bool,
@@ -91,6 +93,7 @@ impl ClusterNodeBuilder {
             audit: None,
             limits: Limits::default(),
             membership: MembershipConfig::default(),
+            expected_nodes: None,
             spin: None,
             fallback_driver: None,
             goodbye: true,
@@ -169,6 +172,21 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn add_discovery(mut self, discovery: impl Discovery) -> Self {
         self.discoveries.0.push(Arc::new(discovery));
+        self
+    }
+
+    /// Sets how many nodes the cluster has, not counting [hidden](Self::hidden) ones, clients, and those without
+    /// [`connect_all`](Self::connect_all). Set it on every node of a cluster that uses confirmed names or unique processes.
+    ///
+    /// A name then needs the votes of more than half of so many nodes, or of the nodes that this one knows if they are
+    /// more. Without it, nodes that start before they find each other each confirm the name alone. The node is also
+    /// [ready](ClusterNode::ready) only while it is connected to more than half of them.
+    ///
+    /// Change it by one at a time, on all nodes before the next change: `docs/DEPLOY.md` has the steps. 0 means that the
+    /// number is not known, which is the default.
+    #[must_use]
+    pub fn expect_nodes(mut self, count: usize) -> Self {
+        self.expected_nodes = Some(count);
         self
     }
 
@@ -289,9 +307,9 @@ impl ClusterNodeBuilder {
     /// # Errors
     /// [`BindError`]. The node was not started, and the address is free.
     pub fn bind(self, addr: SocketAddr) -> Result<ClusterNode, BindError> {
-        // Without tokio, binding the socket would panic.
-        Handle::try_current().map_err(|_| BindError::NoTokio)?;
-        let socket = UdpSocket::bind(addr).map_err(|source| BindError::Address { addr, source })?;
+        let socket = UdpSocket::bind(addr).map_err(|source| {
+            if NoTokio::caused(&source) { BindError::NoTokio } else { BindError::Address { addr, source } }
+        })?;
         self.start(socket)
     }
 
@@ -302,12 +320,22 @@ impl ClusterNodeBuilder {
     pub fn start(self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
         let (spin, goodbye, fallback_driver) = (self.spin, self.goodbye, self.fallback_driver);
         let (addr, may_fragment) = (socket.local_addr(), socket.may_fragment());
+        let timer = NoTokio::catch(|| self.runtime.clock().timer()).map_err(|NoTokio| BindError::NoTokio)?;
         let start_driver = move |core: &Arc<Core>, tokio: &Handle, span: &Span| {
             let runtime = &core.runtime;
+            if let Some(buffer) = socket.receive_buffer() {
+                super::life::socket::watch_buffer(core, buffer);
+            }
             let has_one_worker = tokio.metrics().num_workers() == 1;
             let spin = spin.unwrap_or(if has_one_worker { SPIN } else { Duration::ZERO });
             let own_spin = if has_one_worker { spin } else { Duration::ZERO };
-            let driver = Driver::new(DrivenNode(core.clone()), socket, own_spin, runtime.clock().clone());
+            let driver = Driver::with_timer(
+                DrivenNode(core.clone()),
+                socket,
+                own_spin,
+                runtime.clock().clone(),
+                timer,
+            );
             let mut driver = driver.goodbye(goodbye);
             if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
                 driver = span.in_scope(|| driver.with_spinner(spin)).map_err(BindError::Thread)?;
@@ -362,11 +390,13 @@ impl ClusterNodeBuilder {
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !may_fragment,
         });
+        engine.expect_voters(self.expected_nodes.unwrap_or(0));
         engine.announce_encodings();
         engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
+        core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }

@@ -30,6 +30,7 @@ mod heartbeats;
 mod members;
 mod memory;
 mod names;
+mod path;
 mod queries;
 #[cfg(feature = "hostile")]
 mod raw;
@@ -39,7 +40,7 @@ mod shutdown;
 mod state;
 
 pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
-pub use self::confirmed::ConfirmRequest;
+pub use self::confirmed::{ConfirmRequest, Voters};
 #[cfg(feature = "hostile")]
 pub use self::raw::RawConnection;
 pub use self::state::Engine;

@@ -71,6 +71,8 @@ pub struct Engine {
     /// The claimant's half of confirmed names; `voter` is the other.
     pub(super) claimant: Claimant,
     pub(super) voter: Voter,
+    /// How many voters the cluster is to have; 0 if that is not known.
+    pub(super) expected_voters: usize,
     /// Ballots that the voters have not been sent yet.
     pub(super) ballots: control::Ballots,
     pub(super) calls: PendingCalls,
@@ -125,7 +127,7 @@ impl Engine {
         endpoint.supported_versions(vec![QUIC_V1]);
         endpoint.max_udp_payload_size(MTU_MAX).expect("QUIC takes datagrams of this size");
         let mut server = credentials.server();
-        server.migration(false).max_incoming(limits.half_open_max);
+        server.migration(true).max_incoming(limits.half_open_max);
         let endpoint =
             Endpoint::new(Arc::new(endpoint), Some(Arc::new(server.clone())), may_discover_mtu, None);
         Self {
@@ -148,6 +150,7 @@ impl Engine {
             yielded: Vec::new(),
             claimant: Claimant::new(limits.lease, id.seed()),
             voter: Voter::new(limits.lease, limits.confirmed_names_max),
+            expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,
             features: Features::ALL.without(Feature::Encodings),

@@ -1,9 +1,11 @@
 //! [`Core`]: what the parts of a node share.
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use regatta_proto::connection::outgoing::Outgoing;
@@ -27,6 +29,7 @@ use crate::cluster::state::peers::Peers;
 use crate::cluster::state::queues::Queues;
 use crate::cluster::state::resolvers::Resolvers;
 use crate::cluster::state::work::Work;
+use crate::net::ReceiveBuffer;
 
 /// The shared state of one node.
 pub(crate) struct Core {
@@ -42,6 +45,8 @@ pub(crate) struct Core {
     /// Does the engine's [`Work`]. The capabilities that it calls lie above this module.
     pub(super) worker: fn(&Self, Work),
     pub(crate) handovers: Handovers,
+    /// That of the socket, if it has one.
+    pub(crate) receive_buffer: OnceLock<ReceiveBuffer>,
     pub(crate) awaited: Awaited,
     pub(crate) peers: Peers,
     /// Whether there may be members that are dialled only when a message is sent to them.
@@ -55,7 +60,7 @@ pub(crate) struct Core {
     pub(crate) children: Mutex<Children>,
     pub(crate) attach: AttachState,
 
-    /// Counts changes to connections, members, global names, the cluster view, readiness and the identity.
+    /// Counts changes to connections, members, global names, the cluster view and the identity.
     pub(crate) changes: watch::Sender<u64>,
     pub(crate) events: Events,
     pub(crate) concerns: Concerns,
@@ -101,6 +106,7 @@ impl Core {
             queues: Queues::default(),
             worker,
             handovers: Handovers::default(),
+            receive_buffer: OnceLock::new(),
             peers: Peers::default(),
             names: RwLock::default(),
             resolvers: Resolvers::default(),
@@ -160,6 +166,11 @@ impl Core {
         self.queues.waker.wake();
     }
 
+    /// The datagrams that have not fitted into the socket's receive buffer.
+    pub(crate) fn socket_drops(&self) -> u64 {
+        self.receive_buffer.get().and_then(ReceiveBuffer::dropped).unwrap_or(0)
+    }
+
     /// Tells the tasks that wait for a change.
     pub(crate) fn changed(&self) {
         self.changes.send_modify(|count| *count += 1);
@@ -173,6 +184,22 @@ impl Core {
     /// Whether the loop has ended: nothing is sent or received any more.
     pub(crate) fn is_over(&self) -> bool {
         self.life.stage() == Stage::Over
+    }
+
+    /// Waits until the node's clock shows `at`.
+    pub(crate) fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send + use<> {
+        let mut timer = self.runtime.clock().timer();
+        timer.set(at);
+        poll_fn(move |poller| timer.poll(poller))
+    }
+
+    /// Waits until the node has reached this stage.
+    pub(crate) fn reached(&self, stage: Stage) -> impl Future<Output = ()> + Send + use<> {
+        let mut life = self.life.subscribe();
+        async move {
+            // Fails if the node no longer exists.
+            let _ = life.wait_for(|now| *now >= stage).await;
+        }
     }
 
     /// Starts a task. One type for all of them keeps the compiled code small.

@@ -10,6 +10,10 @@ use regatta_proto::id::NodeName;
 pub(crate) enum Concern {
     /// A name was confirmed without a known size of the cluster.
     ConfirmedAlone,
+    /// The node reaches no majority of the expected nodes.
+    Minority,
+    /// Datagrams do not fit into a receive buffer that the system has capped.
+    SocketBuffer,
     /// Peers refuse the node's certificate.
     CertificateRefused,
     /// A revocation list expires soon, or has expired.
@@ -26,7 +30,8 @@ impl Concern {
     /// One word for the first column of `check`.
     pub(crate) const fn word(self) -> &'static str {
         match self {
-            Self::ConfirmedAlone => "quorum",
+            Self::ConfirmedAlone | Self::Minority => "quorum",
+            Self::SocketBuffer => "socket",
             Self::CertificateRefused | Self::RevocationList | Self::IdentityFiles => "identity",
             Self::AclFile => "ACL",
             Self::AuditLog => "audit",

@@ -74,6 +74,11 @@ impl ClusterNode {
             ),
             ("regatta_false_suspicions_total", node.false_suspicions, "Suspicions that proved wrong"),
             ("regatta_nodes_down_total", node.nodes_down, "Nodes that were found to be down"),
+            (
+                "regatta_leases_lost_total",
+                node.leases_lost,
+                "Confirmed names lost because no majority renewed them",
+            ),
             ("regatta_signals_received_total", node.signals_received, "Signals received from peers"),
             (
                 "regatta_forgeries_total",

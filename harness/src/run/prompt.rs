@@ -293,6 +293,15 @@ impl Prompt {
     }
 }
 
+impl Drop for Prompt {
+    /// After an interruption, waits until the reader has restored the terminal.
+    fn drop(&mut self) {
+        if self.session.options.is_stopped() {
+            drop(self.reader.lock());
+        }
+    }
+}
+
 fn help() -> String {
     let line = |(command, arguments, what)| format!("  {:<12} {what}", format!("{command} {arguments}"));
     format!(

@@ -118,3 +118,24 @@ fn a_mistake_in_a_variable_is_named() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(65) && text.contains("REGATTA_EXPECT_NODES"), "{text}");
 }
+
+#[test]
+fn a_node_waits_for_its_work_after_sigterm_until_a_second_signal() {
+    let folder = Folder::new();
+    folder
+        .write("a.toml", "name = 'a'\nleave_within = '1h'\nprocess = [{ behaviour = 'echo', global = 'e' }]");
+    let mut node = Terminal::start(folder.path(), "node a.toml");
+    node.wait_for("ready;");
+    assert_eq!(Terminal::start(folder.path(), "attach a").finish("suspend e\nsend e work\n").0, 0);
+
+    send("-TERM", node.child.id());
+    assert!(node.wait_for("leaving the cluster").contains("deadline=3600s"));
+    assert_eq!(Terminal::start(folder.path(), "attach a ps").finish("").0, 0, "it still answers");
+
+    // Signals that follow the first one closely belong to it.
+    while node.child.try_wait().expect("it was started").is_none() {
+        send("-TERM", node.child.id());
+    }
+    let (code, log) = node.finish("");
+    assert!(code == 0 && log.contains("still have work"), "{log}");
+}

@@ -109,7 +109,9 @@ fn top_and_the_prompt_end_with_their_terminal() {
 
         let mut command = OnTerminal::start(folder.path(), arguments, taken);
         command.script.kill().expect("it runs");
-        assert_eq!(note(folder.path(), "code"), "0", "{arguments}");
+        // 70 if it had more to write. A panic would be 101.
+        let code = note(folder.path(), "code");
+        assert!(code == "0" || code == "70", "{arguments}: {code}");
         command.script.wait().expect("it ends");
     }
 }
@@ -203,5 +205,33 @@ fn a_closed_output_changes_no_exit_code() {
         command.args(arguments.split(' ')).env("XDG_STATE_HOME", folder.path());
         let ended = command.stdout(output.try_clone().expect("a pipe")).stderr(output).status();
         assert_eq!(ended.expect("it starts").code(), Some(code), "{arguments}");
+    }
+}
+
+#[test]
+fn a_benchmark_and_a_run_under_load_leave_no_folder() {
+    let load = "[[load]]\nid = 'l'\nafter = 's'\nfrom = 'n'\nto = 'e'\nmodel = 'closed'\nduration = '1min'";
+    let echo = "[[process]]\non = 'n'\nbehaviour = 'echo'\nglobal = 'e'";
+    for (arguments, signal) in
+        [("bench s.toml --world process", "-TERM"), ("run s.toml --world process", "-HUP")]
+    {
+        let folder = Folder::new();
+        folder.write("s.toml", format!("timeout = '1h'\n{SCENARIO}\n{echo}\n{load}"));
+        let temporary = folder.path().join("tmp");
+        fs::create_dir(&temporary).expect("a folder");
+        let mut command = folder.command();
+        let child = command.args(arguments.split(' ')).env("TMPDIR", &temporary).stderr(Stdio::piped());
+        let mut child = child.stdout(Stdio::null()).spawn().expect("it starts");
+
+        // The run keeps the keys of its nodes there. A benchmark has a copy of the program beside them.
+        let folders = if arguments.starts_with("bench") { 2 } else { 1 };
+        while entries(&temporary).len() < folders {
+            assert_eq!(child.try_wait().expect("it was started"), None, "{arguments}");
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
+        send(signal, child.id());
+
+        assert_eq!(child.wait_with_output().expect("it ends").status.code(), Some(130), "{arguments}");
+        assert_eq!(entries(&temporary), [""; 0], "{arguments}");
     }
 }

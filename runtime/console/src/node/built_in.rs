@@ -7,8 +7,6 @@ use regatta::cluster::RegisterGlobalError;
 use regatta::{ClusterNode, Context, ExitReason, Name, Next, Received, ReplyTo, Server, ServerRef};
 use serde::Deserialize;
 
-use crate::inquiry::word;
-
 /// How often a ticker calls, a watcher looks for its process, and a standby for its name.
 const TICK_EVERY: Duration = Duration::from_millis(100);
 /// The message with which a standby reminds itself to try its global name again. No UTF-8 text is equal to it.
@@ -28,6 +26,17 @@ pub(super) enum Behaviour {
 
 impl Behaviour {
     pub(super) const ALL: [Self; 5] = [Self::Echo, Self::Counter, Self::Relay, Self::Ticker, Self::Watcher];
+
+    /// What a file calls it.
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Echo => "echo",
+            Self::Counter => "counter",
+            Self::Relay => "relay",
+            Self::Ticker => "ticker",
+            Self::Watcher => "watcher",
+        }
+    }
 
     pub(super) const fn needs_target(self) -> bool {
         !matches!(self, Self::Echo | Self::Counter)
@@ -130,7 +139,7 @@ impl BuiltIn {
     fn stand_by(&self, why: impl Display, ctx: &Context) {
         let Some(name) = &self.global else { return };
         tracing::warn!("`{name}` stands by until its global name is free: {why}");
-        ctx.runtime().set_label(ctx.pid(), format!("{} (standby for {name})", word(self.behaviour)));
+        ctx.runtime().set_label(ctx.pid(), format!("{} (standby for {name})", self.behaviour.name()));
         ctx.runtime().send_after(ctx.pid(), CLAIM, TICK_EVERY);
     }
 
@@ -140,7 +149,7 @@ impl BuiltIn {
             Some(holder) if holder == ctx.pid() => {}
             None if self.claim(ctx).is_ok() => {
                 tracing::info!("`{name}` has taken over its global name");
-                ctx.runtime().set_label(ctx.pid(), word(self.behaviour));
+                ctx.runtime().set_label(ctx.pid(), self.behaviour.name());
             }
             _ => drop(ctx.runtime().send_after(ctx.pid(), CLAIM, TICK_EVERY)),
         }

@@ -12,7 +12,6 @@ use toml::Spanned;
 use toml::de::{DeTable, ValueDeserializer};
 
 use super::built_in::ProcessSpec;
-use crate::inquiry::word;
 
 #[derive(Debug)]
 pub(crate) struct NodeFile {
@@ -51,7 +50,7 @@ fn processes(source: &Source) -> Result<Vec<ProcessSpec>, Problem> {
     let mut globals = BTreeMap::new();
     for (index, process) in processes.iter().enumerate() {
         if process.behaviour.needs_target() && process.to.is_none() {
-            let message = format!("a {} needs `to`, a global name", word(process.behaviour));
+            let message = format!("a {} needs `to`, a global name", process.behaviour.name());
             return Err(Problem::new(place(index, "behaviour"), message));
         }
 

@@ -10,7 +10,6 @@ use regatta::{ClusterNode, Name, ProcessHandle, Runtime};
 
 use super::built_in::{Behaviour, BuiltIn, ProcessSpec};
 use super::file::NodeFile;
-use crate::inquiry::word;
 
 /// More restarts per second than a person causes.
 const RESTARTS_MAX: u32 = 100;
@@ -32,14 +31,14 @@ impl NodeFile {
 fn register_factories(node: &ClusterNode) {
     for behaviour in Behaviour::ALL {
         let handle = node.clone();
-        node.register_spawnable(word(behaviour), move |runtime, to| {
+        node.register_spawnable(behaviour.name(), move |runtime, to| {
             let spec = ProcessSpec {
                 behaviour,
                 global: None,
                 group: None,
                 to: Name::new(String::from_utf8_lossy(&to)).ok(),
             };
-            runtime.spawn_server::<BuiltIn>(labelled(word(behaviour)), (handle.clone(), spec)).pid()
+            runtime.spawn_server::<BuiltIn>(labelled(behaviour.name()), (handle.clone(), spec)).pid()
         });
     }
 }
@@ -51,7 +50,7 @@ async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<Pr
         processes.iter().flat_map(|spec| &spec.global).map(Name::to_string).collect();
 
     for (number, spec) in (1..).zip(processes) {
-        let (label, node) = (word(spec.behaviour), node.clone());
+        let (label, node) = (spec.behaviour.name(), node.clone());
         let mut id = spec.global.as_ref().map_or_else(|| format!("{label}-{number}"), Name::to_string);
         // Another process may have the global name `echo-2`.
         while spec.global.is_none() && globals.contains(&id) {
@@ -62,12 +61,11 @@ async fn supervise(node: &ClusterNode, processes: Vec<ProcessSpec>) -> Result<Pr
             .child(ChildSpec::server::<BuiltIn>(id, labelled(label), move || (node.clone(), spec.clone())));
     }
 
-    let started =
-        node.runtime().start_with::<Supervisor>(labelled("supervisor".to_owned()), supervisor).await?;
+    let started = node.runtime().start_with::<Supervisor>(labelled("supervisor"), supervisor).await?;
     let process = started.pid().and_then(|pid| node.runtime().process_handle(pid));
     Ok(process.ok_or("the supervisor of the processes has ended")?)
 }
 
-fn labelled(label: String) -> ServerOptions {
-    ServerOptions { label: Some(label), ..ServerOptions::default() }
+fn labelled(label: &str) -> ServerOptions {
+    ServerOptions { label: Some(label.to_owned()), ..ServerOptions::default() }
 }

@@ -36,11 +36,7 @@ impl TopArgs {
             Ok((client, console)) => {
                 let shown = tokio.block_on(crate::top::show(&console, self.every));
                 tokio.block_on(client.close());
-                match shown {
-                    // A terminal that has closed is none any more.
-                    Err(error) if io::stdout().is_terminal() => fail(exit::INTERNAL, error),
-                    _ => exit::PASS,
-                }
+                shown.map_or_else(|error| fail(exit::INTERNAL, error), |()| exit::PASS)
             }
             Err(error) => fail(UNAVAILABLE, error),
         })

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use regatta::cluster::{FencingToken, Quorum};
 use regatta_harness::behaviour::Behaviours;
-use regatta_harness::run::{self, Finding, RunOptions};
+use regatta_harness::run::{self, RunOptions};
 use regatta_harness::scenario::document::Outcome;
 use regatta_harness::scenario::{self, World};
 
@@ -54,8 +54,8 @@ fn run_seed(seed: u64) -> usize {
     assert!(record.tokens.is_sorted_by(|a, b| a < b), "seed {seed}: {:?}\n{text}", record.tokens);
 
     // A run is invalid if a cut met no packet, which chance brings about.
-    let is_idle_cut = |finding: &&Finding| finding.outcome == Outcome::Invalid && finding.what == "fault";
-    let findings: Vec<_> = result.findings.iter().filter(|finding| !is_idle_cut(finding)).collect();
+    let mut findings = result.findings;
+    findings.retain(|finding| finding.outcome != Outcome::Invalid || finding.what != "fault");
     assert!(findings.is_empty(), "seed {seed}: {findings:#?}\n{text}");
     record.tokens.len()
 }

@@ -69,28 +69,28 @@ impl ClusterNode {
     /// The end of a service's `main`: waits for SIGTERM or SIGINT, [leaves](Self::leave) within `deadline`, and then
     /// [shuts down the runtime](crate::Runtime::shutdown), which takes up to 5 s more.
     ///
-    /// A second signal ends the wait for work. This also returns if the node ends for another reason, such as an operator's
-    /// `drain`. The signals are caught from this call on, so you can make it before you wait for [`ready`](Self::ready).
+    /// The signals take effect from this call on, whether the future is polled or not. So make the call before you wait for
+    /// [`ready`](Self::ready), and await its future last. A second signal ends the wait for work. The future also completes if
+    /// the node ends for another reason, such as an operator's `drain`.
+    ///
+    /// ```no_run
+    /// # async fn serve(node: regatta::ClusterNode) {
+    /// let left = node.leave_on_signal(std::time::Duration::from_secs(25));
+    /// node.ready().await;
+    /// left.await;
+    /// # }
+    /// ```
     ///
     /// # Panics
     /// Outside of a tokio runtime with I/O enabled.
     pub fn leave_on_signal(&self, deadline: Duration) -> impl Future<Output = LeaveReport> + Send + use<> {
-        let mut signals = StopSignals::listen();
+        let report = self.core().leave_on_signal(deadline);
         let node = self.clone();
         async move {
-            let report = tokio::select! {
-                () = signals.received() => node.leave_unless(signals.received(), deadline).await,
-                () = node.ended() => LeaveReport::default(),
-            };
+            let report = report.await.unwrap_or_default();
+            node.ended().await;
             node.runtime().shutdown().await;
             report
-        }
-    }
-
-    async fn leave_unless(&self, impatient: impl Future<Output = ()>, deadline: Duration) -> LeaveReport {
-        tokio::select! {
-            report = self.leave(deadline) => report,
-            () = impatient => self.leave(Duration::ZERO).await,
         }
     }
 }
@@ -111,6 +111,25 @@ impl Core {
             core.shutdown();
             // Fails if the caller has stopped waiting.
             let _ = done.send(report);
+        }));
+        report
+    }
+
+    fn leave_on_signal(self: &Arc<Self>, deadline: Duration) -> oneshot::Receiver<LeaveReport> {
+        let mut signals = StopSignals::listen();
+        let (done, report) = oneshot::channel();
+        let core = self.clone();
+        self.run_boxed(Box::pin(async move {
+            tokio::select! {
+                () = signals.received() => {}
+                () = core.reached(Stage::Closing) => return,
+            }
+            let report = tokio::select! {
+                report = core.leave(deadline) => report,
+                () = signals.received() => core.leave(Duration::ZERO).await,
+            };
+            // Fails if the caller has stopped waiting.
+            let _ = done.send(report.unwrap_or_default());
         }));
         report
     }

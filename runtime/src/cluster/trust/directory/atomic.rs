@@ -3,7 +3,7 @@
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use regatta_text::ownership;
 
@@ -14,28 +14,59 @@ use crate::cluster::trust::files::SECRET;
 ///
 /// A new file gets `mode`. An existing one keeps its mode, owner and group, and a link to it stays a link.
 pub(super) fn replace(path: &Path, text: &str, mode: u32) -> Result<bool, IdentityError> {
-    if fs::read(path).is_ok_and(|found| found == text.as_bytes()) {
-        return Ok(false);
-    }
-    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let earlier = fs::metadata(path).ok().filter(Metadata::is_file);
+    replace_all([(path.to_owned(), text, mode)])
+}
 
-    let draft = path.with_extension("tmp");
-    let write = || {
-        unless_missing(fs::remove_file(&draft))?;
-        let first_mode = if earlier.is_some() { SECRET } else { mode };
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(first_mode).open(&draft)?;
+/// [`replace`] for files that belong together. If one cannot be written, none is replaced.
+pub(super) fn replace_all<'a>(
+    files: impl IntoIterator<Item = (PathBuf, &'a str, u32)>,
+) -> Result<bool, IdentityError> {
+    let mut drafts = Vec::new();
+    for (path, text, mode) in files {
+        if fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
+            continue;
+        }
+        let draft = Draft { replaces: fs::canonicalize(&path).unwrap_or(path) };
+        draft.write(text, mode).map_err(IdentityError::io(&draft.replaces))?;
+        drafts.push(draft);
+    }
+
+    drafts.iter().try_for_each(|draft| rename(&draft.path(), &draft.replaces))?;
+    Ok(!drafts.is_empty())
+}
+
+/// The next version of a file. It is removed unless it has been renamed.
+struct Draft {
+    replaces: PathBuf,
+}
+
+impl Draft {
+    fn path(&self) -> PathBuf {
+        self.replaces.with_extension("tmp")
+    }
+
+    fn write(&self, text: &str, mode: u32) -> io::Result<()> {
         // A key that was open to all users would not be loaded.
-        if let Some(earlier) =
-            earlier.as_ref().filter(|earlier| mode != SECRET || earlier.mode() & 0o006 == 0)
-        {
+        let is_model =
+            |earlier: &Metadata| earlier.is_file() && (mode != SECRET || earlier.mode() & 0o006 == 0);
+        let earlier = fs::metadata(&self.replaces).ok().filter(is_model);
+
+        unless_missing(fs::remove_file(self.path()))?;
+        let first_mode = if earlier.is_some() { SECRET } else { mode };
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(first_mode).open(self.path())?;
+        if let Some(earlier) = &earlier {
             inherit(&file, earlier)?;
         }
         file.write_all(text.as_bytes())?;
         file.sync_all()
-    };
-    write().inspect_err(|_| drop(fs::remove_file(&draft))).map_err(IdentityError::io(path))?;
-    rename(&draft, path).map(|()| true)
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        // If this fails, the next draft removes it.
+        let _ = fs::remove_file(self.path());
+    }
 }
 
 /// Gives a new file or folder the mode, owner and group of the one that it will replace.

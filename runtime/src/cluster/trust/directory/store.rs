@@ -223,11 +223,10 @@ impl CaDirectory {
                 return Ok(None);
             };
             files::make_dir(&folder).map_err(IdentityError::io(&folder))?;
-            let mut has_changed = false;
-            for (name, text, mode) in identity.with_roots(&roots, Some(&lists))?.files() {
-                has_changed |= atomic::replace(&folder.join(name), text, mode)?;
-            }
-            Ok(has_changed.then_some(holder))
+            let identity = identity.with_roots(&roots, Some(&lists))?;
+            let files =
+                identity.files().into_iter().map(|(name, text, mode)| (folder.join(name), text, mode));
+            Ok(atomic::replace_all(files)?.then_some(holder))
         };
         // All are tried: one damaged folder must not keep a revocation from the others.
         let written: Vec<_> = self.holders().into_iter().map(write).collect();

@@ -117,6 +117,17 @@ fn an_interrupted_step_is_completed_before_the_next_is_taken() {
 }
 
 #[test]
+fn a_folder_stays_usable_if_one_of_its_files_cannot_be_written() {
+    let dir = directory();
+    let before = load(&dir, "a").summary();
+    fs::create_dir(dir.path().join("nodes/a/node-key.tmp")).expect("an obstacle");
+
+    open(&dir).renew(&names("a")).expect_err("the key cannot be written");
+    assert_eq!(load(&dir, "a").summary(), before);
+    assert!(!dir.path().join("nodes/a/node.tmp").exists());
+}
+
+#[test]
 fn an_expired_ca_is_replaced_in_one_step() {
     let dir = directory();
     let mut ca = open_after(&dir, CA_VALID_FOR + NODE_VALID_FOR);

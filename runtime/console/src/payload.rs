@@ -4,6 +4,9 @@ use regatta::attach::{CBOR_PREFIX, MessageKind};
 
 use crate::json::Json;
 
+/// `()`, which is no payload to speak of.
+const CBOR_UNIT: &[u8] = &[0xf6];
+
 /// Parses a word of the command line. Refuses one that starts like bytes but is none.
 pub(crate) fn checked(word: &str) -> Result<String, &'static str> {
     if word.starts_with("0x") && from_hex(word).is_none() {
@@ -54,7 +57,8 @@ fn from_hex(word: &str) -> Option<Vec<u8>> {
 
 /// Shows a payload by the kind of its message. `None` if there is none.
 pub(crate) fn show(kind: MessageKind, bytes: &[u8]) -> Option<String> {
-    (!bytes.is_empty()).then(|| match bytes.strip_prefix(&CBOR_PREFIX) {
+    let cbor = bytes.strip_prefix(&CBOR_PREFIX).filter(|_| kind != MessageKind::Message);
+    (!bytes.is_empty() && cbor != Some(CBOR_UNIT)).then(|| match cbor {
         _ if kind == MessageKind::Message => show_raw(bytes),
         // A payload that was cut cannot be decoded.
         Some(cbor) => Json::from_cbor(cbor).map_or_else(|| to_hex(cbor), |json| json.to_string()),

@@ -18,12 +18,12 @@ pub(super) async fn list(inquiry: &Inquiry) -> Response {
             table,
             node = node.name.as_str(),
             status = status.map_or("no answer", |status| if status.draining { "draining" } else { "up" }),
-            version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
             address = status.map(|status| status.address.clone()),
             uptime_ns = status.map(|status| Nanos(status.uptime_ns)),
             processes = status.map(|status| status.processes),
             global_names = status.map(|status| status.names),
             expires_in_ns = status.map(|status| Nanos(status.expires_in_s.saturating_mul(1_000_000_000))),
+            version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
         );
     }
     Response::of(table, "all nodes have left")

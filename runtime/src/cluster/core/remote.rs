@@ -109,6 +109,11 @@ impl Remote for RemoteNodes {
 
         let core = self.core()?;
         let outbox = core.peers.find(to.incarnation())?;
+        if signal.is_answer() && outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
+            // The peer reads too slowly to be sent causes.
+            return self.signal(from, to, signal);
+        }
+
         if core.runtime.is_tracing()
             && let Some(summary) = Summary::of_signal(&signal)
         {
@@ -121,9 +126,6 @@ impl Remote for RemoteNodes {
             );
         }
         if signal.is_answer() {
-            if outbox.budget.answer_bytes() > LONG_ANSWERS_BYTES_MAX {
-                return self.signal(from, to, signal);
-            }
             return core.answer(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark));
         }
         core.push(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark))

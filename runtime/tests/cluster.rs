@@ -20,16 +20,21 @@ mod cluster {
     mod detect;
     mod discovery;
     mod groups;
+    #[cfg(feature = "http")]
+    mod http;
     mod issuers;
     mod leave;
     mod life;
     mod log;
     mod members;
     mod metrics;
+    #[cfg(feature = "http")]
+    mod monitoring;
     mod names;
     mod network;
     mod restart;
     mod send;
+    mod settings;
     mod spawn;
     mod spin;
     mod starved;

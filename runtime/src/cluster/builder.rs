@@ -20,7 +20,8 @@ use tracing::{Instrument as _, Span};
 use super::access::{Acl, AuditLog, read_acl};
 use super::core::{Addresses, Core, DrivenNode, RemoteNodes};
 use super::error::BindError;
-use super::life::discovery::{self, Discovery};
+use super::life::discovery::Discovery;
+use super::life::search::Search;
 use super::life::{audit, reload};
 use super::node::ClusterNode;
 use super::state::guard::Guard;
@@ -77,7 +78,7 @@ pub struct ClusterNodeBuilder {
     announced: Option<String>,
     entropy: Option<[u8; 32]>,
     key_log: Arc<dyn KeyLog>,
-    discovery: Option<Search>,
+    discoveries: Discoveries,
     cryptography: CryptoProvider,
 }
 
@@ -100,7 +101,7 @@ impl ClusterNodeBuilder {
             announced: None,
             entropy: None,
             key_log: Arc::new(NoKeyLog),
-            discovery: None,
+            discoveries: Discoveries(Vec::new()),
             cryptography: trust::provider(),
         }
     }
@@ -159,10 +160,18 @@ impl ClusterNodeBuilder {
     /// ([`DnsSeeds`](super::DnsSeeds)), a file ([`SeedFile`](super::SeedFile)), or your own [`Discovery`].
     ///
     /// One running node is enough, because it knows the others. The node searches at least every 5 s while it
-    /// has no connection, and every 30 s afterwards.
+    /// has no connection, and every 30 s afterwards; sooner after a member has gone.
     #[must_use]
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
-        self.discovery = Some(Search(Arc::new(discovery)));
+        self.discoveries.0.clear();
+        self.add_discovery(discovery)
+    }
+
+    /// Adds a [`discovery`](Self::discovery) to those that are set. The node searches with each on its own, so one
+    /// that is slow or fails delays no other.
+    #[must_use]
+    pub fn add_discovery(mut self, discovery: impl Discovery) -> Self {
+        self.discoveries.0.push(Arc::new(discovery));
         self
     }
 
@@ -387,7 +396,7 @@ impl ClusterNodeBuilder {
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
-        core.life.has_discovery.store(self.discovery.is_some(), Ordering::Relaxed);
+        core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }
@@ -416,8 +425,8 @@ impl ClusterNodeBuilder {
         if let Some(path) = self.acl_file {
             runtime.run(reload::watch_acl(&core, path, acl).instrument(span.clone()));
         }
-        if let Some(Search(discovery)) = self.discovery {
-            runtime.run(discovery::Search::new(&core, discovery).run().instrument(span));
+        for search in Search::all(&core, self.discoveries.0) {
+            runtime.run(search.run().instrument(span.clone()));
         }
         Ok(ClusterNode::new(core))
     }
@@ -463,13 +472,13 @@ impl ClusterNodeBuilder {
 /// Starts the network loop of a node.
 type StartDriver = Box<dyn FnOnce(&Arc<Core>, &Handle, &Span) -> Result<(), BindError>>;
 
-/// A discovery with a `Debug`, for the builder.
+/// Discoveries with a `Debug`, for the builder.
 #[derive(Clone)]
-struct Search(Arc<dyn Discovery>);
+struct Discoveries(Vec<Arc<dyn Discovery>>);
 
-impl std::fmt::Debug for Search {
+impl std::fmt::Debug for Discoveries {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Discovery")
+        f.debug_list().entries(self.0.iter().map(|discovery| discovery.describe())).finish()
     }
 }
 

@@ -3,7 +3,7 @@
 //! The node always counts by itself, and no recorder is on the path of a message. Recording sets counters to
 //! absolute values, so it can be done at any interval, and by several nodes of a program.
 
-use metrics::{Label, Unit, counter, describe_counter, describe_gauge, gauge};
+use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use super::node::{ClusterNode, MemberStatus};
 use crate::actor::RuntimeStats;
@@ -11,7 +11,7 @@ use crate::actor::RuntimeStats;
 impl ClusterNode {
     /// Passes all counters and gauges of the node and its runtime to the recorder of the [`metrics`] crate.
     /// Does nothing if there is no recorder. Call it before each export, or regularly: the example
-    /// `prometheus` does so every second.
+    /// `prometheus` does so every second. It reads the depth of every mailbox. `docs/SETTINGS.md` lists the metrics.
     ///
     /// Each has the label `node`, and those of single connections also have the label `peer`. Gauges of a
     /// connection keep their last value when the connection ends; configure the exporter to drop idle ones.
@@ -74,6 +74,11 @@ impl ClusterNode {
             ),
             ("regatta_false_suspicions_total", node.false_suspicions, "Suspicions that proved wrong"),
             ("regatta_nodes_down_total", node.nodes_down, "Nodes that were found to be down"),
+            (
+                "regatta_leases_lost_total",
+                node.leases_lost,
+                "Confirmed names lost because no majority renewed them",
+            ),
             ("regatta_signals_received_total", node.signals_received, "Signals received from peers"),
             (
                 "regatta_forgeries_total",
@@ -152,7 +157,16 @@ impl ClusterNode {
             |status| matches!(status, MemberStatus::Up | MemberStatus::Suspect | MemberStatus::Unreachable);
         let members = self.members().into_iter().filter(|member| is_member(member.status)).count();
         let connections = self.connections();
+        let mailboxes = self.runtime().mailbox_depths();
         for (name, value, about) in [
+            ("regatta_ready", self.readiness().is_ready().into(), "1 if the node is ready, otherwise 0"),
+            (
+                "regatta_concerns",
+                self.core().concerns.all().len() as u64,
+                "Things that are wrong with the node, which `regatta attach NODE check` lists",
+            ),
+            ("regatta_mailbox_messages", mailboxes.total, "Entries in all mailboxes"),
+            ("regatta_mailbox_messages_max", mailboxes.longest, "Entries in the longest mailbox"),
             ("regatta_connections", connections.len() as u64, "Connections to peers"),
             (
                 "regatta_members",
@@ -194,6 +208,15 @@ impl ClusterNode {
             gauge!(name, vec![label()]).set(value as f64);
         }
 
+        let name = "regatta_crl_expiry_timestamp_seconds";
+        describe_gauge!(
+            name,
+            Unit::Seconds,
+            "When the first revocation list expires, since 1970; infinite without one"
+        );
+        gauge!(name, vec![label()])
+            .set(identity.list_validity().map_or(f64::INFINITY, |(_, until)| until as f64));
+
         describe_gauge!(
             "regatta_connection_rtt_seconds",
             Unit::Seconds,
@@ -211,5 +234,36 @@ impl ClusterNode {
             gauge!("regatta_connection_queued_bytes", labels.clone()).set(connection.queued_bytes as f64);
             gauge!("regatta_connection_lost_packets", labels).set(connection.lost_packets as f64);
         }
+
+        self.record_calls(&label());
+    }
+
+    fn record_calls(&self, node: &Label) {
+        let calls = self.runtime().call_stats();
+
+        describe_counter!(
+            "regatta_call_errors_total",
+            Unit::Count,
+            "Calls and casts that failed, local or not"
+        );
+        for (kind, count) in calls.errors() {
+            counter!("regatta_call_errors_total", vec![node.clone(), Label::new("kind", kind)])
+                .absolute(count);
+        }
+
+        // A recorder's histogram takes single observations, so the series of this one are set directly.
+        describe_histogram!(
+            "regatta_call_duration_seconds",
+            Unit::Seconds,
+            "Time from the start of a call to another node to its reply, error or timeout"
+        );
+        let bounded = calls.latency_buckets().map(|(bound, count)| (bound.as_secs_f64().to_string(), count));
+        for (bound, count) in bounded.chain([("+Inf".to_owned(), calls.latency_count())]) {
+            let labels = vec![node.clone(), Label::new("le", bound)];
+            counter!("regatta_call_duration_seconds_bucket", labels).absolute(count);
+        }
+        gauge!("regatta_call_duration_seconds_sum", vec![node.clone()])
+            .set(calls.latency_sum().as_secs_f64());
+        counter!("regatta_call_duration_seconds_count", vec![node.clone()]).absolute(calls.latency_count());
     }
 }

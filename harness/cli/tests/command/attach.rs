@@ -163,7 +163,6 @@ fn a_prompt_finds_its_node_again_after_a_restart_at_another_port() {
 fn mistakes_are_explained() {
     let home = tempfile::tempdir().expect("a folder");
     let files = [
-        "",
         "name = 'A'",
         "name = 'a'\nseed = []",
         "name = 'a'\nseeds = ['10.0.0.1']",

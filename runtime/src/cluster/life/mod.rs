@@ -2,7 +2,8 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `discovery` | finds the first nodes to connect to |
+//! | `discovery`, `lookup` | sources of the first nodes to connect to; their calls that block |
+//! | `search` | asks each source again and again, and dials |
 //! | `readiness` | whether the node can serve, and why not |
 //! | `rejoin` | brings a client back after it has lost the last member |
 //! | `reload` | replaces the identity or the ACL |
@@ -13,7 +14,9 @@
 pub(super) mod audit;
 pub mod discovery;
 pub(super) mod leave;
+pub(super) mod lookup;
 pub(super) mod readiness;
 pub(super) mod rejoin;
 pub(super) mod reload;
+pub(super) mod search;
 pub(super) mod socket;

@@ -7,7 +7,8 @@ use std::sync::{Arc, Weak};
 
 use regatta_proto::engine::MemberStatus;
 
-use super::discovery::{Discovery, Search, StaticSeeds};
+use super::discovery::{Discovery, StaticSeeds};
+use super::search::Search;
 use crate::cluster::core::Core;
 
 /// Starts a task that runs until the client ends, and does not keep it alive.

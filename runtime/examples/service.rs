@@ -11,10 +11,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().init();
     let settings = NodeSettings::load()?;
     let node = settings.start(Runtime::new()).await?;
+    let left = node.leave_on_signal(settings.leave_within());
 
-    node.ready().await;
-    tracing::info!("ready: start your processes here");
+    // Start your servers here.
 
-    node.leave_on_signal(settings.leave_within()).await;
+    tracing::info!("{}", node.ready().await);
+    left.await;
     Ok(())
 }

@@ -331,7 +331,9 @@ async fn diff_reads_only_the_names_near_a_difference_unless_a_node_is_of_an_earl
     }
     // `a` and `b` both know the names of `c`, and deny each other's.
     for node in [a, b] {
-        node.set_acl("grant = [{ peer = 'node:c', verb = '*', target = '*' }]".parse().expect("an ACL"));
+        node.set_acl(
+            "grant = [{ peer = 'node/c', verb = 'register', target = '*' }]".parse().expect("an ACL"),
+        );
         node.connect(c.local_addr().expect("it runs")).await.expect("it connects");
         node.settled(|node| node.global_names_count() == 5_000).await;
     }
@@ -359,6 +361,20 @@ async fn a_tree_is_shown_although_its_supervisors_do_not_reply() {
     }
     assert_eq!(world.run("tree").await.to_string().matches("busy").count(), 8);
     assert!(world.run("check").await.to_string().contains("not all supervisors on a were checked"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_spawn_whose_process_fails_to_start_is_an_error_with_the_reason() {
+    let node = start(&ClusterCa::generate().expect("a CA"), "a");
+    node.register_spawnable("picky", |runtime, _| {
+        runtime.spawn(|_| async { ExitReason::custom("no argument") }).pid()
+    });
+    let response =
+        Console::new(node.attach(), "a").run(&Command::parse("spawn picky").expect("a command")).await;
+    assert_eq!(
+        response.errors(),
+        ["error: a: the process was spawned, and ended at once: custom: no argument"]
+    );
 }
 
 #[tokio::test]

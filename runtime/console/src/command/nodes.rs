@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use regatta::attach::{Connection, GetHealth, GetStatus, Peer};
+use regatta::cluster::MemberStatus;
 
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
@@ -92,9 +93,9 @@ pub(super) async fn why_down(inquiry: &Inquiry, node: &str) -> Result {
     let (mut table, mut lines, mut has_findings) = (Table::default(), Vec::new(), false);
     for (observer, peers) in others.await {
         let Some(peer) = peers.into_iter().find(|peer| peer.name == node) else { continue };
-        has_findings |= !["up", "discovered"].contains(&peer.status.as_str());
-        let earlier =
-            if peer.status == "up" && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
+        has_findings |= !matches!(peer.member_status(), Some(MemberStatus::Up | MemberStatus::Discovered));
+        let is_up = peer.member_status() == Some(MemberStatus::Up);
+        let earlier = if is_up && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
         lines.push(format!(
             "{observer} has seen {node} as {} for {}{earlier}",
             peer.status,

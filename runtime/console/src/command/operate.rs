@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use regatta::attach::{Action, JsonCall, Operate, Operated};
 use regatta_text::units::duration_at_most;
 
-use crate::inquiry::{Inquiry, Result, word};
+use crate::inquiry::{Inquiry, Result};
 use crate::json::Json;
 use crate::payload;
 use crate::response::{Failure, Response};
@@ -174,7 +174,7 @@ impl Operation {
         let mut table = Table::default();
         row!(
             table,
-            action = word(request.action()),
+            action = request.action().as_str(),
             node = node,
             pid = operated.process.map(|process| inquiry.pid(process.pid)),
             down = operated.down,
@@ -214,7 +214,7 @@ fn intent(request: &Operate, subject: &str) -> String {
         Action::Exit => format!("send the exit signal `{text}` to {subject}"),
         Action::Spawn => format!("spawn `{text}` on {subject}"),
         Action::Log => format!("set the log level of {subject} to {text}"),
-        action => format!("{} {subject}", word(action)),
+        action => format!("{action} {subject}"),
     }
 }
 

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use regatta_proto::id::Pid;
+use regatta_proto::reason::ExitReason;
 
 use crate::actor::arrivals::Waiting;
 use crate::actor::cell::ProcessCell;
 use crate::actor::info::{ProcessInfo, ProcessStatus, look};
+use crate::actor::process::ProcessHandle;
 use crate::actor::runtime::Runtime;
 
 /// What a process is doing. Unlike [`ProcessStatus`], it tells a call from other waits.
@@ -35,9 +37,18 @@ impl Activity {
 }
 
 /// A process that is looked at. It may end at any time.
-pub(crate) struct Observed(pub(crate) Arc<ProcessCell>);
+pub(crate) struct Observed(pub(super) Arc<ProcessCell>);
 
 impl Observed {
+    pub(crate) fn pid(&self) -> Pid {
+        self.0.pid()
+    }
+
+    /// Waits for its end.
+    pub(crate) async fn ended(self) -> ExitReason {
+        ProcessHandle { cell: self.0 }.join().await
+    }
+
     pub(crate) fn activity(&self) -> Activity {
         Activity::of(&self.0)
     }

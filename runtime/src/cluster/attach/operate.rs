@@ -10,12 +10,12 @@ use regatta_proto::wire::mark::Encoding;
 use tracing::level_filters::LevelFilter;
 
 use super::page::{PAGE_BYTES, cut};
-use super::processes::{NO_PROCESS, row};
+use super::processes::{NO_PROCESS, describe};
 use super::serve::{Body, ready};
+use crate::actor::foreign;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::Encoded;
-use crate::actor::{ProcessHandle, foreign};
-use crate::attach::{Action, JsonCall, Operate, Operated, Process};
+use crate::attach::{Action, JsonCall, Operate, Operated};
 use crate::cluster::access::Verb;
 use crate::cluster::core::Core;
 use crate::cluster::names::conflict::OnConflict;
@@ -24,6 +24,8 @@ use crate::cluster::state::attach::Asker;
 
 /// How long an answer waits for a process: less than its client waits by default.
 const WAIT_MAX: Duration = Duration::from_secs(4);
+/// How long a spawn waits to see whether its process fails to start.
+const START_WITHIN: Duration = Duration::from_millis(100);
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 
 impl ClusterNode {
@@ -49,26 +51,26 @@ impl Core {
             encoding = Some(Encoding::Cbor);
         }
 
-        let action = format!("{:?}", request.action()).to_lowercase();
+        let action = request.action();
         let detail =
             format!("{}{action} {}", if request.dry_run { "dry run: " } else { "" }, cut(&request.text, 255));
         self.audit(asker, Verb::Operate, &request.target, detail.trim_end())?;
-        let mut operated = Operated::default();
         match request.action() {
             Action::Unknown => return Err("this node does not know the action".to_owned()),
-            Action::Spawn => operated.process = self.spawn_for_operator(request)?,
+            Action::Spawn => return self.spawn_for_operator(request),
             Action::Log => self.set_log_level(&request)?,
             Action::Drain if request.dry_run => {}
             Action::Drain => self.drain(Duration::from_millis(request.timeout_ms).min(DRAIN_MAX))?,
             _ => return self.operate_on_process(request, encoding),
         }
-        Ok(ready(&operated))
+        Ok(ready(&Operated::default()))
     }
 
     fn operate_on_process(&self, request: Operate, encoding: Option<Encoding>) -> Result<Body, String> {
-        let cell = self.find(&request.target)?;
-        let mut operated = Operated { process: Some(row(&cell).ok_or(NO_PROCESS)?), ..Operated::default() };
-        let (runtime, pid) = (self.runtime.clone(), cell.pid());
+        let process = self.observe(&request.target)?;
+        let mut operated =
+            Operated { process: Some(describe(&process).ok_or(NO_PROCESS)?), ..Operated::default() };
+        let (runtime, pid) = (self.runtime.clone(), process.pid());
         let timeout = Duration::from_millis(request.timeout_ms).min(WAIT_MAX);
         match request.action() {
             _ if request.dry_run => {}
@@ -93,10 +95,9 @@ impl Core {
             _ => {
                 runtime.exit(pid, exit_reason(&request));
                 return Ok(Body::Later(Box::pin(async move {
-                    let process = ProcessHandle { cell };
                     tokio::select! {
                         biased;
-                        reason = process.join() => operated.down = Some(cut(&reason.to_string(), 1_024)),
+                        reason = process.ended() => operated.down = Some(cut(&reason.to_string(), 1_024)),
                         () = Deadline::after(&runtime, None, timeout) => {}
                     }
                     Ok(operated.encode_to_vec())
@@ -106,7 +107,7 @@ impl Core {
         Ok(ready(&operated))
     }
 
-    fn spawn_for_operator(&self, request: Operate) -> Result<Option<Process>, String> {
+    fn spawn_for_operator(&self, request: Operate) -> Result<Body, String> {
         let name = Some(&request.target.name).filter(|name| !name.is_empty());
         let name = name.map(Name::new).transpose().map_err(|error| error.to_string())?;
         let factory = self.factories.find(&request.text).ok_or_else(|| {
@@ -117,7 +118,7 @@ impl Core {
             return Err(format!("the name `{name}` is taken, by a process on {}", owner.node));
         }
         if request.dry_run {
-            return Ok(None);
+            return Ok(ready(&Operated::default()));
         }
         let (child, is_new) =
             self.call_factory(factory, request.payload).map_err(|error| error.to_string())?;
@@ -125,9 +126,24 @@ impl Core {
         if named.is_err() && is_new {
             self.runtime.kill(child);
         }
-        let process = self.runtime.local(child).and_then(|cell| row(&cell));
+        let process = self.runtime.observe(child);
+        let operated = Operated { process: process.as_ref().and_then(describe), ..Operated::default() };
         self.runtime.release(child);
-        named.map(|()| process).map_err(|error| error.to_string())
+        named.map_err(|error| error.to_string())?;
+
+        let Some(process) = process else { return Ok(ready(&operated)) };
+        let runtime = self.runtime.clone();
+        Ok(Body::Later(Box::pin(async move {
+            let reason = tokio::select! {
+                biased;
+                reason = process.ended() => reason,
+                () = Deadline::after(&runtime, None, START_WITHIN) => ExitReason::Normal,
+            };
+            match reason {
+                ExitReason::Normal => Ok(operated.encode_to_vec()),
+                reason => Err(format!("the process was spawned, and ended at once: {reason}")),
+            }
+        })))
     }
 
     fn set_log_level(&self, request: &Operate) -> Result<(), String> {

@@ -1,13 +1,11 @@
 //! Answers about processes.
 
 use std::cmp::Reverse;
-use std::sync::Arc;
 
 use regatta_proto::id::Pid;
 
 use super::page::{cut, fill, nanos, rows_max};
 use crate::actor::ProcessInfo;
-use crate::actor::cell::ProcessCell;
 use crate::actor::inspect::{Activity, MessageCounts, Observed, Place, Selection, Waiting};
 use crate::attach::{
     Inspect, Inspection, ListProcesses, MailboxEntry, PendingCall, Process, ProcessPage, Rank, Target,
@@ -106,14 +104,6 @@ impl Core {
         let by_name = || self.runtime.observe_named(&target.name);
         target.pid.map_or_else(by_name, |pid| self.runtime.observe(pid.into())).ok_or(NO_PROCESS)
     }
-
-    pub(super) fn find(&self, target: &Target) -> Result<Arc<ProcessCell>, &'static str> {
-        self.observe(target).map(|Observed(cell)| cell)
-    }
-}
-
-pub(super) fn row(cell: &Arc<ProcessCell>) -> Option<Process> {
-    describe(&Observed(cell.clone()))
 }
 
 /// `None` if the process has ended.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use regatta::attach::{Connection, GetHealth, GetStatus, Peer};
+use regatta::cluster::MemberStatus;
 
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
@@ -18,12 +19,12 @@ pub(super) async fn list(inquiry: &Inquiry) -> Response {
             table,
             node = node.name.as_str(),
             status = status.map_or("no answer", |status| if status.draining { "draining" } else { "up" }),
-            version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
             address = status.map(|status| status.address.clone()),
             uptime_ns = status.map(|status| Nanos(status.uptime_ns)),
             processes = status.map(|status| status.processes),
             global_names = status.map(|status| status.names),
             expires_in_ns = status.map(|status| Nanos(status.expires_in_s.saturating_mul(1_000_000_000))),
+            version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
         );
     }
     Response::of(table, "all nodes have left")
@@ -92,9 +93,9 @@ pub(super) async fn why_down(inquiry: &Inquiry, node: &str) -> Result {
     let (mut table, mut lines, mut has_findings) = (Table::default(), Vec::new(), false);
     for (observer, peers) in others.await {
         let Some(peer) = peers.into_iter().find(|peer| peer.name == node) else { continue };
-        has_findings |= !["up", "discovered"].contains(&peer.status.as_str());
-        let earlier =
-            if peer.status == "up" && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
+        has_findings |= !matches!(peer.member_status(), Some(MemberStatus::Up | MemberStatus::Discovered));
+        let is_up = peer.member_status() == Some(MemberStatus::Up);
+        let earlier = if is_up && !peer.evidence.is_empty() { ", and lost it before:" } else { "" };
         lines.push(format!(
             "{observer} has seen {node} as {} for {}{earlier}",
             peer.status,

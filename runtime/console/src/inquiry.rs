@@ -279,11 +279,6 @@ pub(crate) fn name_of(process: &Process) -> &str {
         .map_or(function, String::as_str)
 }
 
-/// The name of an enum's variant, in lower case.
-pub(crate) fn word(variant: impl std::fmt::Debug) -> String {
-    format!("{variant:?}").to_lowercase()
-}
-
 /// Explains why a node has not answered a request of this kind.
 fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads: bool) -> Failure {
     let right = match kind {

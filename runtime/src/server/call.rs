@@ -155,7 +155,8 @@ impl Runtime {
                 let mut encode = encoding::encoder::<S, _>(self, request);
                 let request = Outbound { from, to, name, encode: &mut encode, encoded: None };
                 let reply = self.call_remote(caller, request, timeout).await;
-                reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply))
+                let reply = reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply));
+                if S::DETAILED_ERRORS { reply } else { reply.map_err(CallError::without_cause) }
             }
             Err(error) => Err(error.into()),
         };

@@ -28,8 +28,8 @@ pub enum CallError {
     /// The request cannot be encoded, and was not sent.
     #[error("the request cannot be encoded: {0}")]
     Encode(CodecError),
-    /// The server's node could not decode the request: it is postcard, or the server has its own encoding. The server
-    /// did not see it. The log of its node has the cause.
+    /// The server's node could not decode the request: the two nodes disagree about its type. The server did not see it.
+    /// The log of its node has the cause; for callers, see [`Server::DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
     #[error("the server's node could not decode the request")]
     BadRequest,
     /// The server dropped the [`ReplyTo`](super::ReplyTo) without replying. It may have acted on the request.
@@ -48,12 +48,10 @@ pub enum CallError {
     /// No reply arrived in time. The server may have acted on the request, or may still do so. A late reply is dropped.
     #[error("no reply in time")]
     Timeout,
-    /// The server's node could not decode the request, for this cause: the two builds disagree about its type. The server
-    /// did not see it.
+    /// [`BadRequest`](Self::BadRequest) with its cause, for a server with [`DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
     #[error("the server's node could not decode the request: {0}")]
     UnreadableRequest(CodecError),
-    /// The reply could not be decoded, for this cause: the two builds disagree about its type. The server has acted on the
-    /// request.
+    /// [`BadReply`](Self::BadReply) with its cause, for a server with [`DETAILED_ERRORS`](super::Server::DETAILED_ERRORS).
     #[error("the server has replied, but the reply could not be decoded: {0}")]
     UnreadableReply(CodecError),
 }
@@ -76,6 +74,15 @@ impl CallError {
             | Self::Down(_)
             | Self::ConnectionLost
             | Self::Timeout => true,
+        }
+    }
+
+    /// The error that programs of earlier releases expect.
+    pub(super) fn without_cause(self) -> Self {
+        match self {
+            Self::UnreadableRequest(_) => Self::BadRequest,
+            Self::UnreadableReply(_) => Self::BadReply,
+            error => error,
         }
     }
 

@@ -122,6 +122,11 @@ pub trait Server: Sized + Send + 'static {
     /// server overrides [`encode`](Self::encode) or [`decode`](Self::decode).
     const CODEC: Codec = Codec::Cbor;
 
+    /// Whether callers get the cause if a request or reply cannot be decoded: [`CallError::UnreadableRequest`] and
+    /// [`UnreadableReply`](CallError::UnreadableReply) in place of [`BadRequest`](CallError::BadRequest) and
+    /// [`BadReply`](CallError::BadReply). The node that refuses it logs the cause in any case.
+    const DETAILED_ERRORS: bool = false;
+
     /// Creates the server, within its process. [`Runtime::start`](crate::Runtime::start) waits for this.
     ///
     /// # Errors

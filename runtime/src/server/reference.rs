@@ -14,7 +14,7 @@ use super::Server;
 /// It can be cloned, compared and sent in messages. The type is not checked when a reference is created. A
 /// call to a server of another type on this node fails with [`NoServer`](super::CallError::NoServer). On
 /// another node, the request is decoded as one of that server's type, or refused with
-/// [`UnreadableRequest`](super::CallError::UnreadableRequest) or [`BadRequest`](super::CallError::BadRequest).
+/// [`BadRequest`](super::CallError::BadRequest).
 pub struct ServerRef<S> {
     address: ServerAddress,
     kind: PhantomData<fn() -> S>,

@@ -58,7 +58,8 @@ macro_rules! echo {
     };
 }
 
-echo!(Echo);
+echo!(Echo const DETAILED_ERRORS: bool = true;);
+echo!(Plain);
 echo!(Compact const CODEC: Codec = Codec::Postcard;);
 echo!(Refusing
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
@@ -113,6 +114,20 @@ fn builds_with_different_types_call_each_other_or_learn_why_not() {
         assert_eq!(stats.map(|stats| (stats.refused_typed, stats.postcard_fallbacks)), [(0, 0), (1, 0)]);
         assert_eq!(errors(new.runtime()), [("bad_request", 1)]);
         assert_eq!(new.runtime().call_stats().latency_count(), 3);
+    });
+}
+
+#[test]
+fn without_detailed_errors_a_refusal_is_the_error_of_earlier_releases_and_the_log_has_its_cause() {
+    logged(|log| async move {
+        let (new, old) = pair().await;
+        let other_request = start::<Plain<Old>, Plain<New>>(old.runtime()).await;
+        let other_reply = start::<Plain<u8, f32>, Plain<u8, u64>>(old.runtime()).await;
+
+        assert_eq!(new.runtime().call(&other_request, New::Reserve(5)).await, Err(CallError::BadRequest));
+        assert_eq!(new.runtime().call(&other_reply, 1).await, Err(CallError::BadReply));
+        log.has(&["refused a call: unknown variant `Reserve`"]).await;
+        log.has(&["refused a reply: found floating point"]).await;
     });
 }
 

@@ -46,6 +46,15 @@ jobs:
             commit -m "results: measured at $(git rev-parse --short HEAD)"
           git push
 
+  unique:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --release --locked -p regatta-harness --test unique -- --ignored
+
   compatibility:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -3,6 +3,8 @@
 //! Each seed writes a scenario and runs it in `sim`. Every path between two nodes can be cut on its own, also in one
 //! direction, so that all shapes of partitions occur.
 
+#![expect(clippy::print_stdout, reason = "the test shows how much happened")]
+
 use std::fmt::Write as _;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,7 +25,7 @@ fn one_node_runs_the_unique_process_whenever_a_candidate_reaches_a_majority() {
 }
 
 #[test]
-#[ignore = "takes minutes; `.ci/run` runs it"]
+#[ignore = "takes minutes even with `--release`; the nightly workflow runs it"]
 fn one_node_runs_the_unique_process_in_a_thousand_runs() {
     try_seeds(0..1_000);
 }

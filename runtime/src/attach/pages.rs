@@ -132,7 +132,7 @@ impl Paged for ListProcesses {
         // A page may be empty and still move on: its processes have ended in the meantime.
         let place = |rank: Rank| (Reverse(rank.key), rank.serial);
         let moves_on = page.next.map(place) > self.after.map(place);
-        (moves_on && !self.window).then(|| Self { after: page.next, max, ..self })
+        (moves_on && !self.window).then_some(Self { after: page.next, max, ..self })
     }
 }
 

@@ -392,7 +392,7 @@ fn the_digests_of_buckets_lead_to_the_one_name_that_differs() {
     run(async {
         let (a, b) = pair().await;
         for number in 0..2_000 {
-            assert!(b.register_global(&format!("name-{number}"), b.runtime().spawn(|_| park()).pid()));
+            assert!(b.register_global(format!("name-{number}"), b.runtime().spawn(|_| park()).pid()));
         }
         a.settled(|a| a.global_names().len() == 2_000).await;
         let attach = a.attach();

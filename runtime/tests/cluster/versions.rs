@@ -72,6 +72,8 @@ echo!(Rounding
     }
 );
 echo!(Inverting
+    const DETAILED_ERRORS: bool = true;
+
     fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, CodecError> {
         Ok(Echo::<M, R>::encode(message)?.iter().map(|byte| !byte).collect())
     }

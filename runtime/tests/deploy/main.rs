@@ -2,6 +2,8 @@
 //!
 //! Each node is this test program, started again with the settings of a node.
 
+#![expect(clippy::print_stdout, reason = "nodes report on their output, and the test shows its figures")]
+
 mod service;
 
 use std::io::{BufRead, BufReader};

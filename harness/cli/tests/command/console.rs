@@ -327,7 +327,7 @@ async fn diff_reads_only_the_names_near_a_difference_unless_a_node_is_of_an_earl
     let nodes = ["a", "b", "c"].map(|name| start(&ca, name));
     let [a, b, c] = &nodes;
     for number in 0..5_000 {
-        assert!(c.register_global(&format!("name-{number}"), c.runtime().spawn(|_| pending::<()>()).pid()));
+        assert!(c.register_global(format!("name-{number}"), c.runtime().spawn(|_| pending::<()>()).pid()));
     }
     // `a` and `b` both know the names of `c`, and deny each other's.
     for node in [a, b] {

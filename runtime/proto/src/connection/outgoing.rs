@@ -261,7 +261,7 @@ impl Outgoing {
                 }
                 self.fits(body.len())?;
                 Ok(self.put(from, |lane| {
-                    frame::put_marked_reply(lane, from, serial, reference, encoding, &body)
+                    frame::put_marked_reply(lane, from, serial, reference, encoding, &body);
                 }))
             }
             (Signal::Reply { reference, result: Err(ReplyError::BadRequest) }, Mark::Cause(cause)) => {

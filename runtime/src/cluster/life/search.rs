@@ -114,7 +114,7 @@ impl Search {
                 // One search stands for all that are lost by then.
                 let until_then = async {
                     loop {
-                        self.member_lost().await
+                        self.member_lost().await;
                     }
                 };
                 tokio::select! {

@@ -34,7 +34,7 @@ pub(super) fn add(seeds: &[Seed], mut builder: ClusterNodeBuilder) -> ClusterNod
         match seed {
             Seed::Host(HostPort::Address(addr)) => addrs.push(*addr),
             Seed::Host(HostPort::Name(host, port)) => {
-                builder = builder.add_discovery(DnsSeeds::new(host, *port))
+                builder = builder.add_discovery(DnsSeeds::new(host, *port));
             }
             Seed::Local(name) => {
                 builder = builder.add_discovery(LocalSeed { name: name.clone(), lookup: Lookup::default() });

@@ -108,8 +108,8 @@ impl<'de> Input<'de> {
         let mut ahead = *self;
         let len = usize::try_from(ahead.head(major::STRING)?).ok()?;
         let (bytes, rest) = ahead.0.split_at_checked(len)?;
-        // SAFETY: ASCII is UTF-8.
         let text = if bytes.is_ascii() {
+            // SAFETY: ASCII is UTF-8.
             unsafe { str::from_utf8_unchecked(bytes) }
         } else {
             str::from_utf8(bytes).ok()?

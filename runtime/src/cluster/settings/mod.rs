@@ -3,7 +3,8 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `values` | [`NodeSettings`]: what is set, and where it is read from |
-//! | `read` | the keys, and how each is read from a file and from a variable |
+//! | `key` | the keys, and their variables |
+//! | `read` | how each key is read from a file and from a variable |
 //! | `start` | starts the node that the settings describe |
 //! | `host` | the name and the addresses of this host |
 //! | `seeds` | other nodes, by address, host name or local name |
@@ -11,6 +12,7 @@
 
 mod error;
 mod host;
+mod key;
 mod read;
 mod seeds;
 mod start;

@@ -1,4 +1,4 @@
-//! The keys, and how each is read from a file and from a variable. Both become texts first, so they cannot differ.
+//! How each key is read from a file and from a variable. Both become texts first, so they cannot differ.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -12,88 +12,8 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use super::error::SettingsError;
+use super::key::{Key, PREFIX};
 use super::values::NodeSettings;
-
-/// The variable that names the file.
-pub(super) const FILE_VARIABLE: &str = "REGATTA_SETTINGS";
-
-/// A setting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Key {
-    Name,
-    Address,
-    Advertise,
-    Seeds,
-    Identity,
-    Issuer,
-    Development,
-    Acl,
-    Audit,
-    ExpectNodes,
-    Http,
-    LeaveWithin,
-}
-
-impl Key {
-    const ALL: [Self; 12] = [
-        Self::Name,
-        Self::Address,
-        Self::Advertise,
-        Self::Seeds,
-        Self::Identity,
-        Self::Issuer,
-        Self::Development,
-        Self::Acl,
-        Self::Audit,
-        Self::ExpectNodes,
-        Self::Http,
-        Self::LeaveWithin,
-    ];
-
-    /// Its key in a file.
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Name => "name",
-            Self::Address => "address",
-            Self::Advertise => "advertise",
-            Self::Seeds => "seeds",
-            Self::Identity => "identity",
-            Self::Issuer => "issuer",
-            Self::Development => "development",
-            Self::Acl => "acl",
-            Self::Audit => "audit",
-            Self::ExpectNodes => "expect_nodes",
-            Self::Http => "http",
-            Self::LeaveWithin => "leave_within",
-        }
-    }
-
-    pub(super) fn variable(self) -> String {
-        format!("{PREFIX}{}", self.name().to_uppercase())
-    }
-
-    fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|key| key.name() == name)
-    }
-
-    const fn is_list(self) -> bool {
-        matches!(self, Self::Advertise | Self::Seeds)
-    }
-
-    /// A value of a file as the text that a variable would have.
-    fn text(self, value: &DeValue<'_>) -> Result<String, String> {
-        let text = match self {
-            Self::ExpectNodes => value
-                .as_integer()
-                .and_then(|number| i64::from_str_radix(number.as_str(), number.radix()).ok())
-                .map(|number| number.to_string())
-                .ok_or("a whole number"),
-            Self::Development => value.as_bool().map(|yes| yes.to_string()).ok_or("true or false"),
-            _ => value.as_str().map(str::to_owned).ok_or("a string"),
-        };
-        text.map_err(|expected| format!("`{}` takes {expected}, not this {}", self.name(), value.type_str()))
-    }
-}
 
 impl NodeSettings {
     /// Takes the keys of a file in `folder`. The caller reads `other_key` itself.
@@ -208,5 +128,4 @@ fn count(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| format!("{text:?} is no number of nodes: write a whole number from 1"))
 }
 
-const PREFIX: &str = "REGATTA_";
 const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

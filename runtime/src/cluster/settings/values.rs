@@ -12,7 +12,7 @@ use regatta_text::{Source, name_text};
 
 use super::error::SettingsError;
 use super::host::HostPort;
-use super::read::{FILE_VARIABLE, Key};
+use super::key::{FILE_VARIABLE, Key};
 use super::seeds::Seed;
 use crate::cluster::trust::Issuer;
 

@@ -33,6 +33,16 @@ pub(super) struct FileNames {
     roots: &'static str,
 }
 
+impl Issuer {
+    /// The issuer that the file names in a folder suggest: [`Other`](Self::Other) if there is a `tls.crt`.
+    ///
+    /// This is for tools. Which certificates a node accepts should follow from its settings.
+    #[must_use]
+    pub fn of_folder(dir: impl AsRef<Path>) -> Self {
+        if dir.as_ref().join(TLS_FILES.certificate).exists() { Self::Other } else { Self::Regatta }
+    }
+}
+
 impl FileNames {
     /// The names that a folder uses.
     pub(super) fn of(dir: &Path, issuer: Issuer) -> Result<Self, IdentityError> {

@@ -1,12 +1,9 @@
 //! Who issues the certificates of a cluster.
 
 use std::fmt;
-use std::path::Path;
 use std::str::FromStr;
 
 use thiserror::Error;
-
-use super::files::TLS_FILES;
 
 /// Who issues the certificates of a cluster. It decides which files are read, and which certificates are accepted.
 ///
@@ -44,14 +41,6 @@ impl Issuer {
             Self::Regatta => "regatta",
             Self::Other => "other",
         }
-    }
-
-    /// The issuer that the file names in a folder suggest: [`Other`](Self::Other) if there is a `tls.crt`.
-    ///
-    /// This is for tools. Which certificates a node accepts should follow from its settings.
-    #[must_use]
-    pub fn of_folder(dir: impl AsRef<Path>) -> Self {
-        if dir.as_ref().join(TLS_FILES.certificate).exists() { Self::Other } else { Self::Regatta }
     }
 }
 

@@ -14,6 +14,12 @@ use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
 use crate::run::{Job, RunOptions};
 
+/// Why two digests differ.
+const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
+    to look for the failure in this one, run the scenario with `--seeds`";
+const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat; \
+    look for a behaviour that reads the system's clock, draws its own random numbers or iterates over a `HashMap`";
+
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -78,13 +84,18 @@ impl Replay {
         {
             writeln!(terminal.out, "explained in  {}/", name_text(&folder));
         }
-        let digest = match (&then.digest, report.digest.map(|digest| format!("{digest:016x}"))) {
-            (Some(then), Some(now)) if *then == now => format!("digest {now}, as recorded: the same run"),
+        let now = report.digest.map(|digest| format!("{digest:016x}"));
+        let digest = match (&then.digest, &now) {
+            (Some(then), Some(now)) if then == now => format!("digest {now}, as recorded: the same run"),
             (Some(then), Some(now)) => format!("digest {now}, recorded was {then}: not the same run"),
             _ if world == World::Sim => "no digest: one of the two runs did not complete".to_owned(),
             _ => format!("no digest: in `{world}` no two runs are the same"),
         };
         writeln!(terminal.out, "{digest}");
+        if then.digest.is_some() && now.is_some() && then.digest != now {
+            let why = if manifest.is_of_this_build() { NOT_DETERMINISTIC } else { OTHER_BUILD };
+            writeln!(terminal.err, "note: {why}");
+        }
         let now = report.outcome.name();
         if now != then.outcome {
             writeln!(terminal.out, "the outcome was `{}` then, and is `{now}` now", then.outcome);

@@ -4,7 +4,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
@@ -22,6 +22,8 @@ pub(crate) const MANIFEST: &str = "run.json";
 
 const SCHEMA: &str = "regatta.failure/2";
 const FORMAT: Format = Format::new(SCHEMA, upgrade);
+/// How much of the program is read to identify its build.
+const HEAD_BYTES: u64 = 64 << 10;
 
 /// A run's result, and what else is needed to run it again.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -30,6 +32,9 @@ pub(crate) struct Manifest {
     schema: String,
     /// The revision of the working tree.
     pub(crate) revision: String,
+    /// The [`build`] that made the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    build: Option<String>,
     /// The index of the cell in the scenario's file.
     pub(super) cell_index: usize,
     /// The bug that was planted in the runtime.
@@ -57,6 +62,7 @@ impl Manifest {
         Self {
             schema: SCHEMA.to_owned(),
             revision: revision(),
+            build: build(),
             cell_index: report.scenario.cell_index,
             planted: report.planted.map(str::to_owned),
             time_factor: report.time_factor,
@@ -73,6 +79,11 @@ impl Manifest {
     pub(crate) fn read(folder: &Path) -> io::Result<Self> {
         let missing = || io::Error::new(io::ErrorKind::NotFound, format!("it has no {MANIFEST}"));
         FORMAT.read(&folder.join(MANIFEST))?.ok_or_else(missing)
+    }
+
+    /// Whether this program made the run. Only then does a simulation have to repeat.
+    pub(crate) fn is_of_this_build(&self) -> bool {
+        self.build.is_some() && self.build == build()
     }
 
     /// The scenario's file, as the command line named it.
@@ -110,6 +121,18 @@ pub(super) fn is_free_for(folder: &Path, file: &Path) -> bool {
 pub(crate) fn check_removable(folder: &Path) -> io::Result<()> {
     let refused = |error| io::Error::other(format!("`{}` is left as it is: {error}", name_text(folder)));
     Manifest::read(folder).map(drop).map_err(refused)
+}
+
+/// Distinguishes this program from other builds: its length, and a checksum of its head, which holds the linker's build id
+/// and the size of each segment. A revision cannot: it misses uncommitted changes, features and dependencies.
+fn build() -> Option<String> {
+    // Unlike the program's path, this leads to the file that runs even after Cargo has replaced it.
+    let program = fs::File::open("/proc/self/exe").ok()?;
+    let length = program.metadata().ok()?.len();
+
+    let mut head = Vec::new();
+    program.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
+    Some(format!("{length:x}-{:08x}", crc32fast::hash(&head)))
 }
 
 /// Version 1 has two shapes. The second lacks only optional fields; the first has a part of the result at its top.

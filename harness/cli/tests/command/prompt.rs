@@ -172,8 +172,12 @@ fn a_run_is_played_again_from_its_folder_to_the_same_digest() {
     let kept = fs::read_to_string(&manifest).expect("there");
     let digest =
         kept.split("\"digest\": \"").nth(1).and_then(|rest| rest.split('"').next()).expect("a digest");
-    fs::write(&manifest, kept.replace(digest, "0123456789abcdef")).expect("written");
-    holds(&regatta(path, &["replay"], ""), 1, &["recorded was 0123456789abcdef: not the same run"]);
+    let differs = kept.replace(digest, "0123456789abcdef");
+    fs::write(&manifest, &differs).expect("written");
+    let not_the_same = "recorded was 0123456789abcdef: not the same run";
+    holds(&regatta(path, &["replay"], ""), 1, &[not_the_same, "note: this build stored the run"]);
+    fs::write(&manifest, differs.replace("\"build\": \"", "\"build\": \"1")).expect("written");
+    holds(&regatta(path, &["replay"], ""), 1, &[not_the_same, "note: another build stored the run"]);
     fs::write(&manifest, kept.replace("\"revision\": \"", "\"revision\": \"x")).expect("written");
     holds(&regatta(path, &["replay"], ""), 1, &["note: it ran at revision x"]);
     fs::write(&manifest, kept.replace("\"sim\"", "\"moon\"")).expect("written");

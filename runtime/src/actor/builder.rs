@@ -11,7 +11,7 @@ use super::abnormal_exit::{AbnormalExit, ExitHook};
 use super::executor::{Executor, Spawner};
 use super::mailbox::MailboxLimits;
 use super::runtime::{Inner, Runtime};
-use super::scheduler::Schedulers;
+use super::scheduler::{ProcessChooser, Schedulers};
 use super::table::Table;
 use crate::clock::{Clock, SystemClock};
 use crate::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -24,6 +24,7 @@ pub struct RuntimeBuilder {
     incarnation: Option<Incarnation>,
     limits: MailboxLimits,
     exit_hook: Option<ExitHook>,
+    chooser: Option<ProcessChooser>,
 }
 
 impl RuntimeBuilder {
@@ -77,6 +78,16 @@ impl RuntimeBuilder {
         self
     }
 
+    /// For simulations: on a single worker, `choose` decides which process runs next. It gets the serials of two or
+    /// more ready processes, in the order in which they were woken, and returns an index into them. It must not use
+    /// the runtime.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn process_order(mut self, choose: impl FnMut(&[u64]) -> usize + Send + Sync + 'static) -> Self {
+        self.chooser = Some(Box::new(choose));
+        self
+    }
+
     /// Builds the runtime.
     #[must_use]
     pub fn build(self) -> Runtime {
@@ -86,6 +97,9 @@ impl RuntimeBuilder {
         let incarnation = self.incarnation.unwrap_or_else(|| Incarnation::at(clock.unix_us(), entropy()));
         let executor = Executor::new(self.spawner);
         let schedulers = Schedulers::new(executor.workers());
+        if let Some(chooser) = self.chooser {
+            schedulers.choose_with(chooser);
+        }
         let started_at = clock.now();
         let inner = Inner {
             incarnation,

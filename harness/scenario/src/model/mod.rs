@@ -28,7 +28,7 @@ pub use load::{
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
-pub use scenario::{Capability, HEAVY_TAG, LONG_TAG, Point, Scenario, TIMEOUT_DEFAULT, World};
+pub use scenario::{Capability, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, World};
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,
     PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT, ScopedName, SendWay, Spawn, SpawnResult, Step,

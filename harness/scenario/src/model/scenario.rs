@@ -44,6 +44,8 @@ pub struct Scenario {
     pub timeout: Duration,
     /// The worlds that it can run in; the first is the default. Never empty.
     pub worlds: Vec<World>,
+    /// Which of a node's ready processes runs next in `sim`.
+    pub process_order: ProcessOrder,
     /// The entries of `[trust]`; `member` is always there.
     pub trust: BTreeMap<String, Trust>,
     /// Every node, `count` written out, in the order in which they start.
@@ -209,6 +211,16 @@ words! {
         Process = "process",
         /// All nodes in one thread, virtual network and time.
         Sim = "sim",
+    }
+}
+
+words! {
+    /// Which of a node's ready processes runs next in `sim`. In the other worlds, the runtime's schedulers decide.
+    pub enum ProcessOrder {
+        /// The one that was woken first.
+        Fifo = "fifo",
+        /// The one that the seed chooses.
+        Seeded = "seeded",
     }
 }
 

@@ -61,6 +61,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .about("Where it can run; the first is the default.")
             .not_empty()
             .or(vec![World::Inproc]),
+        process_order: f
+            .word("process_order")
+            .about("Which of a node's ready processes runs next in `sim`.")
+            .or_default(),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
         network: f.table("network", network).about("What the network does to packets.").or_default(),

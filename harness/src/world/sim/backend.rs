@@ -11,12 +11,14 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta::actor::Spawner;
 use regatta::{Clock, Identity, Incarnation, Runtime};
+use regatta_scenario::model::ProcessOrder;
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
 
 use super::crypto;
 use super::executor::{Kind, OwnerId};
 use super::network::SocketId;
+use super::order::SeededOrder;
 use super::simulation::{Sim, SimSocket};
 use crate::fault::capture::Capture as CapturedDatagrams;
 use crate::fault::emulator::Counts;
@@ -62,13 +64,17 @@ impl SimBackend {
         let mut random = Random::apart(context.settings.seed, &purpose);
         let clock = NodeClock::new(context.clock.clone());
         let spawner = Arc::new(NodeSpawner { sim: sim.clone(), owner, loops: AtomicBool::new(false) });
-        let runtime = Runtime::builder()
+        let mut runtime = Runtime::builder()
             .clock(clock.clone())
             .spawner(spawner.clone())
             .on_abnormal_exit(context.shared.exit_recorder(&name))
-            .incarnation(Incarnation::at(self.unique_start(clock.unix_us()), random.next_u64()))
-            .build();
-        let builder = node_builder(context, launch, identity, runtime)
+            .incarnation(Incarnation::at(self.unique_start(clock.unix_us()), random.next_u64()));
+        if context.scenario.process_order == ProcessOrder::Seeded {
+            let mut order =
+                SeededOrder::new(Random::apart(context.settings.seed, &format!("order of {purpose}")));
+            runtime = runtime.process_order(move |ready| order.choose(ready));
+        }
+        let builder = node_builder(context, launch, identity, runtime.build())
             .spin(Duration::ZERO)
             .entropy(random.seed())
             .cryptography(crypto::seeded);

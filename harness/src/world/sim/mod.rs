@@ -4,19 +4,21 @@
 //! # What makes a run repeat
 //! - Everything runs in one thread. The seed chooses the order of the tasks that are ready, so it does not
 //!   matter in which order they were woken. The processes of one node are one task, its scheduler, which runs
-//!   them first in, first out.
+//!   them first in, first out, or with `process_order = "seeded"` in an [order] that follows from the seed.
 //! - Datagrams and the timers of the nodes' loops are events in a queue, in nanoseconds. Processes use the
 //!   timers of tokio, on its paused clock with a resolution of a millisecond; those fire before the events of
 //!   the same millisecond.
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
 //!
 //! A behaviour that draws its own random numbers, reads the system's clock, or uses `tokio::select!` without
-//! `biased;` does not repeat. Then the digests of two runs differ.
+//! `biased;` does not repeat. Then the digests of two runs differ. A run repeats within one build:
+//! another may send other bytes, or draw in another order.
 
 mod backend;
 mod crypto;
 mod executor;
 mod network;
+mod order;
 mod queue;
 mod simulation;
 

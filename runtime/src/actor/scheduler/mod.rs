@@ -47,7 +47,7 @@ mod watchdog;
 
 pub(crate) use inline::InlineScheduler;
 pub(crate) use local::WakeReason;
-pub(crate) use pool::{ExecutorTask, Schedulers};
+pub(crate) use pool::{ExecutorTask, ProcessChooser, Schedulers};
 #[cfg(test)]
 #[cfg(feature = "model")]
 pub(crate) use sleepers::Sleepers;

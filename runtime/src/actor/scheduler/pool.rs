@@ -29,6 +29,9 @@ pub(crate) struct Schedulers {
     started: AtomicBool,
 }
 
+/// Returns the index of the process that runs next, given the serials of the ready ones.
+pub(crate) type ProcessChooser = Box<dyn FnMut(&[u64]) -> usize + Send + Sync>;
+
 /// What the schedulers share.
 pub(super) struct Pool {
     slots: Box<[Slot]>,
@@ -78,6 +81,18 @@ impl Schedulers {
             }
         });
         Self { pool, started: AtomicBool::new(false) }
+    }
+
+    /// Lets `chooser` order the processes, if there is a single scheduler. To be called before any process runs.
+    pub(crate) fn choose_with(&self, mut chooser: ProcessChooser) {
+        if let [slot] = &*self.pool.slots
+            && let Some(local) = &mut *slot.local.lock()
+        {
+            local.queue.choose_with(Box::new(move |ready| {
+                let serials: Vec<u64> = ready.iter().map(|task| task.cell().serial()).collect();
+                chooser(&serials)
+            }));
+        }
     }
 
     /// Puts a process into this thread's run queue, or else into the injection queue.

@@ -6,20 +6,36 @@
 //!
 //! Other schedulers do not steal from the slot, because its process runs in a moment. The watchdog does, if
 //! the thread is blocked. When a thread puts the queue back, the process in the slot moves to the queue.
+//!
+//! A simulation can [choose](RunQueue::choose_with) which process runs next instead.
 
 use crossbeam_deque::{Steal, Stealer, Worker};
 
 /// The owner's end of the queue.
 pub(super) struct RunQueue<T> {
     waiting: Worker<T>,
-    /// The run-next slot: a queue of at most one process.
+    /// The run-next slot: a queue of at most one process. With a chooser, the processes that it has passed over.
     run_next: Worker<T>,
-    /// Whether the run-next slot may be filled.
-    has_next: bool,
+    next: Next,
     /// How many times in a row the run-next slot may go first. With 0, the queue is strictly first in, first
     /// out.
     streak_max: u32,
     streak: u32,
+    chooser: Option<Chooser<T>>,
+}
+
+/// Returns the index of the entry that goes first, of two or more in the order in which they were added.
+pub(super) type Chooser<T> = Box<dyn FnMut(&[T]) -> usize + Send>;
+
+/// Which process runs next. A chooser is a case of this, so that other queues make no check for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Next {
+    /// The one that has waited longest.
+    Oldest,
+    /// The one in the run-next slot, unless the watchdog has taken it.
+    Slot,
+    /// The one that the chooser names.
+    Chosen,
 }
 
 /// The end for other threads.
@@ -33,10 +49,18 @@ impl<T> RunQueue<T> {
         Self {
             waiting: Worker::new_fifo(),
             run_next: Worker::new_fifo(),
-            has_next: false,
+            next: Next::Oldest,
             streak_max,
             streak: 0,
+            chooser: None,
         }
+    }
+
+    /// Lets `chooser` decide which of the oldest [`CHOICE_MAX`] processes runs next. Only for the queue of a single
+    /// scheduler: others would not find the processes that it has passed over.
+    pub(super) fn choose_with(&mut self, chooser: Chooser<T>) {
+        self.next = Next::Chosen;
+        self.chooser = Some(chooser);
     }
 
     pub(super) fn stealer(&self) -> QueueStealer<T> {
@@ -53,8 +77,8 @@ impl<T> RunQueue<T> {
     #[inline]
     pub(super) fn push_run_next(&mut self, entry: T) {
         // If the queue is empty, the process is next anyway.
-        if self.streak < self.streak_max && !self.has_next && !self.waiting.is_empty() {
-            self.has_next = true;
+        if self.streak < self.streak_max && self.next == Next::Oldest && !self.waiting.is_empty() {
+            self.next = Next::Slot;
             self.run_next.push(entry);
         } else {
             self.waiting.push(entry);
@@ -63,19 +87,38 @@ impl<T> RunQueue<T> {
 
     #[inline]
     pub(super) fn pop(&mut self) -> Option<T> {
-        if std::mem::take(&mut self.has_next)
-            && let Some(next) = self.run_next.pop()
-        {
-            self.streak += 1;
-            return Some(next);
+        if self.next != Next::Oldest {
+            if self.next == Next::Chosen {
+                return self.pop_chosen();
+            }
+            self.next = Next::Oldest;
+            if let Some(next) = self.run_next.pop() {
+                self.streak += 1;
+                return Some(next);
+            }
         }
         self.streak = 0;
         self.waiting.pop()
     }
 
+    #[cold]
+    fn pop_chosen(&mut self) -> Option<T> {
+        let oldest = || self.run_next.pop().or_else(|| self.waiting.pop());
+        if self.len() < 2 {
+            return oldest();
+        }
+
+        let mut ready: Vec<T> = std::iter::from_fn(oldest).take(CHOICE_MAX).collect();
+        let index = self.chooser.as_mut().map_or(0, |chooser| chooser(&ready));
+        let chosen = ready.remove(index);
+        ready.into_iter().for_each(|passed| self.run_next.push(passed));
+        Some(chosen)
+    }
+
     /// Moves the process in the run-next slot to the end.
     pub(super) fn flush_run_next(&mut self) {
-        if std::mem::take(&mut self.has_next) {
+        if self.next == Next::Slot {
+            self.next = Next::Oldest;
             self.run_next.pop().into_iter().for_each(|next| self.waiting.push(next));
         }
     }
@@ -129,6 +172,8 @@ impl<T> QueueStealer<T> {
 /// only short polls fill the slot, and the end of a time slice ends a streak too. Two processes that exchange
 /// messages gain most of what there is to gain.
 pub(super) const RUN_NEXT_MAX: u32 = 16;
+/// How many processes a chooser is offered. It bounds the cost of a choice.
+const CHOICE_MAX: usize = 64;
 
 #[cfg(test)]
 mod tests {
@@ -173,6 +218,20 @@ mod tests {
         queue.push_run_next(2);
         queue.push(3);
         assert_eq!(order(&mut queue, 9, |_| None), [1, 2, 3]);
+    }
+
+    #[test]
+    fn a_chooser_picks_among_the_oldest_entries_and_the_others_keep_their_order() {
+        let mut queue = RunQueue::new(0);
+        queue.choose_with(Box::new(|ready| ready.len() - 1));
+        (1..=66).for_each(|entry| queue.push(entry));
+
+        assert_eq!(queue.pop(), Some(64));
+        queue.flush_run_next();
+        assert_eq!(queue.len(), 65);
+        let expected: Vec<u32> = [65, 66].into_iter().chain((1..=63).rev()).collect();
+        assert_eq!(order(&mut queue, 99, |_| None), expected);
+        assert!(queue.is_empty());
     }
 
     #[test]

@@ -113,8 +113,10 @@
 pub mod behaviour;
 pub mod cli;
 mod compat;
+mod disk;
 mod fault;
 pub mod history;
+mod instrument;
 pub mod load;
 pub mod report;
 pub mod run;

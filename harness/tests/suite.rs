@@ -5,7 +5,8 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use libtest_mimic::{Arguments, Trial};
-use regatta_harness::behaviour::Behaviours;
+use regatta::{always, fault_point};
+use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
 
 /// The environment variable that makes this program a suite.
 const AS_SUITE: &str = "REGATTA_TEST_AS_SUITE";
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
         a_test_whose_simulation_stands_still_fails_and_leaves_a_folder_that_replays,
         a_process_that_blocks_a_node_in_another_os_process_is_named,
         a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
+        a_node_in_another_os_process_keeps_its_data_and_reports_its_macros,
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
@@ -51,7 +53,22 @@ fn behaviours() -> Behaviours {
     behaviours.add("litterer", |_, _| async {
         tokio::spawn(std::future::pending::<()>());
     });
+    behaviours.add("diarist", diarist);
     behaviours
+}
+
+/// For each request, notes in the data folder whether a fault point has fired. The fourth note is one too many.
+async fn diarist(mut inbox: Inbox, setup: Setup) {
+    let diary = setup.data_folder().file("diary").await.expect("the file opens");
+    while let Some(request) = inbox.next().await {
+        // The seed switches on some of them.
+        let has_fired = fault_point!("a") || fault_point!("b") || fault_point!("c") || fault_point!("d");
+        diary.append(if has_fired { "F" } else { "-" }).await.expect("the disk has room");
+
+        let notes = diary.read_at(0, 9).await.expect("the file reads");
+        always!(notes.len() < 4, "the diary is short", "it reads {}", notes.escape_ascii());
+        inbox.send(request.from, request.reply(inbox.context.pid(), None)).await;
+    }
 }
 
 /// A user's project with scenario files.
@@ -173,4 +190,19 @@ fn a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder() {
     let text = project.suite("regatta run", 1);
     assert!(text.contains("always on: nothing is left"), "{text}");
     assert!(project.has("target/regatta/a-litters@inproc-1/run.json"), "{text}");
+}
+
+fn a_node_in_another_os_process_keeps_its_data_and_reports_its_macros() {
+    let project = Project::with(&[("a/notes", "")]);
+    let [call, restart] = ["{ call = { from = 'n', to = 'diarist' } }", "{ restart = { node = 'n' } }"];
+    let text = format!(
+        "about = 'x'\nworlds = ['process']\nfault_points = 1\nnode = [{{ name = 'n' }}]\n\
+         process = [{{ on = 'n', behaviour = 'diarist' }}]\n\
+         step = [{call}, {restart}, {call}, {{ heal = 'all' }}, {call}, {restart}, {call}, {restart}]"
+    );
+    fs::write(project.0.path().join("scenarios/a/notes.toml"), text).expect("the file is written");
+
+    let text = project.suite("regatta run", 1);
+    assert!(text.contains("always on: the diary is short") && text.contains(file!()), "{text}");
+    assert!(text.contains("first on `n`") && text.contains("it reads FF--"), "{text}");
 }

@@ -79,6 +79,7 @@
 //! | start a node from a file and from variables | [`NodeSettings`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
 //! | inspect, trace and operate running nodes | [`attach`] |
+//! | tell the test harness what must hold, and where to inject faults | [`always!`], [`sometimes!`], [`fault_point!`] |
 //! | replace the socket or the clock | [`net`], [`clock`] |
 //!
 //! In the repository, `docs/SEMANTICS.md` states what a program may rely on. The crate `regatta-harness` tests a
@@ -90,6 +91,8 @@
 //! Nodes that only load their identity can be built without it.
 //!
 //! `http` adds `ClusterNode::serve_http` and the [setting](NodeSettings) `http`: probes and metrics on an HTTP port.
+//!
+//! `disk` adds the module `disk`: files that survive a restart, which the harness can simulate.
 
 /// Whether one of these bugs is planted. Always `false` without the feature `planted`.
 #[cfg(feature = "planted")]
@@ -110,7 +113,11 @@ pub mod attach;
 pub mod clock;
 pub mod cluster;
 mod compat;
+#[cfg(feature = "disk")]
+pub mod disk;
 mod fatal;
+#[doc(hidden)]
+pub mod instrument;
 mod log_limit;
 pub mod net;
 pub mod server;

@@ -19,7 +19,9 @@ use super::registry::{Registry, RegistryEntries};
 use super::sender_order::SenderOrder;
 use super::tally::{Tallies, Tally, TallyCounts};
 use super::waiting_sends::WaitingSends;
+use crate::disk::DataFolders;
 use crate::history::{Event, EventKind, MessageEvent, Recorder};
+use crate::instrument::{Instruments, Observed};
 
 /// The shared state of one run: which process is which, what they received, and the events of the run.
 ///
@@ -33,6 +35,8 @@ pub(crate) struct SharedState {
     pub(crate) recorder: Arc<Recorder>,
     pub(crate) order: SenderOrder,
     pub(crate) sends: WaitingSends,
+    pub(crate) instruments: Arc<Instruments>,
+    pub(crate) folders: DataFolders,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub(crate) exits: Mutex<Exits>,
@@ -48,6 +52,8 @@ pub(crate) struct StateUpdate {
     pub(crate) registry: RegistryEntries,
     /// What they received, by label.
     pub(crate) tallies: BTreeMap<String, TallyCounts>,
+    /// What their `always!` and `sometimes!` reported.
+    pub(crate) observed: Observed,
 }
 
 impl fmt::Debug for SharedState {
@@ -193,13 +199,15 @@ impl SharedState {
 
     /// What this OS process knows by itself.
     pub(crate) fn export(&self) -> StateUpdate {
-        StateUpdate { registry: self.registry.entries(false), tallies: self.tallies.here() }
+        let observed = self.instruments.observed.lock().clone();
+        StateUpdate { registry: self.registry.entries(false), tallies: self.tallies.here(), observed }
     }
 
     /// Replaces what one start of a node exported before.
     pub(crate) fn import(&self, start: u64, update: StateUpdate) {
         self.registry.import(&update.registry);
         self.tallies.import(start, update.tallies);
+        self.instruments.observed.lock().merge(update.observed);
         self.touch();
     }
 }

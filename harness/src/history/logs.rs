@@ -65,7 +65,7 @@ impl Logs {
 
     /// Collects everything that this thread logs from now on, as the log of this node.
     pub(crate) fn adopt_thread(&self, node: &Arc<str>) {
-        NODE.set(Some(node.clone()));
+        enter_for_good(node);
         GUARD.set(Some(tracing::dispatcher::set_default(&self.dispatch)));
     }
 }
@@ -94,6 +94,16 @@ pub(crate) fn line_time(line: &str) -> Option<(Duration, &str)> {
 /// Attributes what this thread logs to this node, until the guard is dropped.
 pub(crate) fn enter(node: Option<Arc<str>>) -> Entered {
     Entered(NODE.replace(node))
+}
+
+/// The node that this thread runs now.
+pub(crate) fn current_node() -> Option<Arc<str>> {
+    NODE.try_with(|node| node.borrow().clone()).ok().flatten()
+}
+
+/// Attributes all that this thread does from now on to this node.
+pub(crate) fn enter_for_good(node: &Arc<str>) {
+    NODE.set(Some(node.clone()));
 }
 
 /// Restores the thread's previous node.

@@ -25,5 +25,5 @@ pub(crate) mod testing;
 pub(crate) use built_in::built_in;
 pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
-pub(crate) use logs::{Logs, enter, line_time, subscriber};
+pub(crate) use logs::{Logs, current_node, enter, enter_for_good, line_time, subscriber};
 pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};

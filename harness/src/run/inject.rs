@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_scenario::World;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
 use tokio::sync::watch;
@@ -127,7 +128,7 @@ impl FaultInjector {
         }
     }
 
-    /// Ends all nemeses and faults.
+    /// Ends all nemeses, faults and fault points.
     ///
     /// # Errors
     /// If a fault is left.
@@ -135,11 +136,23 @@ impl FaultInjector {
         self.over.send_replace(true);
         // A nemesis may be about to strike. After this lock none does.
         let _none = self.striking.lock().await;
+        self.end_fault_points().await?;
         for key in self.session.faults.active_keys(|_| true) {
             self.end(key).await?;
         }
         let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
+    }
+
+    async fn end_fault_points(&self) -> Result<(), NodeError> {
+        let Session { scenario, shared, cluster, world, .. } = &*self.session;
+        shared.instruments.end_fault_points();
+        if *world == World::Process && scenario.fault_points > 0.0 {
+            for node in cluster.nodes() {
+                cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Ends the faults with these ids.

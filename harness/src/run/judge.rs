@@ -76,6 +76,15 @@ fn check_history(session: &Session, name: &str, history: Option<&History>) -> Op
     Some(Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) })
 }
 
+/// Adds the violations of `always!` that are not findings yet. They come first: what else went wrong is likely their
+/// consequence.
+pub(super) fn judge_violations(session: &Session) {
+    let mut violations = session.shared.instruments.observed.lock().findings();
+    let findings = &mut session.results.lock().findings;
+    violations.retain(|new| findings.iter().all(|known| known.message != new.message));
+    findings.splice(..0, violations);
+}
+
 /// Checks what must hold in every scenario: messages are delivered whole, once and in order, a lost message
 /// is explained, and every fault had an effect.
 pub(super) fn judge_always(session: &Session) {

@@ -48,3 +48,5 @@ pub use report::RunReport;
 pub(crate) use report::{COMMAND, FAILED};
 pub use single::run;
 pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};
+
+pub use crate::instrument::{Situation, declared_situations};

@@ -1,5 +1,6 @@
 //! The result of a run.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -55,6 +56,8 @@ pub struct RunReport {
     pub waits: Vec<ProcessWait>,
     /// Snapshot files that were accepted.
     pub accepted: Vec<String>,
+    /// Each `sometimes!` that was evaluated, and whether it ever held.
+    pub(crate) situations: BTreeMap<String, bool>,
     /// What explains a run that did not pass.
     pub(crate) artifacts: Option<Box<Artifacts>>,
     /// The folder to which that was written.
@@ -83,9 +86,17 @@ impl RunReport {
             exits_left_out: 0,
             waits: Vec::new(),
             accepted: Vec::new(),
+            situations: BTreeMap::new(),
             artifacts: None,
             folder: None,
         }
+    }
+
+    /// Each [`sometimes!`](regatta::sometimes) that the run evaluated, by name, and whether its condition ever held.
+    /// [`declared_situations`](super::declared_situations) also lists those whose code did not run.
+    #[must_use]
+    pub const fn situations(&self) -> &BTreeMap<String, bool> {
+        &self.situations
     }
 
     /// Whether another run is one of the same cell of the same file, in the same world.

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::artifacts::Artifacts;
 use super::inject::FaultInjector;
-use super::judge::{judge_always, judge_expectations};
+use super::judge::{judge_always, judge_expectations, judge_violations};
 use super::monitor::Monitor;
 use super::prompt::Prompt;
 use super::report::{FAILED, RunReport};
@@ -114,6 +114,7 @@ impl ScenarioRunner {
 
         *self.stage.lock() = Stage::Verdict;
         judge_expectations(&self.session, &self.monitor, until);
+        judge_violations(&self.session);
         judge_always(&self.session);
 
         *self.stage.lock() = Stage::Shutdown;
@@ -127,6 +128,7 @@ impl ScenarioRunner {
         }
         blocked.iter().for_each(|node| cluster.abandon_node(node));
         self.shut_down(passed).await;
+        judge_violations(&self.session);
         if report.artifacts.is_none() && self.session.has_findings() {
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }

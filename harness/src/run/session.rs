@@ -131,14 +131,21 @@ impl Session {
     /// # Errors
     /// If it stands for no node: such a step would prove nothing.
     pub(super) fn targets(&self, target: &Target) -> Result<Vec<String>, StepError> {
-        let running = self.running();
+        let mut running = self.running();
+        if let Some(group) = target.group() {
+            running.retain(|node| group.contains(node));
+        }
+
         let count = match target {
             Target::Nodes(nodes) => return Ok(nodes.clone()),
             Target::All => running.len(),
-            Target::One => 1,
-            Target::Minority => running.len().saturating_sub(1) / 2,
-            Target::Majority => running.len() / 2 + 1,
+            Target::One | Target::OneOf(_) => 1,
+            Target::Minority | Target::MinorityOf(_) => running.len().saturating_sub(1) / 2,
+            Target::Majority | Target::MajorityOf(_) => running.len() / 2 + 1,
         };
+        if let Some(group) = target.group().filter(|_| count == 0 || running.is_empty()) {
+            return Err(format!("no node is meant: {} of {} run", running.len(), group.join(", ")).into());
+        }
         if count == 0 {
             return Err(format!("no node is meant: {} of the scenario's nodes run", running.len()).into());
         }

@@ -88,7 +88,7 @@ fn in_real_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> 
         }
     }
     runner.session.cluster.abandon();
-    add_logs(report, &context, &*backend);
+    finish(report, &context, &*backend);
     Ok(())
 }
 
@@ -111,6 +111,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         let planted = options.planted;
         move || {
             crate::load::allocation::count_only_this_thread();
+            context.observer().adopt_thread();
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);
@@ -140,7 +141,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         }
     }
     report.virtual_time = Some(recorder.now());
-    add_logs(report, &context, &*backend);
+    finish(report, &context, &*backend);
     Ok(())
 }
 
@@ -181,8 +182,10 @@ fn poll_every(options: &RunOptions) -> Duration {
     Duration::from_millis(5) * if cfg!(debug_assertions) { 4 } else { factor }
 }
 
-/// Adds what is complete only after all nodes have ended.
-fn add_logs(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
+/// Adds what is complete only after all nodes have ended, and removes their data.
+fn finish(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
+    context.shared.folders.remove();
+    report.situations.clone_from(&context.shared.instruments.observed.lock().situations);
     if let Some(artifacts) = &mut report.artifacts {
         artifacts.keys = context.keys.take();
         artifacts.logs = backend.logs();

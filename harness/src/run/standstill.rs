@@ -12,6 +12,7 @@ use regatta_text::name_text;
 use tokio::time::{sleep, timeout};
 
 use super::artifacts::Artifacts;
+use super::judge::judge_violations;
 use super::report::RunReport;
 use super::runner::{ScenarioRunner, Stage};
 use super::session::{Session, finding};
@@ -109,6 +110,7 @@ impl ScenarioRunner {
             finding(Outcome::Fail, STANDSTILL, message)
         };
 
+        judge_violations(session);
         report.findings = session.results.lock().findings.clone();
         report.findings.push(Finding { line, ..found });
         (report.exits, report.exits_left_out) = session.exits();

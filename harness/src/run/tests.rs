@@ -98,6 +98,40 @@ fn a_step_that_means_nobody_fails() {
 }
 
 #[test]
+fn the_seed_chooses_among_the_running_nodes_of_a_group() {
+    const SERVERS: &str = "[[node]]\nname = \"s\"\ncount = 3\n";
+    let options = |seed| RunOptions { seed, explain: true, ..RunOptions::default() };
+    let struck = |seed, steps: &[&str]| {
+        let report = run_in(World::Sim, steps, SERVERS, &options(seed));
+        let (_, last, _) = report.artifacts.expect("it was asked for").faults.pop().expect("a fault started");
+        last.fault.kind.about()
+    };
+
+    let steps = ["kill = { node = \"s1\" }", "fault = { partition = { one_of = \"s\" } }"];
+    let chosen: std::collections::BTreeSet<_> = (0..6).flat_map(|seed| struck(seed, &steps)).collect();
+    assert_eq!(Vec::from_iter(chosen), ["s2", "s3"]);
+    for (choice, count) in [("minority_of", 1), ("majority_of", 2)] {
+        let nodes = struck(1, &[&format!("fault = {{ crash = {{ {choice} = \"s\" }} }}")]);
+        assert!(nodes.len() == count && nodes.iter().all(|node| node.starts_with('s')), "{nodes:?}");
+    }
+
+    let steps = ["kill = { node = \"s\" }", "stop = { node = { one_of = \"s\" } }"];
+    let report = run_in(World::Sim, &steps, SERVERS, &options(1));
+    assert_eq!(report.findings[0].message, "no node is meant: 0 of s1, s2, s3 run");
+}
+
+#[test]
+fn a_shrunk_file_names_the_node_that_was_chosen_from_a_group() {
+    let rest = "[[nemesis]]\nevery = { mean = \"10ms\" }\nfaults = [{ crash = { one_of = [\"n2\"] } }]\n\
+                [[expect]]\nid = \"runs\"\nalways = \"nodes.all(n, n.running)\"\n";
+    let options = RunOptions::default();
+    let report = run_in(World::Sim, &["sleep = \"100ms\""], rest, &options);
+
+    let text = crate::shrink::shrink(&report.scenario, &options, 2, &mut |_| {}).expect("it fails").text("x");
+    assert!(text.contains("crash = \"n2\"") && !text.contains("one_of"), "{text}");
+}
+
+#[test]
 fn a_row_of_messages_begins_again_with_a_process_that_starts_again() {
     let relay = "[[process]]\non = \"n1\"\nbehaviour = \"relay\"\nlabel = \"r\"\nargs = { to = \"k\" }\n";
     let send = "send = { from = \"r\", to = \"k\", count = 3 }";

@@ -96,6 +96,7 @@ impl Search<'_> {
         self.controlled = passes == Some(true);
         for _ in 0..ROUNDS_MAX {
             let before = self.best.text();
+            self.first_of(self.best.without_fault_points());
             self.parts(Part::Strike);
             if is_universal || self.controlled {
                 self.parts(Part::Step);

@@ -68,6 +68,8 @@ pub(crate) enum NodeCommand {
     Hog { on: bool },
     /// Send frames with random content to all peers, or stop doing so.
     Hostile { on: bool },
+    /// Let no `fault_point!` fire any more.
+    EndFaultPoints,
     /// Load the identity in this folder.
     Identity { folder: PathBuf },
     /// Set the wall clock off.

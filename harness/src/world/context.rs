@@ -12,6 +12,7 @@ use super::pulse::Pulse;
 use super::view_parts::ViewParts;
 use crate::behaviour::{Behaviours, SharedState};
 use crate::history::Logs;
+use crate::instrument::ThreadObserver;
 
 /// What every node of a run is started with.
 pub(crate) struct RunContext {
@@ -31,6 +32,19 @@ pub(crate) struct RunContext {
     pub(crate) logs: Option<Logs>,
     /// The signs of life of the run.
     pub(crate) pulse: Arc<Pulse>,
+}
+
+impl RunContext {
+    /// The observer of `always!`, `sometimes!` and `fault_point!` for a thread that runs nodes.
+    pub(crate) fn observer(&self) -> ThreadObserver {
+        ThreadObserver {
+            instruments: self.shared.instruments.clone(),
+            recorder: self.shared.recorder.clone(),
+            seed: self.settings.seed,
+            chance: self.scenario.fault_points,
+            starts_before: 0,
+        }
+    }
 }
 
 /// The choices for all nodes of a run, as data.

@@ -68,7 +68,9 @@ impl InprocBackend {
             pinned.map_err(|error| format!("its threads cannot be pinned to a core: {error}"))?;
         }
         let (logs, name) = (self.context.logs.clone(), Arc::<str>::from(node.name.as_str()));
+        let observer = self.context.observer();
         let start_thread = move || {
+            observer.adopt_thread();
             if let Some(logs) = &logs {
                 logs.adopt_thread(&name);
             }

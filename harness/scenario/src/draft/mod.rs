@@ -156,7 +156,7 @@ impl Draft {
     /// A copy without faults, and without steps and expectations that refer to them.
     pub fn without_faults(&self) -> Self {
         let mut draft = self.clone();
-        draft.tree.remove(&["nemesis"]);
+        draft.tree.remove(&["nemesis", "fault_points"]);
         let stays = |table: &Table| {
             let heals = table.get("heal").is_some() && table.text("heal") != Some("all");
             let texts = table.entries.iter().filter_map(|entry| entry.node.as_text());
@@ -165,16 +165,26 @@ impl Draft {
         draft.keep_where(Part::Step, stays).keep_where(Part::Expect, stays)
     }
 
-    /// Whether steps or nemeses begin faults.
+    /// Whether steps or nemeses begin faults, or fault points may fire.
     pub fn has_faults(&self) -> bool {
-        self.tree.get("nemesis").is_some() || self.tree.tables("step").any(|step| step.get("fault").is_some())
+        ["nemesis", "fault_points"].iter().any(|key| self.tree.get(key).is_some())
+            || self.tree.tables("step").any(|step| step.get("fault").is_some())
     }
 
     /// A copy without `[network]`; `None` if it has no such table.
     pub fn without_network(&self) -> Option<Self> {
-        self.tree.get("network")?;
+        self.without_key("network")
+    }
+
+    /// A copy in which no fault point fires; `None` if it has no `fault_points`.
+    pub fn without_fault_points(&self) -> Option<Self> {
+        self.without_key("fault_points")
+    }
+
+    fn without_key(&self, key: &str) -> Option<Self> {
+        self.tree.get(key)?;
         let mut draft = self.clone();
-        draft.tree.remove(&["network"]);
+        draft.tree.remove(&[key]);
         Some(draft)
     }
 

@@ -170,12 +170,27 @@ pub enum Target {
     All,
     /// These nodes.
     Nodes(Vec<String>),
+    /// One of these nodes, chosen by the seed.
+    OneOf(Vec<String>),
+    /// The largest minority of these nodes, chosen by the seed.
+    MinorityOf(Vec<String>),
+    /// The smallest majority of these nodes, chosen by the seed.
+    MajorityOf(Vec<String>),
 }
 
 impl Target {
     /// The words that choose nodes; no node can have such a name.
     pub const WORDS: [(&'static str, Self); 4] =
         [("one", Self::One), ("minority", Self::Minority), ("majority", Self::Majority), ("all", Self::All)];
+
+    /// The nodes among which the seed chooses, if not among all.
+    #[must_use]
+    pub fn group(&self) -> Option<&[String]> {
+        match self {
+            Self::OneOf(nodes) | Self::MinorityOf(nodes) | Self::MajorityOf(nodes) => Some(nodes),
+            _ => None,
+        }
+    }
 }
 
 /// The packets from one set of nodes to another, in this direction only.

@@ -58,6 +58,8 @@ pub struct Scenario {
     pub steps: Vec<Step>,
     /// Faults between two points.
     pub nemeses: Vec<Nemesis>,
+    /// The chance that a `fault_point!` fires when it is reached, if the seed has switched it on; from 0 to 1.
+    pub fault_points: f64,
     /// What must hold.
     pub expectations: Vec<Expectation>,
     /// Views that are compared with an accepted text.

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::choice::Choice;
 use super::fields::{Fields, Given, Placeholder};
 use super::limits::FAULT_NUMBER_MAX;
+use super::names::choice_in_group;
 use super::schema;
 use crate::model::{
     Effect, Fault, FaultKind, Nemesis, NetworkShape, NodeFault, PartitionShape, Path, Sides, Strikes, Target,
@@ -107,9 +108,11 @@ impl Placeholder for Sides {
 fn partition(f: &Fields<'_>, key: &'static str) -> FaultKind {
     let shape = f.word("shape").or_default();
     let side = json!({ "type": "array", "minItems": 1, "items": schema::text() });
-    let schema = &|| json!({ "anyOf": [schema::text(), { "type": "array", "minItems": 2, "items": side }] });
+    let named = json!({ "type": "array", "minItems": 2, "items": side });
+    let schema = &|| json!({ "anyOf": [schema::text(), named, schema::reference("choice-in-group")] });
     let sides = f.value(key, "[[\"n1\", \"n2\"], [\"rest\"]]", schema, |given| match given.node.as_text() {
         Some(word) => chosen_side(given, word, shape),
+        None if given.node.as_table().is_some() => side_in_group(given, shape),
         None => named_sides(given),
     });
     FaultKind::Partition { sides: sides.required(), shape }
@@ -125,6 +128,14 @@ fn chosen_side(given: Given<'_>, word: &str, shape: PartitionShape) -> Option<Si
         return None;
     }
     target.map(Sides::Against)
+}
+
+fn side_in_group(given: Given<'_>, shape: PartitionShape) -> Option<Sides> {
+    if shape == PartitionShape::Ring {
+        given.report("a ring has no side to choose", "use `partition = \"all\"`, or a list of sides");
+        return None;
+    }
+    given.table(choice_in_group).map(Sides::Against)
 }
 
 fn named_sides(given: Given<'_>) -> Option<Sides> {

@@ -74,6 +74,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .concat(),
         steps: f.tables("step", "What happens, in order.", step).or_default(),
         nemeses: f.tables("nemesis", "Faults, at random or at given times.", nemesis).or_default(),
+        fault_points: f
+            .share("fault_points")
+            .about("The chance that a `fault_point!` of the service fires, if the seed has switched it on.")
+            .or(0.0),
         expectations: f.tables("expect", "What must hold.", expectation).or_default(),
         snapshots: f
             .tables("snapshot", "Views that are compared with an accepted text.", snapshot)

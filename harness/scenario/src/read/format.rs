@@ -9,7 +9,7 @@ use super::compat;
 use super::fields::describe;
 use super::file::{self, Source};
 use super::names;
-use super::schema::{one_or_many, text};
+use super::schema::{one_or_many, reference, text};
 use super::units::{BIT_RATE, DURATION, Quantity, SIZE};
 use crate::model::Target;
 
@@ -41,6 +41,7 @@ fn definitions() -> Map<String, Json> {
         schema["description"] = json!(about);
         schema
     };
+    let target = json!({ "anyOf": [one_or_many(text()), reference("choice-in-group")] });
     let definitions = [
         ("cell", json!({ "type": "string", "pattern": CELL, "description": "A value of the matrix." })),
         ("duration", quantity(&DURATION)),
@@ -52,7 +53,11 @@ fn definitions() -> Map<String, Json> {
         ("point", described(text(), "The id of a step, an expectation or a load.")),
         ("condition", described(text(), "A CEL expression over the cluster as observed.")),
         ("nodes", described(one_or_many(text()), "A node, a group, or a list of them.")),
-        ("target", described(one_or_many(text()), &format!("Nodes, or a word: {}.", words.join(", ")))),
+        ("choice-in-group", describe(names::choice_in_group).1.schema()),
+        (
+            "target",
+            described(target, &format!("Nodes, a choice among nodes, or a word: {}.", words.join(", "))),
+        ),
         ("receiver", json!({ "oneOf": [text(), describe(names::receiver).1.schema()] })),
     ];
     definitions.map(|(name, schema)| (name.to_owned(), schema)).into_iter().collect()

@@ -46,6 +46,30 @@ pub(super) fn receiver(f: &Fields<'_>) -> Address {
     f.one_of("receiver", RECEIVERS).1
 }
 
+/// A target that is written as a table.
+const CHOICES_IN_GROUP: &[Choice<Target>] = &[
+    Choice::keys("one_of", "One of these nodes.", |f, key| Target::OneOf(group(f, key))),
+    Choice::keys("minority_of", "The largest minority of these nodes.", |f, key| {
+        let nodes = group(f, key);
+        if f.is_right() && nodes.len() < 3 {
+            f.report(key, "fewer than three nodes have no minority", "use `one_of`, or more nodes");
+        }
+        Target::MinorityOf(nodes)
+    }),
+    Choice::keys("majority_of", "The smallest majority of these nodes.", |f, key| {
+        Target::MajorityOf(group(f, key))
+    }),
+];
+
+/// Reads a target that is written as a table.
+pub(super) fn choice_in_group(f: &Fields<'_>) -> Target {
+    f.one_of("choice of nodes", CHOICES_IN_GROUP).1
+}
+
+fn group(f: &Fields<'_>, key: &'static str) -> Vec<String> {
+    f.nodes_or(key, "nodes", &[], |nodes| nodes).not_empty().required()
+}
+
 impl Fields<'_> {
     /// One node.
     pub(super) fn node(&self, key: &'static str) -> Found<'_, String> {
@@ -57,8 +81,13 @@ impl Fields<'_> {
         self.nodes_or(key, "nodes", &[], |nodes| nodes).warn_if_empty()
     }
 
-    /// Nodes, or a word that chooses them.
+    /// Nodes, or a word or table that chooses them.
     pub(super) fn target(&self, key: &'static str) -> Found<'_, Target> {
+        let is_table = self.table.get(key).is_some_and(|entry| entry.node.as_table().is_some());
+        if is_table || self.describing {
+            return self
+                .value(key, "n1", &|| schema::reference("target"), |given| given.table(choice_in_group));
+        }
         self.nodes_or(key, "target", &Target::WORDS, Target::Nodes).warn_if_empty()
     }
 

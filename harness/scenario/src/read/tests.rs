@@ -144,6 +144,16 @@ fn each_of_these_is_one_mistake() {
         ),
         ("[[step]]\nconnect = { from = \"n1\", to = \"n1\" }\n", "`n1` cannot be connected to itself"),
         ("[[step]]\nconnect = []\n", "`connect` is empty"),
+        ("[[step]]\nfault = { crash = { one_of = [] } }\n", "`one_of` is empty"),
+        ("[[step]]\nfault = { crash = { one_of = \"m\" } }\n", "unknown node `m`"),
+        (
+            "[[step]]\nkill = { node = { minority_of = [\"n1\", \"n2\"] } }\n",
+            "fewer than three nodes have no minority",
+        ),
+        (
+            "[[step]]\nfault = { partition = { one_of = \"n\" }, shape = \"ring\" }\n",
+            "a ring has no side to choose",
+        ),
         ("[[step]]\ncall = { from = \"n1\", to = \"nobody\" }\n", "unknown process `nobody`"),
         ("[[step]]\nattach = { to = \"n1\" }\n", "`attach` has no query"),
         (

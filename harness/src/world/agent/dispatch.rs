@@ -191,6 +191,10 @@ impl Agent {
                 self.set_hostile(on);
                 reply(())
             }
+            NodeCommand::EndFaultPoints => {
+                self.context.shared.instruments.end_fault_points();
+                reply(())
+            }
             NodeCommand::Identity { folder } => {
                 let identity = Identity::load(folder).map_err(NodeError::new)?;
                 reply(self.node.set_identity(&identity).map_err(NodeError::new)?)

@@ -49,6 +49,7 @@ impl ProcessBackend {
         let name = context.scenario.nodes[launch.index].name.clone();
         let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
         identity.save(folder.path())?;
+        let data = context.shared.folders.root()?;
         let mut command = Command::new(&self.program);
         command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -64,6 +65,8 @@ impl ProcessBackend {
                 cell: context.scenario.cell_index,
                 launch,
                 identity: folder.path().to_owned(),
+                data,
+                have_fault_points_ended: context.shared.instruments.have_fault_points_ended(),
                 fresh: address(self.network, launch.index),
                 settings: context.settings,
                 started_ns: monotonic_ns(context.shared.recorder.started),

@@ -26,7 +26,9 @@ use crate::behaviour::{Behaviours, SharedState, StateUpdate};
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
 use crate::fault::socket::Tap;
-use crate::history::{Recorder, subscriber};
+use crate::history::{Recorder, enter_for_good, subscriber};
+use crate::instrument::ThreadObserver;
+use crate::world::backend::NodeLaunch;
 use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
 use crate::world::context::RunContext;
@@ -148,8 +150,13 @@ fn start(
         logs: None,
         pulse: Arc::default(),
     });
+    context.shared.folders.set_root(spec.data);
+    if spec.have_fault_points_ended {
+        context.shared.instruments.end_fault_points();
+    }
+
     let identity = Identity::load(&spec.identity)?;
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+    observed_runtime(&context, &spec.launch)?.block_on(async {
         let node = UdpNode::start(&context, &spec.launch, &identity, spec.fresh)?;
         if let Some(tap) = &node.tap {
             tap.network(spec.network);
@@ -159,6 +166,19 @@ fn start(
         *probe.lock() = Some(Probe { node: (name, runtime), tap: node.tap.clone(), output: output.share() });
         Ok(serve(&context, node, lines, resumed, output).await?)
     })
+}
+
+/// A tokio runtime on this thread. The macros of the service report from here and from its threads for blocking work.
+fn observed_runtime(context: &RunContext, launch: &NodeLaunch) -> std::io::Result<tokio::runtime::Runtime> {
+    let observer = ThreadObserver { starts_before: launch.before, ..context.observer() };
+    let name = Arc::from(context.scenario.nodes[launch.index].name.as_str());
+    let adopt_thread = move || {
+        enter_for_good(&name);
+        observer.adopt_thread();
+    };
+
+    adopt_thread();
+    tokio::runtime::Builder::new_current_thread().enable_all().on_thread_start(adopt_thread).build()
 }
 
 async fn serve(

@@ -38,6 +38,10 @@ pub(super) struct NodeSpec {
     pub(super) launch: NodeLaunch,
     /// The folder with the node's identity. It is read at once.
     pub(super) identity: PathBuf,
+    /// The folder that holds the data folders of all nodes.
+    pub(super) data: PathBuf,
+    /// Whether a step has healed all faults, so that no fault point fires any more.
+    pub(super) have_fault_points_ended: bool,
     /// The address if the node had none before.
     pub(super) fresh: SocketAddr,
     pub(super) settings: RunSettings,

@@ -45,6 +45,7 @@ pub(crate) struct SimBackend {
 
 impl SimBackend {
     pub(crate) fn new(sim: Arc<Sim>, context: Arc<RunContext>) -> Self {
+        context.shared.folders.simulate(context.settings.seed);
         Self { sim, context, starts_us: Mutex::default() }
     }
 
@@ -218,6 +219,7 @@ impl NodeControl for SimControl {
     fn kill(self: Arc<Self>) -> Boxed<()> {
         self.context.shared.remove_node(&self.name);
         self.abandon();
+        self.context.shared.folders.crash(&self.name);
         Box::pin(ready(()))
     }
 

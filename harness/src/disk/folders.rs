@@ -1,0 +1,108 @@
+//! Which folder each node has. Real folders are made when they are first asked for, and removed after the run.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+
+use parking_lot::Mutex;
+use regatta::disk::DataFolder;
+use regatta_scenario::random::Random;
+use tempfile::TempDir;
+
+use super::simulated::SimDisk;
+use crate::history::enter;
+
+/// The data folders of the nodes of a run.
+#[derive(Debug, Default)]
+pub(crate) struct DataFolders(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    root: Root,
+    real: BTreeMap<String, DataFolder>,
+    /// The run's seed, if disks are simulated.
+    seed: Option<u64>,
+    simulated: BTreeMap<String, SimDisk>,
+}
+
+/// The folder that holds the real folders of all nodes.
+#[derive(Debug, Default)]
+enum Root {
+    /// No node has asked for its folder.
+    #[default]
+    Unused,
+    /// This OS process has made it.
+    Own(TempDir),
+    /// The harness has made it, and this OS process is a node.
+    Given(PathBuf),
+    /// The run is over.
+    Removed,
+}
+
+impl DataFolders {
+    /// Gives each node a simulated disk.
+    pub(crate) fn simulate(&self, seed: u64) {
+        self.0.lock().seed = Some(seed);
+    }
+
+    /// Uses the [`root`](Self::root) of another OS process.
+    pub(crate) fn set_root(&self, root: PathBuf) {
+        self.0.lock().root = Root::Given(root);
+    }
+
+    /// The folder that holds the real folders of all nodes.
+    pub(crate) fn root(&self) -> io::Result<PathBuf> {
+        self.0.lock().root.path()
+    }
+
+    /// The path of a node's real folder, which exists then.
+    pub(crate) fn path(&self, node: &str) -> io::Result<PathBuf> {
+        let path = self.root()?.join(node);
+        std::fs::create_dir_all(&path)?;
+        Ok(path)
+    }
+
+    /// A node's folder, simulated or real.
+    pub(crate) fn of(&self, node: &str) -> io::Result<DataFolder> {
+        let state = &mut *self.0.lock();
+        if let Some(seed) = state.seed {
+            let new = || SimDisk::new(Random::apart(seed, &format!("disk {node}")));
+            return Ok(state.simulated.entry(node.to_owned()).or_insert_with(new).mount());
+        }
+
+        if !state.real.contains_key(node) {
+            let folder = DataFolder::open(state.root.path()?.join(node))?;
+            state.real.insert(node.to_owned(), folder);
+        }
+        Ok(state.real[node].clone())
+    }
+
+    /// Cuts the power of a node's simulated disk, and says in the node's log what was lost.
+    pub(crate) fn crash(&self, node: &str) {
+        let damaged = self.0.lock().simulated.get(node).map(SimDisk::crash);
+
+        let _entered = enter(Some(node.into()));
+        for file in damaged.into_iter().flatten() {
+            tracing::warn!(target: "disk", "the crash lost unsynced changes of `{file}`");
+        }
+    }
+
+    /// Removes all folders. Nodes that were abandoned may keep the rest of a run's state alive.
+    pub(crate) fn remove(&self) {
+        *self.0.lock() = State { root: Root::Removed, ..State::default() };
+    }
+}
+
+impl Root {
+    fn path(&mut self) -> io::Result<PathBuf> {
+        match self {
+            Self::Unused => {
+                *self = Self::Own(tempfile::Builder::new().prefix("regatta-").tempdir()?);
+                self.path()
+            }
+            Self::Own(folder) => Ok(folder.path().to_owned()),
+            Self::Given(path) => Ok(path.clone()),
+            Self::Removed => Err(io::Error::other("the run is over")),
+        }
+    }
+}

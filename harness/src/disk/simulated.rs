@@ -1,0 +1,205 @@
+//! The disk of a simulated node.
+//!
+//! Reads, appends and truncations take no time. Whatever makes something durable takes virtual time, so that a crash can
+//! fall into it. Folders and files that were opened before a crash fail after it: a task that a process gave to tokio
+//! outlives its node, and must not write.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use regatta::disk::DataFolder;
+use regatta::disk::device::{File, Folder, Operation};
+use regatta_scenario::random::Random;
+use tokio::time::sleep;
+
+use super::content::Content;
+
+/// The disk of one node, over all its starts.
+#[derive(Debug)]
+pub(super) struct SimDisk(Arc<Mutex<State>>);
+
+#[derive(Debug)]
+struct State {
+    /// A file that was replaced or removed lives on while it is open.
+    files: BTreeMap<String, Arc<Mutex<Content>>>,
+    /// The bytes written, less those that were truncated, replaced or removed.
+    used_bytes: usize,
+    crashes: u64,
+    random: Random,
+}
+
+impl SimDisk {
+    pub(super) fn new(random: Random) -> Self {
+        Self(Arc::new(Mutex::new(State { files: BTreeMap::new(), used_bytes: 0, crashes: 0, random })))
+    }
+
+    /// The disk as a folder, until the next crash.
+    pub(super) fn mount(&self) -> DataFolder {
+        DataFolder::on(Mount { state: self.0.clone(), crashes: self.0.lock().crashes })
+    }
+
+    /// Cuts the power. Returns the names of the files that have lost something.
+    pub(super) fn crash(&self) -> Vec<String> {
+        let State { files, used_bytes, crashes, random } = &mut *self.0.lock();
+        *crashes += 1;
+
+        let damaged = files.iter().filter(|(_, file)| file.lock().crash(random));
+        let damaged = damaged.map(|(name, _)| name.clone()).collect();
+        *used_bytes = files.values().map(|file| file.lock().bytes().len()).sum();
+        damaged
+    }
+}
+
+impl State {
+    fn reserve(&mut self, bytes: usize) -> io::Result<()> {
+        if self.used_bytes + bytes > CAPACITY_BYTES {
+            let message = format!("the simulated disk is full: it holds {} MiB", CAPACITY_BYTES >> 20);
+            return Err(io::Error::new(io::ErrorKind::StorageFull, message));
+        }
+        self.used_bytes += bytes;
+        Ok(())
+    }
+
+    fn release(&mut self, bytes: usize) {
+        self.used_bytes = self.used_bytes.saturating_sub(bytes);
+    }
+
+    fn remove(&mut self, name: &str) {
+        let removed = self.files.remove(name);
+        self.release(removed.map_or(0, |file| file.lock().bytes().len()));
+    }
+}
+
+/// The disk between two crashes.
+#[derive(Debug, Clone)]
+struct Mount {
+    state: Arc<Mutex<State>>,
+    /// The crashes before it.
+    crashes: u64,
+}
+
+impl Mount {
+    /// Does something without delay.
+    fn now<T>(&self, work: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
+        let mut state = self.state.lock();
+        if state.crashes != self.crashes {
+            return Err(io::Error::other("the node has crashed since this folder or file was opened"));
+        }
+        work(&mut state)
+    }
+
+    /// Does something that becomes durable at some moment within the time of a sync.
+    async fn durably<T>(&self, work: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
+        let (before_ms, after_ms) = self.now(|State { random, .. }| {
+            let max_ms = if random.happens(SLOW_SYNCS) { SLOW_SYNC_MS_MAX } else { SYNC_MS_MAX };
+            let takes_ms = 1 + random.below(max_ms);
+            let after_ms = random.below(takes_ms);
+            Ok((takes_ms - after_ms, after_ms))
+        })?;
+
+        sleep(Duration::from_millis(before_ms)).await;
+        let done = self.now(work)?;
+        sleep(Duration::from_millis(after_ms)).await;
+        self.now(|_| Ok(done))
+    }
+}
+
+impl Folder for Mount {
+    fn file<'a>(&'a self, name: &'a str) -> Operation<'a, Box<dyn File>> {
+        Box::pin(self.durably(|state| {
+            let content = state.files.entry(name.to_owned()).or_default().clone();
+            Ok(Box::new(SimFile { mount: self.clone(), content }) as Box<dyn File>)
+        }))
+    }
+
+    fn read<'a>(&'a self, name: &'a str) -> Operation<'a, Option<Vec<u8>>> {
+        at_once(self.now(|state| Ok(state.files.get(name).map(|file| file.lock().bytes().to_vec()))))
+    }
+
+    fn replace<'a>(&'a self, name: &'a str, content: Bytes) -> Operation<'a, ()> {
+        Box::pin(self.durably(move |state| {
+            state.reserve(content.len())?;
+            state.remove(name);
+            state.files.insert(name.to_owned(), Arc::new(Mutex::new(Content::durable(&content))));
+            Ok(())
+        }))
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> Operation<'a, ()> {
+        Box::pin(self.durably(|state| {
+            state.remove(name);
+            Ok(())
+        }))
+    }
+
+    fn names(&self) -> Operation<'_, Vec<String>> {
+        at_once(self.now(|state| Ok(state.files.keys().cloned().collect())))
+    }
+}
+
+#[derive(Debug)]
+struct SimFile {
+    mount: Mount,
+    content: Arc<Mutex<Content>>,
+}
+
+impl File for SimFile {
+    fn size(&self) -> Operation<'_, u64> {
+        at_once(self.mount.now(|_| Ok(self.content.lock().bytes().len() as u64)))
+    }
+
+    fn read_at(&self, offset: u64, bytes_max: usize) -> Operation<'_, Vec<u8>> {
+        at_once(self.mount.now(|_| {
+            let content = self.content.lock();
+            let rest = content.bytes().get(index(offset)..).unwrap_or_default();
+            Ok(rest[..bytes_max.min(rest.len())].to_vec())
+        }))
+    }
+
+    fn append(&self, bytes: Bytes) -> Operation<'_, ()> {
+        at_once(self.mount.now(|state| {
+            state.reserve(bytes.len())?;
+            self.content.lock().append(bytes);
+            Ok(())
+        }))
+    }
+
+    fn truncate(&self, size: u64) -> Operation<'_, ()> {
+        at_once(self.mount.now(|state| {
+            let mut content = self.content.lock();
+            state.release(content.bytes().len().saturating_sub(index(size)));
+            content.truncate(index(size));
+            Ok(())
+        }))
+    }
+
+    fn sync(&self) -> Operation<'_, ()> {
+        // What is appended while the sync runs is not covered by it.
+        let changes = self.content.lock().changes();
+        Box::pin(self.mount.durably(move |_| {
+            self.content.lock().sync_first(changes);
+            Ok(())
+        }))
+    }
+}
+
+fn at_once<'a, T: Send + 'a>(result: io::Result<T>) -> Operation<'a, T> {
+    Box::pin(ready(result))
+}
+
+fn index(offset: u64) -> usize {
+    usize::try_from(offset).unwrap_or(usize::MAX)
+}
+
+/// What the files of one node may hold.
+const CAPACITY_BYTES: usize = 256 << 20;
+/// The longest time of most syncs.
+const SYNC_MS_MAX: u64 = 10;
+/// The share of syncs that may take longer, and their longest time.
+const SLOW_SYNCS: f64 = 0.02;
+const SLOW_SYNC_MS_MAX: u64 = 200;

@@ -1,0 +1,226 @@
+//! The simulated disk does what real files do, and a crash leaves what the API says.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use parking_lot::Mutex;
+use regatta::disk::DataFolder;
+use regatta_scenario::document::Outcome;
+use regatta_scenario::random::Random;
+use regatta_scenario::{World, load_str};
+use tokio::time::timeout;
+
+use super::simulated::SimDisk;
+use crate::behaviour::Behaviours;
+use crate::run::{RunOptions, run};
+
+type Result<T = ()> = std::io::Result<T>;
+
+async fn text(folder: &DataFolder, name: &str) -> Result<Option<String>> {
+    Ok(folder.read(name).await?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// All that the API promises without a crash.
+async fn keeps_its_promises(folder: DataFolder) -> Result {
+    assert_eq!(folder.read("log").await?, None);
+    let log = folder.file("log").await?;
+    log.append("one ").await?;
+    assert_eq!(log.read_at(1, 2).await?, b"ne");
+    log.append("two").await?;
+    assert_eq!(log.read_at(4, usize::MAX).await?, b"two");
+    assert_eq!(log.read_at(u64::MAX, 1).await?, b"");
+
+    log.truncate(100).await?;
+    assert_eq!(log.size().await?, 7);
+    log.truncate(3).await?;
+    folder.file("log").await?.append("!").await?;
+    log.sync().await?;
+    assert_eq!(text(&folder, "log").await?.as_deref(), Some("one!"));
+
+    folder.replace("log", "new").await?;
+    log.append("?").await?;
+    assert_eq!(text(&folder, "log").await?.as_deref(), Some("new"));
+    assert_eq!(log.read_at(0, 9).await?, b"one!?", "an open file stays the old one");
+
+    folder.replace("a.1", "").await?;
+    assert_eq!(folder.names().await?, ["a.1", "log"]);
+    folder.remove("log").await?;
+    folder.remove("log").await?;
+    assert_eq!(folder.names().await?, ["a.1"]);
+
+    folder.replace(&"x".repeat(200), "").await?;
+    for name in ["", ".", "..", ".hidden", "a/b", "ä", &"x".repeat(201)] {
+        assert_eq!(
+            folder.file(name).await.map(drop).map_err(|error| error.kind()),
+            Err(ErrorKind::InvalidInput)
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn real_files_keep_the_promises_of_the_api() -> Result {
+    let root = tempfile::tempdir()?;
+    keeps_its_promises(DataFolder::open(root.path().join("not/there/yet"))?).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn simulated_files_keep_the_promises_of_the_api() -> Result {
+    keeps_its_promises(SimDisk::new(Random::new(1)).mount()).await
+}
+
+#[tokio::test]
+async fn a_real_operation_that_is_dropped_does_not_run_beside_later_ones() -> Result {
+    let root = tempfile::tempdir()?;
+    let folder = DataFolder::open(&root)?;
+    let file = folder.file("log").await?;
+
+    let _dropped = file.append(vec![1; 4 << 20]).now_or_never();
+    assert_eq!(folder.read("log").await?.map(|bytes| bytes.len()), Some(4 << 20));
+    Ok(())
+}
+
+/// What crashes leave of the file `f`, which holds `old` durably before `work` runs.
+async fn after_crashes(work: impl AsyncFn(&DataFolder) -> Result) -> Result<BTreeSet<String>> {
+    let mut left = BTreeSet::new();
+    for seed in 0..400 {
+        let disk = SimDisk::new(Random::new(seed));
+        disk.mount().replace("f", "old").await?;
+        work(&disk.mount()).await?;
+        disk.crash();
+        left.extend(text(&disk.mount(), "f").await?);
+    }
+    Ok(left)
+}
+
+fn set<const N: usize>(texts: [&str; N]) -> BTreeSet<String> {
+    texts.map(str::to_owned).into()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_keeps_what_is_synced_and_keeps_loses_or_tears_the_rest() -> Result {
+    let left = after_crashes(async |folder| {
+        let file = folder.file("f").await?;
+        file.append("+").await?;
+        file.sync().await?;
+        file.append("ab").await
+    });
+    assert_eq!(left.await?, set(["old+", "old+a", "old+ab", "old+a\0", "old+\0\0"]));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_may_keep_a_later_change_and_lose_an_earlier_one() -> Result {
+    let left = after_crashes(async |folder| {
+        let file = folder.file("f").await?;
+        file.truncate(0).await?;
+        file.append("a").await?;
+        file.append("b").await
+    });
+    let left = left.await?;
+    assert!(left.is_superset(&set(["old", "", "ab", "\0b", "abd"])), "{left:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_during_a_replacement_leaves_the_old_file_or_the_new_one() -> Result {
+    let left = after_crashes(async |folder| {
+        timeout(Duration::from_millis(3), folder.replace("f", "new")).await.unwrap_or(Ok(()))
+    });
+    assert_eq!(left.await?, set(["new", "old"]));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sync_does_not_cover_what_is_appended_while_it_runs() -> Result {
+    let left = after_crashes(async |folder| {
+        let file = folder.file("f").await?;
+        file.append("a").await?;
+        tokio::try_join!(biased; file.sync(), file.append("b")).map(drop)
+    });
+    assert_eq!(left.await?, set(["olda", "olda\0", "oldab"]));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_opened_before_a_crash_cannot_write_after_it() -> Result {
+    let disk = SimDisk::new(Random::new(1));
+    let folder = disk.mount();
+    let file = folder.file("f").await?;
+    disk.crash();
+
+    assert!(file.append("late").await.is_err() && folder.replace("f", "late").await.is_err());
+    assert_eq!(text(&disk.mount(), "f").await?.as_deref(), Some(""));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_simulated_disk_gets_full() -> Result {
+    let file = SimDisk::new(Random::new(1)).mount().file("f").await?;
+    file.append("x").await?;
+    let refused = file.append(vec![0; 256 << 20]).await;
+    assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::StorageFull));
+    Ok(())
+}
+
+/// What a process finds in its node's file at each start. It syncs an `s`, and leaves a `u` unsynced.
+fn found_at_starts(world: World, seed: u64, end: &str) -> Vec<String> {
+    let found = Arc::new(Mutex::new(Vec::new()));
+    let paths = Arc::new(Mutex::new(BTreeSet::new()));
+    let mut behaviours = Behaviours::default();
+    let shared = (found.clone(), paths.clone());
+    behaviours.add("writer", move |mut inbox, setup| {
+        let (found, paths) = shared.clone();
+        async move {
+            let folder = setup.data_folder();
+            let before = text(&folder, "f").await.expect("it reads").unwrap_or_default();
+            found.lock().push(format!("{}: {before}", setup.node));
+            paths.lock().insert(setup.data_path());
+
+            let file = folder.file("f").await.expect("it opens");
+            file.append("s").await.expect("it appends");
+            file.sync().await.expect("it syncs");
+            file.append("u").await.expect("it appends");
+            while let Some(request) = inbox.next().await {
+                inbox.send(request.from, request.reply(inbox.context.pid(), None)).await;
+            }
+        }
+    });
+
+    let has_written = |node| format!("{{ call = {{ from = '{node}', to = 'writer@{node}' }} }}");
+    let text = format!(
+        "about = 'x'\nnode = [{{ name = 'a' }}, {{ name = 'b', start = 'manual' }}]\n\
+         process = [{{ on = ['a', 'b'], behaviour = 'writer' }}]\n\
+         step = [{0}, {{ {end} = {{ node = 'a' }} }}, {{ start = {{ node = 'a' }} }}, {0}, \
+                 {{ start = {{ node = 'b' }} }}, {1}]",
+        has_written("a"),
+        has_written("b"),
+    );
+    let cells = load_str("x.toml", &text, &behaviours.vocabulary());
+    let scenario = Arc::new(cells.unwrap_or_else(|problems| panic!("{problems}")).swap_remove(0));
+    let report = run(scenario, world, &RunOptions { behaviours, seed, ..RunOptions::default() });
+    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+
+    let paths = paths.lock();
+    assert!(paths.len() == 2 && paths.iter().all(|path| !path.exists()), "one each, removed: {paths:?}");
+    found.lock().clone()
+}
+
+#[test]
+fn each_node_has_a_folder_that_survives_its_restart() {
+    assert_eq!(found_at_starts(World::Inproc, 1, "kill"), ["a: ", "a: su", "b: "]);
+    assert_eq!(found_at_starts(World::Sim, 1, "stop"), ["a: ", "a: su", "b: "]);
+}
+
+#[test]
+fn killing_a_simulated_node_loses_unsynced_writes_as_the_seed_chooses() {
+    let left = |seed| found_at_starts(World::Sim, seed, "kill").swap_remove(1);
+    let all: Vec<_> = (0..8).map(left).collect();
+
+    assert!(all.iter().all(|left| left.starts_with("a: s")), "{all:?}");
+    assert!(all.contains(&"a: s".to_owned()) && all.iter().any(|left| left != "a: s"), "{all:?}");
+    assert_eq!(left(0), all[0]);
+}

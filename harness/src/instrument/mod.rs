@@ -1,0 +1,14 @@
+//! The harness's side of `always!`, `sometimes!` and `fault_point!`.
+//!
+//! Each thread of a node has an observer, which writes into the `Instruments` of its run. In the world `process`, each
+//! node has its own, and reports what they have `Observed` with the rest of its state.
+
+mod declared;
+mod observed;
+mod observer;
+#[cfg(test)]
+mod tests;
+
+pub use declared::{Situation, declared_situations};
+pub(crate) use observed::Observed;
+pub(crate) use observer::{Instruments, ThreadObserver};

@@ -1,0 +1,110 @@
+//! Takes the reports of the macros on one thread, and decides which fault points fire.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use regatta::instrument::{Observer, Site, set_observer};
+use regatta_scenario::random::Random;
+
+use super::observed::{Observed, Violation};
+use crate::history::{Recorder, current_node};
+
+/// What the observers of a run share within one OS process.
+#[derive(Debug, Default)]
+pub(crate) struct Instruments {
+    pub(crate) observed: Mutex<Observed>,
+    fault_points: Mutex<FaultPoints>,
+}
+
+#[derive(Debug, Default)]
+struct FaultPoints {
+    have_ended: bool,
+    /// Each point draws from a source of its own on each node, so that removing one part of a scenario changes little
+    /// in the others. `None` for a point that is off in this run.
+    sources: BTreeMap<(&'static str, Option<Arc<str>>), Option<Random>>,
+}
+
+impl Instruments {
+    /// Lets no fault point fire from now on.
+    pub(crate) fn end_fault_points(&self) {
+        self.fault_points.lock().have_ended = true;
+    }
+
+    pub(crate) fn have_fault_points_ended(&self) -> bool {
+        self.fault_points.lock().have_ended
+    }
+}
+
+/// The observer of a thread that runs nodes.
+#[derive(Clone)]
+pub(crate) struct ThreadObserver {
+    pub(crate) instruments: Arc<Instruments>,
+    pub(crate) recorder: Arc<Recorder>,
+    /// The run's seed.
+    pub(crate) seed: u64,
+    /// The chance that a fault point fires, if it is on.
+    pub(crate) chance: f64,
+    /// How often the node was started before in other OS processes, whose draws this one must not repeat.
+    pub(crate) starts_before: u64,
+}
+
+impl ThreadObserver {
+    /// Observes this thread from now on.
+    pub(crate) fn adopt_thread(&self) {
+        set_observer(Some(Rc::new(self.clone())));
+    }
+
+    fn source(&self, name: &str, node: Option<&str>) -> Option<Random> {
+        let is_on = Random::apart(self.seed, &format!("fault point {name}")).happens(POINTS_ON);
+        let purpose = format!("fault point {name} on {} {}", node.unwrap_or_default(), self.starts_before);
+        is_on.then(|| Random::apart(self.seed, &purpose))
+    }
+}
+
+impl Observer for ThreadObserver {
+    fn violated(&self, Site { name, file, line, .. }: Site, details: fmt::Arguments<'_>) {
+        let place = format!("{file}:{line}");
+        if self.instruments.observed.lock().violations.contains_key(&place) {
+            return;
+        }
+
+        // Without the lock: formatting runs the user's code.
+        let mut details = details.to_string();
+        details.truncate(details.floor_char_boundary(DETAILS_BYTES_MAX));
+        tracing::error!(target: "always", "violated: {name}");
+
+        let node = current_node().map(|node| node.to_string());
+        let violation = Violation { at_ns: self.recorder.now_ns(), name: name.to_owned(), node, details };
+        self.instruments.observed.lock().violations.entry(place).or_insert(violation);
+    }
+
+    fn evaluated(&self, site: Site, holds: bool) {
+        self.instruments.observed.lock().evaluated(site.name, holds);
+    }
+
+    fn fires(&self, Site { name, .. }: Site) -> bool {
+        let mut points = self.instruments.fault_points.lock();
+        if self.chance == 0.0 || points.have_ended {
+            return false;
+        }
+
+        let source = points.sources.entry((name, current_node()));
+        let source = source.or_insert_with_key(|(_, node)| self.source(name, node.as_deref()));
+        let fires = source.as_mut().is_some_and(|random| random.happens(self.chance));
+        drop(points);
+
+        if fires {
+            tracing::info!(target: "fault_point", "{name}");
+        }
+        fires
+    }
+}
+
+/// The share of the fault points that a seed switches on. With all of them on, one that fails early would always hide
+/// those behind it.
+const POINTS_ON: f64 = 0.5;
+/// The bytes of a violation's details that are kept.
+const DETAILS_BYTES_MAX: usize = 4096;

@@ -1,0 +1,40 @@
+//! Files that survive a restart, behind an API that the test harness can simulate (feature `disk`).
+//!
+//! A [`DataFolder`] holds files by name. It offers the two ways in which services keep state: a log, to which a
+//! [`DataFile`] appends, and a snapshot, which [`DataFolder::replace`] swaps at once.
+//!
+//! ```
+//! use regatta::disk::DataFolder;
+//!
+//! # #[tokio::main(flavor = "current_thread")] async fn main() -> std::io::Result<()> {
+//! # let path = tempfile::tempdir()?;
+//! let folder = DataFolder::open(&path)?;
+//!
+//! let log = folder.file("orders.log").await?;
+//! log.append("two tickets\n").await?;
+//! log.sync().await?;
+//! // Only now may the customer be told.
+//!
+//! assert_eq!(folder.read("orders.log").await?.as_deref(), Some(&b"two tickets\n"[..]));
+//! # Ok(()) }
+//! ```
+//!
+//! # What a crash leaves
+//! - Creating, replacing and removing a file are atomic, and durable when they return.
+//! - Appends and truncations are durable once a [`sync`](DataFile::sync) that started after them has returned. Until
+//!   then a crash may keep, lose or tear each of them, and leave zeros in place of lost bytes. So give the records of a
+//!   log a checksum, and truncate the log at the first bad one when you open it.
+//!
+//! In a scenario, `Setup::data_folder` of the harness is the folder of the node. In the world `sim`, a crash does all of
+//! the above, as the seed chooses.
+//!
+//! # Cancel safety
+//! An operation whose future is dropped, as when its process is killed, may still take effect. It does so before any
+//! later operation on that file through the same `DataFolder` or a clone of it.
+
+#[doc(hidden)]
+pub mod device;
+mod folder;
+mod real;
+
+pub use folder::{DataFile, DataFolder};

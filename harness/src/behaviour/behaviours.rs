@@ -14,9 +14,11 @@ use super::inbox::Inbox;
 use super::message::{Kind, Message};
 use super::setup::{HARNESS_LABEL, Setup, SpawnArgs};
 use super::{basic, caller, client, mixer, names, register, server, supervisor, watcher};
-use crate::history::{self, Checker, History};
+use crate::history::{self, Checker, FinishedRun, History, Rules, Violation};
 
 type Start = Arc<dyn Fn(&Runtime, Setup) -> Pid + Send + Sync>;
+/// Writes the scenario file of a seed.
+pub(crate) type Generator = Arc<dyn Fn(u64) -> String + Send + Sync>;
 
 /// The behaviours that processes can have, and the checkers that expectations can name.
 ///
@@ -42,6 +44,8 @@ type Start = Arc<dyn Fn(&Runtime, Setup) -> Pid + Send + Sync>;
 pub struct Behaviours {
     pub(crate) all: BTreeMap<String, Start>,
     checkers: BTreeMap<String, Checker>,
+    pub(crate) rules: BTreeMap<String, Rules>,
+    pub(crate) generators: BTreeMap<String, Generator>,
     /// The names of those that are not built in.
     added: Vocabulary,
 }
@@ -49,8 +53,13 @@ pub struct Behaviours {
 impl Default for Behaviours {
     /// The built-in behaviours and checkers.
     fn default() -> Self {
-        let mut all =
-            Self { all: BTreeMap::new(), checkers: history::built_in(), added: Vocabulary::default() };
+        let mut all = Self {
+            all: BTreeMap::new(),
+            checkers: history::built_in(),
+            rules: BTreeMap::new(),
+            generators: BTreeMap::new(),
+            added: Vocabulary::default(),
+        };
         all.add("echo", basic::echo);
         all.add("counter", |inbox, _| basic::counter(inbox));
         all.add("sink", |inbox, _| basic::sink(inbox));
@@ -141,7 +150,32 @@ impl Behaviours {
     ) {
         let name = name.into();
         self.added.checkers.insert(name.clone());
+        self.rules.remove(&name);
         self.checkers.insert(name, Arc::new(check));
+    }
+
+    /// Like [`add_checker`](Self::add_checker), for a checker of several rules, or one that has to know the faults.
+    ///
+    /// Each rule that is broken is a finding of its own, so that `explore` and `shrink` tell them apart.
+    pub fn add_rules(
+        &mut self,
+        name: impl Into<String>,
+        check: impl Fn(&FinishedRun<'_>) -> Vec<Violation> + Send + Sync + 'static,
+    ) {
+        let name = name.into();
+        self.added.checkers.insert(name.clone());
+        self.checkers.remove(&name);
+        self.rules.insert(name, Arc::new(check));
+    }
+
+    /// Adds a source of scenarios for `explore`, or replaces the one with this name. `write` returns the text of a
+    /// scenario file for the world `sim`, and the same one for the same seed.
+    pub fn add_generator(
+        &mut self,
+        name: impl Into<String>,
+        write: impl Fn(u64) -> String + Send + Sync + 'static,
+    ) {
+        self.generators.insert(name.into(), Arc::new(write));
     }
 
     /// The names that were added to the built-in ones: scenario files may use them.

@@ -8,6 +8,7 @@ mod basic;
 mod behaviours;
 mod caller;
 mod client;
+mod common;
 mod exit_recorder;
 mod exits;
 mod finder;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::shared::SharedState;
+use crate::history::EventKind;
 
 /// How the labels of the harness's own processes begin. Views leave those processes out.
 pub const HARNESS_LABEL: &str = "regatta/";
@@ -51,6 +52,42 @@ impl Setup {
     #[must_use]
     pub fn text(&self, key: &str) -> Option<&str> {
         self.args.get(key).and_then(Value::as_str)
+    }
+
+    /// Adds an event to the history of the run. A checker reads the events of one kind with
+    /// [`History::recorded`](crate::history::History::recorded).
+    ///
+    /// ```
+    /// use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
+    ///
+    /// let mut behaviours = Behaviours::default();
+    /// behaviours.add("till", async |mut inbox: Inbox, setup: Setup| {
+    ///     while let Some(order) = inbox.next().await {
+    ///         setup.record("sold", &order.number);
+    ///     }
+    /// });
+    /// behaviours.add_checker("ten-at-most", |history| match history.recorded::<u64>("sold")?.len() {
+    ///     0..=10 => Ok(()),
+    ///     sold => Err(format!("{sold} tickets were sold")),
+    /// });
+    /// ```
+    ///
+    /// # Panics
+    /// If the value cannot be written as JSON, like a map whose keys are lists.
+    pub fn record(&self, kind: &str, value: &impl Serialize) {
+        let value = serde_json::to_value(value).expect("a recorded event can be written as JSON");
+        let node = self.node.clone();
+        let label = self.label.clone();
+        self.shared.recorder.record(EventKind::Recorded { node, label, kind: kind.to_owned(), value });
+    }
+
+    /// The run's one value of this type, which starts as its default and outlives restarts of nodes. It stands in for
+    /// something outside of the cluster, such as a database.
+    ///
+    /// In the world `process`, each start of a node has its own.
+    #[must_use]
+    pub fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared.common.of()
     }
 
     /// How its process is spawned.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use super::common::CommonValues;
 use super::exits::Exits;
 use super::message::{self, Kind, Message};
 use super::notices::{Notice, Notices};
@@ -37,6 +38,7 @@ pub(crate) struct SharedState {
     pub(crate) sends: WaitingSends,
     pub(crate) instruments: Arc<Instruments>,
     pub(crate) folders: DataFolders,
+    pub(super) common: CommonValues,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub(crate) exits: Mutex<Exits>,

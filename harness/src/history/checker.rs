@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use regatta::{Incarnation, Pid};
+use serde::Deserialize;
 
 use super::event::{Event, EventKind};
 
@@ -37,6 +38,23 @@ impl History {
     #[must_use]
     pub fn node_runs(&self, pid: Pid) -> bool {
         self.running.contains(&pid.incarnation())
+    }
+
+    /// The events of one kind that behaviours have [recorded](crate::behaviour::Setup::record), each with its time in
+    /// nanoseconds.
+    ///
+    /// # Errors
+    /// If one of them is not a `T`. A checker can return this error with `?`.
+    pub fn recorded<'a, T: Deserialize<'a>>(&'a self, kind: &str) -> Result<Vec<(u64, T)>, String> {
+        let values = self.events.iter().filter_map(|event| match &event.kind {
+            EventKind::Recorded { kind: its, value, .. } if its == kind => Some((event.at_ns, value)),
+            _ => None,
+        });
+        let read = |(at_ns, value)| match T::deserialize(value) {
+            Ok(read) => Ok((at_ns, read)),
+            Err(error) => Err(format!("the event `{kind}` at {} cannot be read: {error}", seconds(at_ns))),
+        };
+        values.map(read).collect()
     }
 
     /// The events that `pick` selects, with their times.

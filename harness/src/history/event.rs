@@ -132,6 +132,17 @@ pub enum EventKind {
         /// The value that was read; `None` for a write.
         value: Option<u64>,
     },
+    /// A behaviour recorded an event of its own, with [`Setup::record`](crate::behaviour::Setup::record).
+    Recorded {
+        /// Its node.
+        node: String,
+        /// The label of its process.
+        label: String,
+        /// What kind of event it is, in the behaviour's words.
+        kind: String,
+        /// The event.
+        value: serde_json::Value,
+    },
     /// An expectation was met or violated.
     Expectation {
         /// Its id.

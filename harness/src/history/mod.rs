@@ -19,6 +19,7 @@ mod names;
 mod order;
 mod recorder;
 mod register;
+mod rules;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -27,3 +28,5 @@ pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
 pub(crate) use logs::{Logs, current_node, enter, enter_for_good, line_time, subscriber};
 pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};
+pub(crate) use rules::Rules;
+pub use rules::{AppliedFault, FinishedRun, Violation};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_scenario::World;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
+use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -48,7 +48,7 @@ impl FaultInjector {
         let key = self.session.faults.start(fault.clone(), origin, session.points.now());
         let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
         session.record(EventKind::FaultStarted { key, name, nodes: fault.kind.about() });
-        if let Some(rule) = self.rule(key, &fault.kind) {
+        if let Some(rule) = rule_of(&self.session.scenario, key, &fault.kind) {
             session.cluster.change_rules(|rules| rules.push(rule)).await;
         }
         if let FaultKind::Nodes(node_fault, _) = fault.kind {
@@ -97,7 +97,7 @@ impl FaultInjector {
     pub(super) async fn end(&self, key: Key) -> Result<(), StepError> {
         let Some(record) = self.mark_ended(key) else { return Ok(()) };
         let cluster = &self.session.cluster;
-        if self.rule(key, &record.fault.kind).is_some() {
+        if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
             cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
         }
         for node in &record.nodes {
@@ -214,20 +214,20 @@ impl FaultInjector {
         let bridge = rest.pop().map(|node| vec![node]);
         Ok([chosen, rest].into_iter().chain(bridge).collect())
     }
+}
 
-    /// The rule of a network fault.
-    fn rule(&self, key: Key, kind: &FaultKind) -> Option<Rule> {
-        let index = |name: &String| index_of(&self.session.scenario, name);
-        let set = |names: &[String]| names.iter().map(index).collect::<BTreeSet<_>>();
-        let (pairs, effect) = match kind {
-            FaultKind::Partition { sides: Sides::Named(sides), shape } => {
-                let sides = sides.iter().map(|side| set(side)).collect();
-                (Pairs::Across { sides, shape: *shape }, Effect::Cut)
-            }
-            FaultKind::Isolate(Target::Nodes(nodes)) => (Pairs::Touching(set(nodes)), Effect::Cut),
-            FaultKind::Packets(effect, path) => (Pairs::path(path, index), effect.clone()),
-            _ => return None,
-        };
-        Some(Rule { key, pairs, effect })
-    }
+/// The rule of a network fault.
+pub(super) fn rule_of(scenario: &Scenario, key: Key, kind: &FaultKind) -> Option<Rule> {
+    let index = |name: &String| index_of(scenario, name);
+    let set = |names: &[String]| names.iter().map(index).collect::<BTreeSet<_>>();
+    let (pairs, effect) = match kind {
+        FaultKind::Partition { sides: Sides::Named(sides), shape } => {
+            let sides = sides.iter().map(|side| set(side)).collect();
+            (Pairs::Across { sides, shape: *shape }, Effect::Cut)
+        }
+        FaultKind::Isolate(Target::Nodes(nodes)) => (Pairs::Touching(set(nodes)), Effect::Cut),
+        FaultKind::Packets(effect, path) => (Pairs::path(path, index), effect.clone()),
+        _ => return None,
+    };
+    Some(Rule { key, pairs, effect })
 }

@@ -1,5 +1,6 @@
 //! The end of a run: the final verdicts of expectations, and what must hold in every scenario.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -9,10 +10,11 @@ use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Expectation, Rule};
 
 use super::faults::FaultOrigin;
+use super::inject::rule_of;
 use super::monitor::Monitor;
 use super::observe::Views;
 use super::session::{Session, finding};
-use crate::history::{EVENTS_MAX, History};
+use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules};
 
 /// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
 /// count: the others did not get the time to be met.
@@ -26,7 +28,10 @@ pub(super) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
             verdict.end(expectation, monitor.since(expectation), &last);
             if let Rule::History(checker) = &expectation.rule {
                 let history = history.get_or_insert_with(|| collect_history(session, until));
-                let found = check_history(session, checker, history.as_ref());
+                let found = match (session.options.behaviours.rules.get(checker), &history) {
+                    (Some(rules), Some(history)) => check_rules(session, rules, history, until),
+                    _ => Vec::from_iter(check_history(session, checker, history.as_ref())),
+                };
                 found.into_iter().for_each(|found| session.find(about(expectation, found)));
             }
         }
@@ -83,6 +88,26 @@ pub(super) fn judge_violations(session: &Session) {
     let findings = &mut session.results.lock().findings;
     violations.retain(|new| findings.iter().all(|known| known.message != new.message));
     findings.splice(..0, violations);
+}
+
+/// One finding for each rule that is broken, with its first violation.
+fn check_rules(session: &Session, rules: &Rules, history: &History, ended: Duration) -> Vec<Finding> {
+    let scenario = &session.scenario;
+    let faults = session.faults.records().into_iter().map(|(key, record)| AppliedFault {
+        pairs: rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs),
+        fault: record.fault,
+        started: record.started,
+        ended: record.ended,
+    });
+    let mut violations = rules(&FinishedRun { history, scenario, faults: faults.collect(), ended });
+
+    let mut reported = BTreeSet::new();
+    violations.retain(|violation| reported.insert(violation.rule.clone()));
+    let findings = violations.into_iter().map(|violation| {
+        let message = format!("the history breaks a rule: {}", violation.rule);
+        Finding { values: Some(violation.details), ..finding(Outcome::Fail, "", message) }
+    });
+    findings.collect()
 }
 
 /// Checks what must hold in every scenario: messages are delivered whole, once and in order, a lost message

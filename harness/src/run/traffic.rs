@@ -1,4 +1,4 @@
-//! The steps `send`, `call` and `spawn`.
+//! The steps `send`, `call`, `act` and `spawn`.
 
 use std::time::Duration;
 
@@ -50,6 +50,20 @@ impl ScenarioRunner {
             Err(error) => Err(error),
         };
         compare(expect, called)
+    }
+
+    /// The step `act`. It cannot fail, so that faults may strike at any moment around it.
+    pub(super) async fn hand_over(&self, process: &str, with: &Value) {
+        let (node, pid) = match self.process(process) {
+            Ok(found) => found,
+            Err(error) => return tracing::info!(%error, "an `act` step did nothing"),
+        };
+
+        let is_paused = self.session.cluster.paused().contains(&node.name);
+        let handed = node.ask::<()>(NodeCommand::Act { pid, body: with.to_string() });
+        if !is_paused && let Err(error) = handed.await {
+            tracing::info!(%error, "an `act` step did nothing");
+        }
     }
 
     pub(super) async fn spawn_process(&self, spawn: &Spawn, within: Duration) -> Result<Done, StepError> {

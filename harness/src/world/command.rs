@@ -43,6 +43,8 @@ pub(crate) enum NodeCommand {
     /// Send a request of `payload` bytes to `target`, addressed as `route`. Replies the body of its reply, a
     /// number if it is one.
     Call { target: Pid, route: Address, payload: u64, deadline: Duration },
+    /// Put a request with this body into the mailbox of a process of this node.
+    Act { pid: Pid, body: String },
     /// Link a process of this node.
     Link { pid: Pid, target: Pid },
     /// Let a process of this node monitor another.

@@ -83,7 +83,7 @@ fn bind(
         builder = builder.spin(spin);
     }
     // On a busy machine, peers acknowledge the last messages of a node that leaves late too.
-    let mut limits = regatta::Limits::default();
+    let mut limits = node.limits.applied();
     limits.leave_timeout = limits.leave_timeout.saturating_mul(context.settings.time_factor);
     builder = builder.limits(limits);
 
@@ -109,6 +109,7 @@ pub(super) fn node_builder(
     // Without a goodbye, a killed node is indistinguishable from one that lost power.
     let mut builder = ClusterNode::builder(&node.name, runtime, identity)
         .goodbye(false)
+        .limits(node.limits.applied())
         .connect_all(node.connect_all)
         .expect_nodes(node.expect_nodes.unwrap_or(0) as usize)
         .hidden(node.hidden);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use regatta_proto::access::Acl;
+use regatta_proto::limits::Limits;
 
 use crate::words::words;
 
@@ -49,6 +50,41 @@ pub struct Node {
     pub hidden: bool,
     /// How many voting nodes it expects the cluster to have; not known if absent.
     pub expect_nodes: Option<u64>,
+    /// Its limits, where they are not the runtime's.
+    pub limits: NodeLimits,
+}
+
+/// The limits that a file can set for a node, in bytes. Each replaces the one of [`Limits`] with its name.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeLimits {
+    /// The largest body of a message.
+    pub message_bytes_max: Option<u64>,
+    /// Above this queue of a connection, senders wait. They continue below a quarter of it.
+    pub queue_bytes_high: Option<u64>,
+    /// The receive window of a stream. The windows of a connection are eight times as large.
+    pub stream_window_bytes: Option<u64>,
+}
+
+impl NodeLimits {
+    /// The runtime's limits with these changes.
+    #[must_use]
+    pub fn applied(self) -> Limits {
+        let mut limits = Limits::default();
+        if let Some(bytes) = self.message_bytes_max {
+            limits.message_bytes_max = bytes as usize;
+        }
+        if let Some(bytes) = self.queue_bytes_high {
+            limits.queue_bytes_high = bytes as usize;
+            limits.queue_bytes_low = bytes as usize / 4;
+        }
+        if let Some(bytes) = self.stream_window_bytes {
+            limits.stream_window_bytes = bytes as u32;
+            limits.connection_window_bytes = 8 * bytes as u32;
+            limits.send_window_bytes = 8 * bytes;
+        }
+        limits
+    }
 }
 
 /// The nodes that a node dials when it starts.

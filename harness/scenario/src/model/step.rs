@@ -116,6 +116,14 @@ pub enum Action {
         /// How it must end.
         expect: CallResult,
     },
+    /// Puts a request into the mailbox of a process, and does not wait for a reply. Does nothing if the process or its node
+    /// does not run; a paused node does it when it goes on.
+    Act {
+        /// The process, by its label.
+        process: String,
+        /// The body of the request, which is sent as JSON.
+        with: serde_json::Value,
+    },
     /// Gives a process a name. Done when its node has accepted it; fails if the name is taken there.
     Register {
         /// The process, by its label.

@@ -8,8 +8,8 @@ use regatta_proto::id::NodeName;
 use super::choice::Choice;
 use super::declared::{Instance, numbered};
 use super::fields::Fields;
-use super::limits::{GROUP_NODES_MAX, MAILBOX_MESSAGES_MAX, PROCESS_COUNT_MAX};
-use crate::model::{Connect, Mailbox, Node, Process, Target, Trust};
+use super::limits::{GROUP_NODES_MAX, MAILBOX_MESSAGES_MAX, NODE_LIMIT_BYTES, PROCESS_COUNT_MAX};
+use crate::model::{Connect, Mailbox, Node, NodeLimits, Process, Target, Trust};
 
 const CREDENTIALS: &[Choice<Trust>] = &[
     Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
@@ -75,6 +75,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         connect_all: f.flag("connect_all").or(true),
         hidden: f.flag("hidden").or(false),
         expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
+        limits: f.table("limits", limits).or_default(),
     };
     let one = |index| {
         let mut node = Node { name: numbered(&node.group, count, index), ..node.clone() };
@@ -84,6 +85,15 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         node
     };
     (0..count.unwrap_or(1)).map(one).collect()
+}
+
+fn limits(f: &Fields<'_>) -> NodeLimits {
+    let bytes = |key| f.integer(key, NODE_LIMIT_BYTES).optional();
+    NodeLimits {
+        message_bytes_max: bytes("message_bytes_max"),
+        queue_bytes_high: bytes("queue_bytes_high"),
+        stream_window_bytes: bytes("stream_window_bytes"),
+    }
 }
 
 fn acl(f: &Fields<'_>) -> Option<Acl> {

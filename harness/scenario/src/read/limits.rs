@@ -11,6 +11,8 @@ pub(super) const WRITTEN_OUT_BYTES_MAX: u64 = 200_000_000;
 pub(super) const GROUP_NODES_MAX: u64 = 1_000;
 /// The most nodes of a scenario: as many members as a node accepts.
 pub(super) const NODES_MAX: u64 = 4_096;
+/// Each of the `limits` of a `[[node]]`.
+pub(super) const NODE_LIMIT_BYTES: std::ops::RangeInclusive<u64> = 1_024..=16 << 20;
 /// The most processes that one `[[process]]` table starts on one node.
 pub(super) const PROCESS_COUNT_MAX: u64 = 100_000;
 /// The most processes of all `[[process]]` tables of a scenario.

@@ -50,6 +50,12 @@ pub(super) const VERBS: &[Choice<Action>] = &[
         payload: f.payload().or(PAYLOAD_BYTES_MIN),
         expect: f.word("expect").or_default(),
     }),
+    Choice::keys("act", "Hands a request to a process, and does not wait for a reply.", |f, key| {
+        Action::Act {
+            process: f.process(key).required(),
+            with: f.json("with", "{ do = \"send\" }").about("The body of the request.").required(),
+        }
+    }),
     Choice::table("register", "Gives a process a name.", register),
     Choice::table("unregister", "Takes a name from a process.", |f| Action::Unregister {
         process: f.process("process").required(),

@@ -42,6 +42,13 @@ impl Fields<'_> {
         })
     }
 
+    /// Any value, as JSON.
+    pub(super) fn json(&self, key: &'static str, example: &'static str) -> Found<'_, serde_json::Value> {
+        self.value(key, example, &|| json!({}), |given| {
+            serde_json::to_value(given.node).map_err(|error| given.report(error.to_string(), None)).ok()
+        })
+    }
+
     pub(super) fn flag(&self, key: &'static str) -> Found<'_, bool> {
         self.boolean(key, &|| schema::or_cell(json!({ "type": "boolean" })))
     }

@@ -168,6 +168,7 @@ impl Agent {
             NodeCommand::Call { target, route, payload, deadline } => {
                 self.call(target, route, payload, deadline).await
             }
+            NodeCommand::Act { pid, body } => reply(self.act(pid, &body)?),
             NodeCommand::Link { pid, target } => self.done(runtime.link(pid, target), pid, "is gone"),
             NodeCommand::Monitor { pid, target } => self.done(self.monitor(pid, target), pid, "is gone"),
             NodeCommand::Exit { from, target, reason } => reply(self.exit(from, target, &reason).await?),

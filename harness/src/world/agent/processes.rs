@@ -9,6 +9,7 @@ use regatta_scenario::model::{ScopedName, Spawn};
 use tokio::sync::oneshot;
 
 use super::dispatch::Agent;
+use crate::behaviour::message::{self, Kind};
 use crate::behaviour::{Setup, SpawnArgs};
 use crate::history::EventKind;
 use crate::world::error::{Cause, NodeError};
@@ -88,6 +89,15 @@ impl Agent {
         };
         runtime.exit(child, ExitReason::Killed);
         Err(error)
+    }
+
+    /// Puts a request into the mailbox of a process of this node. The control process gets its reply.
+    pub(super) fn act(&self, pid: Pid, body: &str) -> Result<(), NodeError> {
+        let shared = &self.context.shared;
+        let request = message::write(Kind::Request, self.control_pid, shared.next_number(), body.as_bytes());
+        self.node.runtime().try_send(pid, request.clone()).map_err(NodeError::new)?;
+        shared.record_sent(&request, pid);
+        Ok(())
     }
 
     /// Lets a process of this node monitor another. Returns whether it is alive.

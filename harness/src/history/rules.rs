@@ -1,0 +1,64 @@
+//! A checker of several rules: it knows the scenario and the faults too, and each broken rule is a finding of its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_scenario::Scenario;
+use regatta_scenario::model::Fault;
+
+use super::checker::History;
+
+pub(crate) type Rules = Arc<dyn Fn(&FinishedRun<'_>) -> Vec<Violation> + Send + Sync>;
+
+/// What [`add_rules`](crate::behaviour::Behaviours::add_rules) gives a checker.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct FinishedRun<'a> {
+    /// What happened.
+    pub history: &'a History,
+    /// The file.
+    pub scenario: &'a Scenario,
+    /// The faults of steps and nemeses, in the order of their start.
+    pub faults: Vec<AppliedFault>,
+    /// When the history ends, since the run's start.
+    pub ended: Duration,
+}
+
+/// A fault that was in force.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct AppliedFault {
+    /// The fault, with the nodes that the seed chose.
+    pub fault: Fault,
+    /// When it started, since the run's start.
+    pub started: Duration,
+    /// When it ended; `None` if it lasted.
+    pub ended: Option<Duration>,
+    /// The packets that it applied to, if it is a fault of the network.
+    pub(crate) pairs: Option<crate::fault::network::Pairs>,
+}
+
+impl AppliedFault {
+    /// Whether it applied to the packets from one node to another. Nodes are indices of [`Scenario::nodes`].
+    #[must_use]
+    pub fn meets(&self, from: usize, to: usize) -> bool {
+        self.pairs.as_ref().is_some_and(|pairs| pairs.hold(from, to))
+    }
+}
+
+/// A broken rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Violation {
+    /// What must hold. Findings with the same rule count as the same failure.
+    pub rule: String,
+    /// What happened instead.
+    pub details: String,
+}
+
+impl Violation {
+    /// A violation of `rule`.
+    pub fn new(rule: impl Into<String>, details: impl Into<String>) -> Self {
+        Self { rule: rule.into(), details: details.into() }
+    }
+}

@@ -114,6 +114,7 @@ pub mod behaviour;
 pub mod cli;
 mod compat;
 mod disk;
+mod explore;
 mod fault;
 pub mod history;
 mod instrument;

@@ -4,15 +4,28 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
+use regatta_harness::cli::Terminal;
 use regatta_perf::Error;
-use regatta_perf::suite::Choice;
+use regatta_perf::suite::{self, Choice, Stop};
 use regatta_text::shell::quoted;
 
 /// The options of [`Choice`], which the suite does not have.
 const OPTIONS: [&str; 2] = ["--suite", "--profile"];
 
+/// Builds the suite of the project, and hands over to it. Returns only if there is none, or if that fails.
+pub(super) fn to_suite(
+    choice: &Choice,
+    arguments: &[OsString],
+    terminal: &Terminal<'_>,
+) -> Result<(), Error> {
+    match suite::of_project_unless(choice, || Stop::new(terminal.interruption()))? {
+        Some(suite) => Err(to(suite, choice, arguments)),
+        None => Ok(()),
+    }
+}
+
 /// Replaces this process by the suite, with the same arguments. Returns only if that fails.
-pub(super) fn to(mut suite: Command, choice: &Choice, arguments: &[OsString]) -> Error {
+fn to(mut suite: Command, choice: &Choice, arguments: &[OsString]) -> Error {
     // Messages that say how to run something again name this command.
     let named = choice.suite.iter().map(|suite| format!(" --suite {}", quoted(suite)));
     suite.env("REGATTA_COMMAND", format!("regatta{}", named.collect::<String>()));

@@ -1,6 +1,6 @@
 //! The command `regatta`: one file per verb.
 //!
-//! `run`, `check`, `replay` and `shrink` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
+//! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
 //! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
 //! command lines of earlier releases working.
@@ -27,7 +27,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
-use regatta_perf::suite::{self, Choice};
+use regatta_perf::suite::Choice;
 
 use compat::{CommandLine, OldVerb};
 
@@ -45,6 +45,7 @@ struct Cli {
 enum Verb {
     #[command(flatten)]
     Suite(regatta_harness::cli::Verb),
+    Explore(regatta_harness::cli::Explore),
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
     Node(NodeArgs),
@@ -80,11 +81,10 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
         }
         let result = match &cli.verb {
             Verb::Suite(verb) => {
-                match suite::of_project_unless(&cli.choice, || suite::Stop::new(terminal.interruption())) {
-                    Ok(None) => return verb.run(terminal),
-                    Ok(Some(suite)) => Err(hand_over::to(suite, &cli.choice, arguments)),
-                    Err(error) => Err(error),
-                }
+                hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal))
+            }
+            Verb::Explore(verb) => {
+                hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal))
             }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),

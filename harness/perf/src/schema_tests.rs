@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use regatta_scenario::document::RunDocument;
+use regatta_scenario::document::explore::Exploration;
 use schemars::{Schema, schema_for};
 
 use crate::bench::Benchmark;
@@ -16,6 +17,7 @@ fn the_published_schemas_are_those_of_the_types() {
     for (name, schema) in [
         ("scenario", scenario),
         ("run", schema_for!(RunDocument)),
+        ("explore", schema_for!(Exploration)),
         ("bench", schema_for!(Benchmark)),
         ("gate", schema_for!(GateResult)),
         ("self-test", schema_for!(SelfTest)),

@@ -177,7 +177,15 @@ mod tests {
     use serde_json::{Value, json};
 
     fn expectation(rule: Rule) -> Expectation {
-        Expectation { id: "e".to_owned(), line: 1, kind: "rule", rule, since: None, until: None }
+        Expectation {
+            id: "e".to_owned(),
+            line: 1,
+            kind: "rule",
+            rule,
+            since: None,
+            until: None,
+            despite: None,
+        }
     }
 
     fn condition(source: &str) -> Condition {

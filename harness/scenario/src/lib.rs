@@ -28,6 +28,7 @@
 //! | [`condition`], [`judge`] | conditions over an observed cluster, and their verdicts |
 //! | [`document`] | the result of a run as JSON |
 //! | [`draft`] | a scenario that is being reduced |
+//! | [`swarm`] | a scenario to which seeds add faults |
 
 pub mod condition;
 pub mod document;
@@ -37,6 +38,7 @@ pub mod judge;
 pub mod model;
 pub mod random;
 mod read;
+pub mod swarm;
 mod tree;
 mod vocabulary;
 mod words;

@@ -56,7 +56,7 @@ impl Default for Behaviours {
         let mut all = Self {
             all: BTreeMap::new(),
             checkers: history::built_in(),
-            rules: BTreeMap::new(),
+            rules: history::built_in_rules(),
             generators: BTreeMap::new(),
             added: Vocabulary::default(),
         };

@@ -30,7 +30,7 @@ mod watcher;
 pub mod work;
 
 pub use behaviours::Behaviours;
-pub(crate) use behaviours::start_control;
+pub(crate) use behaviours::{Generator, start_control};
 pub(crate) use finder::FINDER;
 pub use inbox::{Inbox, ReceiveTimeout};
 pub(crate) use registry::RegistryEntries;

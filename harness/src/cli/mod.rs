@@ -1,9 +1,10 @@
-//! The command line of every suite: the verbs `run`, `check`, `replay` and `shrink`. The command `regatta` has more verbs.
+//! The command line of every suite: the verbs `run`, `check`, `replay`, `shrink` and `explore`. The command `regatta` has more verbs.
 //!
 //! A verb gets its arguments and a [`Terminal`], and returns an [exit code](regatta_scenario::exit). Results go to the standard
 //! output, errors and notes to the standard error.
 
 mod check;
+mod explore;
 mod interruption;
 mod replay;
 mod run;
@@ -12,6 +13,7 @@ mod stdout;
 mod terminal;
 mod verbs;
 
+pub use explore::Explore;
 pub use terminal::Terminal;
 pub use verbs::{EXIT_CODES, Verb, main, suite};
 

@@ -26,7 +26,7 @@ const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat;
 Scenario, cell, world and seed come from the folder of the run, even if the scenario file has changed since. In `sim`, \
 equal digests prove that every datagram was the same. The exit code is that of the run.")]
 pub struct Replay {
-    /// The folder of the run, its name in results/runs or target/regatta, or `last`.
+    /// The folder of the run, its name in results/runs or target/regatta, its scenario file, or `last`.
     #[arg(value_name = "RUN", default_value = kept::LAST)]
     run: PathBuf,
     /// Write a folder that explains the run into FOLDER, even if it passes.

@@ -7,6 +7,7 @@ use clap::{Parser, Subcommand};
 use regatta_scenario::document::{Machine, SuiteInfo};
 use regatta_text::exit;
 
+use super::explore::Explore;
 use super::terminal::{Failure, Terminal};
 use super::{check, replay, run, shrink};
 use crate::behaviour::Behaviours;
@@ -17,10 +18,17 @@ use crate::report::output::Output;
 #[command(name = "regatta", version, after_help = EXIT_CODES)]
 struct Suite {
     #[command(subcommand)]
-    verb: Verb,
+    verb: AnyVerb,
 }
 
-/// The verbs of every suite.
+#[derive(Debug, Subcommand)]
+enum AnyVerb {
+    #[command(flatten)]
+    Common(Verb),
+    Explore(Explore),
+}
+
+/// The verbs of every suite, except [`Explore`].
 #[derive(Debug, Subcommand)]
 #[expect(missing_docs, reason = "the arguments of each verb document it, also for the command line")]
 pub enum Verb {
@@ -80,7 +88,10 @@ pub fn suite(
         _ => {}
     }
 
-    main(arguments, behaviours, command, |suite: &Suite, terminal| suite.verb.run(terminal))
+    main(arguments, behaviours, command, |suite: &Suite, terminal| match &suite.verb {
+        AnyVerb::Common(verb) => verb.run(terminal),
+        AnyVerb::Explore(explore) => explore.run(terminal),
+    })
 }
 
 /// Parses a command line, lets `act` carry it out, and returns the exit code. If the process was started to be a node, it

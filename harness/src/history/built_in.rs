@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::checker::Checker;
-use super::{delivery, downs, names, order, register};
+use super::rules::Rules;
+use super::{delivery, downs, names, order, panics, register};
 
 /// The checkers of every build, by name.
 pub(crate) fn built_in() -> BTreeMap<String, Checker> {
@@ -16,4 +17,9 @@ pub(crate) fn built_in() -> BTreeMap<String, Checker> {
         ("linearizable", Arc::new(register::check)),
     ];
     all.map(|(name, check)| (name.to_owned(), check)).into()
+}
+
+/// Those that name the rule that is broken.
+pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
+    [("no-panic".to_owned(), Arc::new(panics::check) as Rules)].into()
 }

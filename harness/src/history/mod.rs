@@ -7,6 +7,7 @@
 //! | `down-once` | each monitor fires at most once, and does fire when the process has ended |
 //! | `names` | at the end, connected nodes agree on one running owner of each global name |
 //! | `linearizable` | the operations on a register are linearizable |
+//! | `no-panic` | no process panics |
 
 mod built_in;
 mod checker;
@@ -17,13 +18,14 @@ mod linearizable;
 mod logs;
 mod names;
 mod order;
+mod panics;
 mod recorder;
 mod register;
 mod rules;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use built_in::built_in;
+pub(crate) use built_in::{built_in, built_in_rules};
 pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
 pub(crate) use logs::{Logs, current_node, enter, enter_for_good, line_time, subscriber};

@@ -10,7 +10,7 @@ use regatta_text::{exit, files, name_text};
 use thiserror::Error;
 
 use super::folder::{SCENARIO, root};
-use super::manifest::{MANIFEST, Manifest};
+use super::manifest::{self, MANIFEST, Manifest};
 
 /// The name of the latest run.
 pub(crate) const LAST: &str = "last";
@@ -39,6 +39,9 @@ pub(crate) enum KeptError {
     /// There is no run at all.
     #[error("no run has a folder below {0}: only runs that do not pass have one")]
     None(String),
+    /// No run of this scenario file has a folder.
+    #[error("no run of `{0}` has a folder: only runs that do not pass have one; use `run` for the file")]
+    NotRun(String),
     /// The folder is not that of a run, for this reason.
     #[error("`{}` is not the folder of a run: {}", name_text(.0), .1)]
     Foreign(PathBuf, String),
@@ -54,13 +57,13 @@ impl KeptError {
     /// The exit code of a command that ends with this error.
     pub(crate) const fn exit_code(&self) -> u8 {
         match self {
-            Self::Missing(..) | Self::None(_) | Self::Foreign(..) => exit::USAGE,
+            Self::Missing(..) | Self::None(_) | Self::NotRun(_) | Self::Foreign(..) => exit::USAGE,
             Self::Manifest(_) | Self::Scenario(_) => exit::BAD_FILE,
         }
     }
 }
 
-/// Reads a run. `name` is its folder, the folder's name below one of the [`roots`], or [`LAST`].
+/// Reads a run. `name` is its folder, the folder's name below one of the [`roots`], its scenario file, or [`LAST`].
 ///
 /// # Errors
 /// [`KeptError`]
@@ -102,6 +105,9 @@ fn roots() -> Vec<PathBuf> {
 }
 
 fn find(name: &Path) -> Result<PathBuf, KeptError> {
+    if name.is_file() && name.extension().is_some_and(|extension| extension == "toml") {
+        return of_file(name);
+    }
     if name.exists() {
         // The manifest stands for its folder.
         let folder = name.parent().filter(|_| name.ends_with(MANIFEST)).unwrap_or(name);
@@ -113,12 +119,27 @@ fn find(name: &Path) -> Result<PathBuf, KeptError> {
         shown.join(", ")
     };
     if name == Path::new(LAST) {
-        let folders = roots.iter().filter_map(|root| fs::read_dir(root).ok()).flatten().flatten();
-        let written =
-            |folder: PathBuf| Some((fs::metadata(folder.join(MANIFEST)).ok()?.modified().ok()?, folder));
-        let latest = folders.filter_map(|entry| written(entry.path())).max();
-        return latest.map(|(_, folder)| folder).ok_or_else(|| KeptError::None(shown()));
+        return latest_first(&roots).next().ok_or_else(|| KeptError::None(shown()));
     }
     let below = roots.iter().map(|root| root.join(name)).find(|folder| folder.is_dir());
     below.ok_or_else(|| KeptError::Missing(name_text(name), shown()))
+}
+
+/// The folder of the latest run of a scenario file.
+fn of_file(file: &Path) -> Result<PathBuf, KeptError> {
+    // `explore` writes its files into a folder beside those of their runs.
+    let mut roots = roots();
+    roots.extend(std::path::absolute(file).ok().and_then(|file| Some(file.parent()?.parent()?.to_owned())));
+    let found = latest_first(&roots).find(|folder| manifest::is_free_for(folder, file));
+    found.ok_or_else(|| KeptError::NotRun(name_text(file)))
+}
+
+/// The folders of runs below these roots.
+fn latest_first(roots: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
+    let folders = roots.iter().filter_map(|root| fs::read_dir(root).ok()).flatten().flatten();
+    let written =
+        |folder: PathBuf| Some((fs::metadata(folder.join(MANIFEST)).ok()?.modified().ok()?, folder));
+    let mut folders: Vec<_> = folders.filter_map(|entry| written(entry.path())).collect();
+    folders.sort_unstable();
+    folders.into_iter().rev().map(|(_, folder)| folder)
 }

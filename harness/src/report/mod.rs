@@ -3,9 +3,11 @@
 mod arrows;
 pub(crate) mod commands;
 mod events;
+pub(crate) mod explored;
 mod exports;
 pub(crate) mod folder;
 pub(crate) mod json;
+pub(crate) mod junit;
 pub(crate) mod kept;
 mod log;
 pub(crate) mod manifest;

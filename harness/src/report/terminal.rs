@@ -343,7 +343,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
     }
 }
 
-const fn style(outcome: Outcome) -> Style {
+pub(super) const fn style(outcome: Outcome) -> Style {
     match outcome {
         Outcome::Pass => Style::new().green(),
         Outcome::Fail | Outcome::Internal => Style::new().red().bold(),

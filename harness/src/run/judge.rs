@@ -7,7 +7,7 @@ use std::time::Duration;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
-use regatta_scenario::model::{Expectation, Rule};
+use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
 use super::faults::FaultOrigin;
 use super::inject::rule_of;
@@ -24,6 +24,9 @@ pub(super) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     let (verdicts, taken) = monitor.finish();
     let mut history = None;
     for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
+        if !is_judged(session, expectation) {
+            continue;
+        }
         if complete {
             verdict.end(expectation, monitor.since(expectation), &last);
             if let Rule::History(checker) = &expectation.rule {
@@ -43,6 +46,24 @@ pub(super) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     {
         let message = format!("was never taken: the point `{}` was not reached", snapshot.after);
         session.find(finding(Outcome::Fail, format!("snapshot `{}`", snapshot.id), message));
+    }
+}
+
+/// Whether an expectation counts. In a file that tolerates failed steps, it does not if it may depend on one of them.
+pub(super) fn is_judged(session: &Session, expectation: &Expectation) -> bool {
+    if !session.scenario.tolerates(Tolerance::FailedSteps) {
+        return true;
+    }
+    let results = session.results.lock();
+    let steps = session.scenario.steps.iter().zip(&results.steps);
+    let mut failed = steps.filter(|(_, state)| !state.has_succeeded()).map(|(step, _)| &step.action);
+
+    let has_point = expectation.since.is_some() || expectation.until.is_some();
+    match expectation.rule {
+        Rule::History(_) => true,
+        Rule::Always(_) | Rule::Never(_) if !has_point => true,
+        Rule::Finally { after: None, .. } => failed.all(Action::leaves_no_state),
+        _ => failed.next().is_none(),
     }
 }
 
@@ -153,6 +174,9 @@ pub(super) fn judge_always(session: &Session) {
     if session.faults.by_hand.load(Relaxed) {
         let message = "the run was changed at the prompt, so the result is not that of the file";
         session.find(finding(Outcome::Invalid, "by hand", message));
+        return;
+    }
+    if session.scenario.tolerates(Tolerance::IdleFaults) {
         return;
     }
     for (origin, what) in session.faults.without_effect(&session.scenario, &session.cluster.counts()) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use regatta_scenario::document::{Figures, Finding, Outcome};
-use regatta_scenario::model::{Load, Point};
+use regatta_scenario::model::{Load, Point, Tolerance};
 use tokio::sync::MutexGuard;
 
 use super::error::StepError;
@@ -45,6 +45,7 @@ impl ScenarioRunner {
             Ok(figures) => {
                 session.results.lock().loads.insert(load.id.clone(), figures);
             }
+            Err(_) if session.scenario.tolerates(Tolerance::FailedSteps) => {}
             Err(error) => {
                 let found = finding(Outcome::Invalid, format!("load `{}`", load.id), error.message);
                 session.find(Finding { line: Some(load.line), ..found });

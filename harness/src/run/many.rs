@@ -1,5 +1,6 @@
 //! Makes many runs, as many at the same time as the machine allows.
 
+use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,6 +18,8 @@ use super::report::RunReport;
 use super::single::run;
 use crate::load::allocation::uncounted;
 
+/// The finding of a simulation that does not repeat.
+pub(crate) const DIGEST: &str = "digest";
 /// From this many nodes on, a run in real time takes two places. Five nodes, which mostly wait, keep half a
 /// core busy.
 const HEAVY_NODES: usize = 8;
@@ -63,16 +66,13 @@ impl Job {
                     first.artifacts = first.artifacts.filter(|_| options.explain);
                 } else {
                     let message = difference(&first, &second);
-                    first.add(Outcome::Invalid, "digest", message);
+                    first.add(Outcome::Invalid, DIGEST, message);
                 }
             }
             first
         };
-        catch_unwind(AssertUnwindSafe(make)).unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-            let text = text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default();
-            self.failed(format!("it panicked: {text}"))
-        })
+        catch_unwind(AssertUnwindSafe(make))
+            .unwrap_or_else(|panic| self.failed(format!("it panicked: {}", panic_text(&*panic))))
     }
 
     /// The report of a run that the harness could not make.
@@ -93,6 +93,12 @@ impl Job {
             1
         }
     }
+}
+
+/// The message of a panic; empty if it has none.
+pub(crate) fn panic_text(panic: &dyn Any) -> &str {
+    let owned = || panic.downcast_ref::<String>().map(String::as_str);
+    panic.downcast_ref::<&str>().copied().or_else(owned).unwrap_or_default()
 }
 
 /// Where two runs with the same seed first differ.

@@ -6,6 +6,7 @@
 
 mod artifacts;
 mod attach;
+mod calm;
 mod changes;
 mod detection;
 mod entries;
@@ -41,6 +42,7 @@ mod watchdog;
 
 pub(crate) use artifacts::Artifacts;
 pub(crate) use faults::FaultOrigin;
+pub(crate) use many::{DIGEST, panic_text};
 pub use many::{Job, Progress, run_all};
 pub use options::{Breakpoint, RunOptions};
 pub use prompt::{END, find_step};
@@ -48,5 +50,6 @@ pub use report::RunReport;
 pub(crate) use report::{COMMAND, FAILED};
 pub use single::run;
 pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};
+pub(crate) use watchdog::THREAD;
 
 pub use crate::instrument::{Situation, declared_situations};

@@ -58,6 +58,8 @@ pub struct RunReport {
     pub accepted: Vec<String>,
     /// Each `sometimes!` that was evaluated, and whether it ever held.
     pub(crate) situations: BTreeMap<String, bool>,
+    /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
+    pub(crate) is_partly_judged: bool,
     /// What explains a run that did not pass.
     pub(crate) artifacts: Option<Box<Artifacts>>,
     /// The folder to which that was written.
@@ -87,6 +89,7 @@ impl RunReport {
             waits: Vec::new(),
             accepted: Vec::new(),
             situations: BTreeMap::new(),
+            is_partly_judged: false,
             artifacts: None,
             folder: None,
         }
@@ -103,6 +106,11 @@ impl RunReport {
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         let what = |run: &'_ Self| (run.scenario.cell_index, run.world);
         self.scenario.file == other.scenario.file && what(self) == what(other)
+    }
+
+    /// The first finding that shows something to be wrong. Others only say that the run proves nothing.
+    pub(crate) fn failure(&self) -> Option<&Finding> {
+        self.findings.iter().find(|finding| matches!(finding.outcome, Outcome::Fail | Outcome::Internal))
     }
 
     /// Adds a finding.

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use regatta::Pid;
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{Point, StartMode, Step};
+use regatta_scenario::model::{Point, StartMode, Step, Tolerance};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::artifacts::Artifacts;
 use super::inject::FaultInjector;
-use super::judge::{judge_always, judge_expectations, judge_violations};
+use super::judge::{is_judged, judge_always, judge_expectations, judge_violations};
 use super::monitor::Monitor;
 use super::prompt::Prompt;
 use super::report::{FAILED, RunReport};
@@ -100,13 +100,16 @@ impl ScenarioRunner {
             let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
             self.session.find(finding(Outcome::Fail, "nemesis", message));
         }
-        if played.is_err() {
+        if played.is_err() && !scenario.tolerates(Tolerance::FailedSteps) {
             let (line, position) = self.position();
             let within = within.as_secs_f64();
             let message = format!(
                 "the run was given up after {within} s, {position}; `timeout` sets how long it may take"
             );
             self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
+        }
+        if let Some(within) = scenario.calm.filter(|_| !self.session.has_findings()) {
+            self.calm(within).await;
         }
         observing.abort();
         let until = self.session.points.now();
@@ -137,6 +140,7 @@ impl ScenarioRunner {
         if self.session.has_findings() {
             report.waits = self.monitor.waits();
         }
+        report.is_partly_judged = !scenario.expectations.iter().all(|it| is_judged(&self.session, it));
         report.detection = self.monitor.detection(until);
         report.timeline = timeline(scenario, &self.session.shared.recorder.select(timeline::is_shown));
         let mut results = results.lock();
@@ -266,7 +270,7 @@ impl ScenarioRunner {
         self.monitor.observe();
     }
 
-    /// Does a step, and records its result. Returns whether it succeeded.
+    /// Does a step, and records its result. Returns whether the run goes on.
     async fn play_step(self: &Arc<Self>, index: usize, step: &Step) -> bool {
         {
             let mut results = self.session.results.lock();
@@ -286,7 +290,9 @@ impl ScenarioRunner {
                 Err(error) => state.error.clone_from(&error.message),
             }
         }
-        if let Err(error) = done {
+        if let Err(error) = done
+            && !self.session.scenario.tolerates(Tolerance::FailedSteps)
+        {
             let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{id}`)"));
             let what = format!("step `{}`{id}", step.verb);
             let found = finding(error.outcome, what, error.message);

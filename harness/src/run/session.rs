@@ -18,6 +18,7 @@ use super::error::StepError;
 use super::faults::FaultLog;
 use super::options::RunOptions;
 use super::points::Points;
+use super::report::FAILED;
 use crate::behaviour::SharedState;
 use crate::history::{Event, EventKind};
 use crate::world::{Cluster, NodeError, RunContext};
@@ -59,6 +60,12 @@ pub(super) struct StepState {
     pub(super) outcome: &'static str,
     pub(super) reply: Value,
     pub(super) error: String,
+}
+
+impl StepState {
+    pub(super) fn has_succeeded(&self) -> bool {
+        !["pending", "running", FAILED].contains(&self.outcome)
+    }
 }
 
 impl Session {

@@ -16,6 +16,8 @@ use rustix::thread::gettid;
 use crate::load::allocation::uncounted;
 use crate::world::Pulse;
 
+/// The name of the thread of a run.
+pub(crate) const THREAD: &str = "run";
 /// How often the pulse is read within the time that a run may stand still.
 const LOOKS: u32 = 10;
 /// As much as the main thread has.
@@ -66,7 +68,7 @@ pub(super) fn watch<T: Send + 'static>(
         // The channel carries the id of the thread, and closes when the work is done.
         let (alive, signs) = channel();
         let worker =
-            thread::Builder::new().name("run".to_owned()).stack_size(STACK_BYTES).spawn(move || {
+            thread::Builder::new().name(THREAD.to_owned()).stack_size(STACK_BYTES).spawn(move || {
                 let _received = alive.send(gettid());
                 work()
             })?;

@@ -4,32 +4,31 @@
 /// parts. No single part of the result can be removed, unless `fails` has given up.
 ///
 /// Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002: removes chunks, and halves them when
-/// all of them are needed.
+/// all of them are needed. Here each size takes one pass, from the end: what follows a failure goes first, and that makes
+/// all later runs shorter.
 pub(super) fn ddmin(count: usize, mut fails: impl FnMut(&[usize]) -> bool) -> Vec<usize> {
     let mut kept: Vec<usize> = (0..count).collect();
     if count == 0 || fails(&[]) {
         return Vec::new();
     }
-    let mut chunks = 2;
-    while kept.len() > 1 {
-        let size = kept.len().div_ceil(chunks);
-        let without = |at: usize| {
-            let chunk = at * size..((at + 1) * size).min(kept.len());
-            let stays = |(index, _): &(usize, &usize)| !chunk.contains(index);
-            kept.iter().enumerate().filter(stays).map(|(_, part)| *part).collect::<Vec<_>>()
-        };
-        let all = kept.len().div_ceil(size);
-        let smaller = (0..all).map(without).find(|rest| !rest.is_empty() && fails(rest));
-        match smaller {
-            Some(rest) => {
+
+    let mut size = count.div_ceil(2);
+    loop {
+        let before = kept.len();
+        let mut end = kept.len();
+        while end > 0 {
+            let start = end.saturating_sub(size);
+            let rest = [&kept[..start], &kept[end..]].concat();
+            if !rest.is_empty() && fails(&rest) {
                 kept = rest;
-                chunks = chunks.saturating_sub(1).max(2);
             }
-            None if size == 1 => break,
-            None => chunks = (chunks * 2).min(kept.len()),
+            end = start;
         }
+        if size == 1 && kept.len() == before {
+            return kept;
+        }
+        size = size.min(kept.len()).div_ceil(2);
     }
-    kept
 }
 
 #[cfg(test)]

@@ -14,4 +14,5 @@ mod same;
 mod search;
 
 pub use reduce::{RUNS_DEFAULT, ShrinkError, Shrunk, shrink};
+pub(crate) use same::gist;
 pub use search::{Ended, Progress, Size};

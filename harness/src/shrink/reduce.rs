@@ -9,7 +9,7 @@ use regatta_scenario::draft::{Chosen, Draft};
 use regatta_scenario::{Scenario, World};
 use thiserror::Error;
 
-use super::same::{Same, is_universal};
+use super::same::{Same, is_universal, recovery_steps};
 use super::search::{Ended, Progress, Search, Size};
 use crate::run::{self, FaultOrigin, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
 
@@ -82,18 +82,20 @@ pub fn shrink(
     report: &mut dyn FnMut(&Progress),
 ) -> Result<Shrunk, ShrinkError> {
     let first = run::run(scenario.clone(), World::Sim, &RunOptions { explain: true, ..options.clone() });
-    match first.outcome {
-        Outcome::Fail | Outcome::Internal => {}
-        Outcome::Interrupted => return Err(ShrinkError::Interrupted),
-        other => return Err(ShrinkError::DoesNotFail(other.name())),
+    if first.outcome == Outcome::Interrupted {
+        return Err(ShrinkError::Interrupted);
     }
-    let finding = first.findings[0].clone();
+    let finding = first.failure().ok_or(ShrinkError::DoesNotFail(first.outcome.name()))?.clone();
     if finding.what.starts_with("snapshot ") {
         return Err(ShrinkError::Snapshot(finding.what));
     }
     let plain = Draft::of(scenario, options.seed);
     let whole = plain.explicit(&chosen(&first));
-    let wanted = first.findings.iter().map(|finding| Same::of(finding, scenario, None)).collect();
+    let wanted = [&finding]
+        .into_iter()
+        .chain(&first.findings)
+        .map(|finding| Same::of(finding, scenario, None))
+        .collect();
     // Most candidates stand still as well, and each would take the whole timeout.
     let standstill_max = options.standstill_max.or((finding.what == STANDSTILL).then_some(STANDSTILL_MIN));
     let mut search = Search {
@@ -105,6 +107,7 @@ pub fn shrink(
         warnings_max: None,
         wanted,
         controlled: false,
+        recovery: recovery_steps(&finding, scenario),
         best: whole.clone(),
         report,
     };

@@ -3,7 +3,7 @@
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
-use regatta_scenario::model::Rule;
+use regatta_scenario::model::{Action, Rule};
 
 use crate::run::STANDSTILL;
 
@@ -11,10 +11,7 @@ use crate::run::STANDSTILL;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Same {
     outcome: Outcome,
-    /// The expectation, the step, or the check that is always on.
-    what: String,
-    /// What happened, with `#` for numbers.
-    message: String,
+    gist: String,
     /// The index of the step in the first file, if it is a step.
     step: Option<usize>,
 }
@@ -24,15 +21,31 @@ impl Same {
     pub(super) fn of(finding: &Finding, scenario: &Scenario, draft: Option<&Draft>) -> Self {
         let on_line = |line| scenario.steps.iter().position(|step| step.line == line);
         let index = finding.line.and_then(on_line);
-        // Which of several processes is the busiest, in the second line, differs from run to run.
-        let first_line = finding.message.lines().next().filter(|_| finding.what == STANDSTILL);
         Self {
             outcome: finding.outcome,
-            what: finding.what.clone(),
-            message: masked(first_line.unwrap_or(&finding.message)),
+            gist: gist(finding),
             step: index.and_then(|index| draft.map_or(Some(index), |draft| draft.step(index))),
         }
     }
+}
+
+/// What a finding is about and what happened, without what differs between runs with the same failure.
+pub(crate) fn gist(finding: &Finding) -> String {
+    let Finding { what, message, values, .. } = finding;
+    let message = if what == STANDSTILL {
+        // The rest says in which step, and which of several processes is the busiest.
+        String::new()
+    } else if what.starts_with("always on") {
+        without_names(message)
+    } else if message.starts_with(VIOLATES) {
+        // One checker may find different things, such as a wrong answer or no answer at all.
+        let details = without_names(values.as_deref().unwrap_or_default());
+        let words = details.split_whitespace().filter(|word| word.chars().all(char::is_alphabetic));
+        format!("{message}: {}", words.take(WORDS_OF_CHECKER).collect::<Vec<_>>().join(" "))
+    } else {
+        message.clone()
+    };
+    format!("{what}: {}", masked(&message))
 }
 
 /// Whether a failure can only come from the cluster, and not from a missing part of the scenario: checks that are always
@@ -50,17 +63,61 @@ pub(super) fn is_universal(finding: &Finding, scenario: &Scenario) -> bool {
     }
 }
 
+/// The steps that end the faults of a file and let it recover, if the finding may be about that recovery. Without them, a
+/// correct cluster would fail too.
+pub(super) fn recovery_steps(finding: &Finding, scenario: &Scenario) -> Vec<usize> {
+    let is_of_any_moment = match expectation_of(finding, scenario) {
+        Some(Rule::Always(_) | Rule::Never(_)) => true,
+        // A checker of rules knows the faults.
+        Some(Rule::History(checker)) => {
+            !finding.message.starts_with(VIOLATES)
+                || ["order", "delivery", "linearizable"].contains(&&**checker)
+        }
+        Some(_) => false,
+        None => finding.what.starts_with("always on"),
+    };
+    let is_step = finding.what.starts_with("step ");
+    if is_of_any_moment || scenario.calm.is_some() && !is_step {
+        return Vec::new();
+    }
+
+    let failed = scenario.steps.iter().position(|step| is_step && Some(step.line) == finding.line);
+    let done = &scenario.steps[..failed.unwrap_or(scenario.steps.len())];
+    let Some(heal) = done.iter().rposition(|step| matches!(step.action, Action::Heal(_))) else {
+        return Vec::new();
+    };
+    let sleeps = done[heal + 1..].iter().take_while(|step| matches!(step.action, Action::Sleep(_))).count();
+    (heal..=heal + sleeps).collect()
+}
+
+/// The rule of the expectation that a finding is about.
+fn expectation_of<'a>(finding: &Finding, scenario: &'a Scenario) -> Option<&'a Rule> {
+    let mut all = scenario.expectations.iter();
+    all.find(|it| finding.what == format!("expectation `{}`", it.id)).map(|it| &it.rule)
+}
+
+/// A text without what stands between backticks.
+fn without_names(text: &str) -> String {
+    text.split('`').step_by(2).collect()
+}
+
+/// A text with `#` for each number.
 fn masked(message: &str) -> String {
     let mut masked = String::new();
     for character in message.chars() {
         match character {
-            '0'..='9' if masked.ends_with('#') => {}
+            '0'..='9' | '.' if masked.ends_with('#') => {}
             '0'..='9' => masked.push('#'),
             other => masked.push(other),
         }
     }
     masked
 }
+
+/// How the finding of a checker begins, unless the checker names a rule.
+const VIOLATES: &str = "the history violates";
+/// How many words of a checker's text tell its findings apart. Later ones tend to be data.
+const WORDS_OF_CHECKER: usize = 2;
 
 #[cfg(test)]
 mod tests {

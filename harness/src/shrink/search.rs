@@ -34,7 +34,7 @@ pub struct Size {
 
 impl Size {
     /// The size of a draft.
-    pub(super) fn of(draft: &Draft) -> Self {
+    pub(crate) fn of(draft: &Draft) -> Self {
         Self {
             strikes: draft.count(Part::Strike),
             steps: draft.count(Part::Step),
@@ -81,6 +81,8 @@ pub(super) struct Search<'a> {
     pub(super) wanted: Vec<Same>,
     /// Whether a candidate must pass without its faults.
     pub(super) controlled: bool,
+    /// The steps that stay as they are while there are faults, by their index in the first file.
+    pub(super) recovery: Vec<usize>,
     /// The smallest scenario so far that fails the same way.
     pub(super) best: Draft,
     pub(super) report: &'a mut dyn FnMut(&Progress),
@@ -104,7 +106,12 @@ impl Search<'_> {
                 while self.first_of(self.best.with_a_node_less(as_written)) {}
                 self.first_of(self.best.without_network());
             }
+            self.first_of(self.best.without_process_order());
             for place in self.best.places() {
+                let step = place.step().and_then(|step| self.best.step(step));
+                if step.is_some_and(|step| self.recovery.contains(&step)) {
+                    continue;
+                }
                 for _ in 0..SIMPLER_MAX {
                     if !self.first_of(self.best.simpler(&place)) {
                         break;
@@ -131,12 +138,20 @@ impl Search<'_> {
 
     /// Tries a candidate, and makes it the best one if it fails the same way.
     pub(super) fn takes(&mut self, draft: Draft) -> bool {
-        let fails = self.fails_the_same(&draft)
+        let fails = self.can_recover(&draft)
+            && self.fails_the_same(&draft)
             && (!self.controlled || self.passes_without_faults(&draft) == Some(true));
         if fails {
             self.best = draft;
         }
         fails
+    }
+
+    /// Whether a draft has the steps that end its faults, if the best one has them.
+    fn can_recover(&self, draft: &Draft) -> bool {
+        let has =
+            |draft: &Draft, first| (0..draft.count(Part::Step)).any(|step| draft.step(step) == Some(first));
+        !draft.has_faults() || self.recovery.iter().all(|step| has(draft, *step) || !has(&self.best, *step))
     }
 
     fn fails_the_same(&mut self, draft: &Draft) -> bool {

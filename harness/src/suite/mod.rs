@@ -42,7 +42,7 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 /// The target takes the arguments that other test targets take on stable Rust, such as several filters.
 ///
 /// The target is also the `regatta` command with these behaviours: `cargo test --test scenarios -- regatta run scenarios --world
-/// sim --seeds 0..1000`, and likewise `check`, `replay` and `shrink`. A failing test shows such a line.
+/// sim --seeds 0..1000`, and likewise `check`, `replay`, `shrink` and `explore`. A failing test shows such a line.
 ///
 /// ```no_run
 /// use std::process::ExitCode;

@@ -47,6 +47,8 @@ struct State {
     stopping: BTreeMap<String, NodeHandle>,
     /// The nodes in the order of their first start: a node dials those that started before it.
     started: Vec<String>,
+    /// For each node, those that it was to dial at its last start, and has not reached.
+    missed_dials: BTreeMap<String, Vec<String>>,
     /// How often each node was started.
     launches: BTreeMap<NodeIndex, u64>,
     network: Network,
@@ -82,6 +84,7 @@ impl Cluster {
             running: BTreeMap::new(),
             stopping: BTreeMap::new(),
             started: Vec::new(),
+            missed_dials: BTreeMap::new(),
             launches: BTreeMap::new(),
             network: Network { addresses: Vec::new(), rules },
             past_counts: BTreeMap::new(),
@@ -193,15 +196,36 @@ impl Cluster {
     }
 
     async fn dial_targets(&self, started: Started<'_>) {
-        for target in started.targets {
-            if let Ok(target) = self.node(&target) {
-                // A node runs even if every dial of it is refused.
-                let dialed = started.handle.ask::<()>(NodeCommand::Dial { addr: target.addr }).await;
-                if started.one_is_enough && dialed.is_ok() {
-                    break;
-                }
+        let Started { handle, targets, .. } = &started;
+        let miss = |missed: Vec<String>| self.state.lock().missed_dials.insert(handle.name.clone(), missed);
+        // The step that waits for this may be given up.
+        miss(targets.clone());
+
+        let mut missed = Vec::new();
+        for target in targets {
+            // A node runs even if every dial of it is refused.
+            if !self.dial(handle, target).await {
+                missed.push(target.clone());
+            } else if started.one_is_enough {
+                break;
             }
         }
+        miss(missed);
+    }
+
+    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do.
+    pub(crate) async fn repeat_missed_dials(&self) {
+        let missed = std::mem::take(&mut self.state.lock().missed_dials);
+        let dials =
+            missed.iter().flat_map(|(node, targets)| targets.iter().map(move |target| (node, target)));
+        let dials = dials.filter_map(|(node, target)| Some((self.unpaused(node).ok()?, target)));
+        join_all(dials.map(async |(node, target)| self.dial(&node, target).await)).await;
+    }
+
+    /// Returns whether the nodes are connected then.
+    async fn dial(&self, node: &NodeHandle, target: &str) -> bool {
+        let Ok(target) = self.node(target) else { return false };
+        node.ask::<()>(NodeCommand::Dial { addr: target.addr }).await.is_ok()
     }
 
     /// Shuts a node down gracefully.

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use super::catalog::Catalog;
 use super::cluster::Attached;
-use super::run::{Run, RunRequest};
+use super::run::{Explorer, Run, RunRequest};
 use super::suite::Launcher;
 
 /// Runs that are kept. A new one replaces the oldest that has ended.
@@ -16,12 +16,13 @@ pub(crate) struct App {
     pub(crate) catalog: Catalog,
     pub(crate) launcher: Launcher,
     pub(crate) cluster: Option<Arc<Attached>>,
+    pub(crate) explorer: Explorer,
     runs: Mutex<Vec<Arc<Run>>>,
 }
 
 impl App {
     pub(crate) fn new(catalog: Catalog, launcher: Launcher) -> Self {
-        Self { catalog, launcher, cluster: None, runs: Mutex::default() }
+        Self { catalog, launcher, cluster: None, explorer: Explorer::default(), runs: Mutex::default() }
     }
 
     /// The oldest first.

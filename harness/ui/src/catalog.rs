@@ -1,7 +1,7 @@
 //! The scenario files, and their last results.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -37,6 +37,9 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    /// Stands for all files in a form. No [`key`] is like it.
+    pub(crate) const ALL: &str = "*";
+
     pub(crate) fn new(paths: Vec<PathBuf>, vocabulary: Vocabulary) -> Self {
         let catalog = Self { paths, vocabulary, files: Mutex::default(), results: Mutex::default() };
         for path in stored(|path| path.extension().is_some_and(|extension| extension == "json"))
@@ -86,6 +89,22 @@ impl Catalog {
     /// Only listed files can be found, and so only those can be run.
     pub(crate) fn find(&self, wanted: &str) -> Option<Arc<Scenario>> {
         self.files().into_iter().flatten().flatten().find(|scenario| key(scenario) == wanted)
+    }
+
+    /// The arguments of `explore` for a [`key`], for [`ALL`](Self::ALL), or for its default if `wanted` is empty.
+    pub(crate) fn selection(&self, wanted: &str) -> Option<Vec<OsString>> {
+        Some(match wanted {
+            "" => Vec::new(),
+            Self::ALL => ["--".into()].into_iter().chain(self.paths.iter().map(OsString::from)).collect(),
+            _ => {
+                let scenario = self.find(wanted)?;
+                vec![
+                    format!("--filter={}", scenario.title()).into(),
+                    "--".into(),
+                    scenario.file.clone().into(),
+                ]
+            }
+        })
     }
 
     pub(crate) fn note(&self, ScenarioResult { name, cell, outcome, world, seed, .. }: &ScenarioResult) {

@@ -25,7 +25,7 @@ use super::app::App;
 use super::cluster::REFRESH_EVERY;
 use super::guard::{self, Guard};
 use super::page::{self, Selection, Tab};
-use super::run::{RunRequest, Speed};
+use super::run::{ExploreRequest, RunRequest, Speed};
 
 /// The least time between two updates of a run. A slow browser skips those in between.
 const UPDATE_EVERY: Duration = Duration::from_millis(50);
@@ -48,6 +48,9 @@ pub(crate) fn router(app: Arc<App>, guard: Guard) -> Router {
         .route(&at("stop-{id}"), post(stop))
         .route(&at("shrink-{id}"), post(shrink))
         .route(&at("sequence-{id}"), get(sequence))
+        .route(&at("explore"), show(Page::Explore).post(explore))
+        .route(&at("stop-exploring"), post(stop_exploring))
+        .route(&at("found-{index}"), get(found_sequence))
         .route(&at("watch"), show(Page::Watch).post(act))
         .route(&at("results"), show(Page::Results))
         .route(
@@ -82,6 +85,7 @@ const DONE: Result<StatusCode, Refusal> = Ok(StatusCode::NO_CONTENT);
 enum Page {
     Scenarios,
     Run(u64),
+    Explore,
     Watch,
     Results,
 }
@@ -90,6 +94,7 @@ impl Page {
     const fn tab(self) -> Tab {
         match self {
             Self::Scenarios | Self::Run(_) => Tab::Run,
+            Self::Explore => Tab::Explore,
             Self::Watch => Tab::Watch,
             Self::Results => Tab::Results,
         }
@@ -100,6 +105,12 @@ impl Page {
         match self {
             Self::Scenarios => {
                 (block_in_place(|| page::scenarios(app, selection)), sleep(LIST_EVERY).boxed())
+            }
+            Self::Explore => {
+                let files = block_in_place(|| app.catalog.files());
+                let mut state = app.explorer.state.subscribe();
+                let content = page::explore(&state.borrow_and_update(), &files);
+                (content, sleep(UPDATE_EVERY).then(async move |()| _ = state.changed().await).boxed())
             }
             Self::Results => (block_in_place(|| page::results(selection)), pending().boxed()),
             Self::Watch => (page::watch(app.cluster.as_ref(), selection).await, sleep(REFRESH_EVERY).boxed()),
@@ -197,6 +208,35 @@ async fn shrink(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<Stat
 async fn sequence(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<Response, Refusal> {
     let folder = app.run(id)?.record.borrow().ending.as_ref().and_then(|ending| ending.folder.clone());
     let svg = std::fs::read(folder.ok_or("The run has no diagram.")?.join("sequence.svg"))?;
+    Ok(([(CONTENT_TYPE, "image/svg+xml")], svg).into_response())
+}
+
+#[derive(Deserialize)]
+struct ExploreForm {
+    scenario: String,
+    time: String,
+    seeds: String,
+}
+
+async fn explore(State(app): State<Arc<App>>, Form(form): Form<ExploreForm>) -> Result<StatusCode, Refusal> {
+    let selection = block_in_place(|| app.catalog.selection(&form.scenario))
+        .ok_or("The scenario is no longer in the list, or its file has mistakes.")?;
+    let time = regatta_text::units::duration(&form.time)?;
+    let seeds = (!form.seeds.is_empty()).then(|| regatta_text::seeds::range(&form.seeds)).transpose()?;
+    app.explorer.start(ExploreRequest { choice: form.scenario, selection, time, seeds }, &app.launcher)?;
+    DONE
+}
+
+async fn stop_exploring(State(app): State<Arc<App>>) -> Result<StatusCode, Refusal> {
+    app.explorer.stop();
+    DONE
+}
+
+async fn found_sequence(State(app): State<Arc<App>>, Path(index): Path<usize>) -> Result<Response, Refusal> {
+    let state = app.explorer.state.borrow();
+    let found = state.document.as_ref().and_then(|document| document.findings.get(index));
+    let folder = found.and_then(|found| found.folder.as_ref()).ok_or("The finding has no diagram.")?;
+    let svg = std::fs::read(std::path::Path::new(folder).join("sequence.svg"))?;
     Ok(([(CONTENT_TYPE, "image/svg+xml")], svg).into_response())
 }
 

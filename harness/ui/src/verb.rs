@@ -90,6 +90,7 @@ impl UiArgs {
             () = signals.received() => {}
         }
         app.runs().iter().for_each(|run| run.stop());
+        app.explorer.stop();
         Ok(())
     }
 }

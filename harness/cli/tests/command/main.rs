@@ -8,6 +8,7 @@ mod conditions;
 mod console;
 mod container;
 mod docs;
+mod explore;
 mod exports;
 mod files;
 mod folder;

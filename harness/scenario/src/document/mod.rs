@@ -1,6 +1,7 @@
 //! The JSON document of a run: what `regatta run --json` writes, and what every tool that compares runs reads.
 
 mod detection;
+pub mod explore;
 mod figures;
 pub mod format;
 pub mod live;

@@ -9,11 +9,12 @@ mod tokens;
 
 use std::time::Duration;
 
-use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, World};
+use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, Tolerance, World};
 use crate::read::matrix;
 use crate::read::units::{self, written};
 use crate::tree::{self, Node, Table};
 use tokens::has_word;
+pub(crate) use tokens::words;
 
 /// A kind of part that can be removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,6 +91,20 @@ impl Draft {
         let mut draft = self.clone();
         draft.tree.set("about", Node::text(about));
         draft
+    }
+
+    /// A copy that tolerates this too.
+    #[must_use]
+    pub fn tolerating(&self, tolerance: Tolerance) -> Self {
+        let mut draft = self.clone();
+        let others = self.tree.texts("tolerate").filter(|word| *word != tolerance.name());
+        draft.tree.set("tolerate", others.chain([tolerance.name()]).map(Node::text).collect::<Node>());
+        draft
+    }
+
+    /// The tree, to add to it. The indices of [`step`](Self::step) do not follow such changes.
+    pub(crate) const fn tree_mut(&mut self) -> &mut Table {
+        &mut self.tree
     }
 
     /// The index that a step had in the first draft.
@@ -179,6 +194,11 @@ impl Draft {
     /// A copy in which no fault point fires; `None` if it has no `fault_points`.
     pub fn without_fault_points(&self) -> Option<Self> {
         self.without_key("fault_points")
+    }
+
+    /// A copy in which processes run first in, first out; `None` if it has no `process_order`.
+    pub fn without_process_order(&self) -> Option<Self> {
+        self.without_key("process_order")
     }
 
     fn without_key(&self, key: &str) -> Option<Self> {

@@ -14,6 +14,14 @@ pub struct Place {
     way: Way,
 }
 
+impl Place {
+    /// The index of the step that has the value, if a step has it.
+    #[must_use]
+    pub fn step(&self) -> Option<usize> {
+        self.path.strip_prefix("step.")?.split('.').next()?.parse().ok()
+    }
+}
+
 /// How a value becomes simpler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {

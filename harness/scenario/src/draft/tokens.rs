@@ -7,6 +7,11 @@ pub(super) fn has_word(condition: &str, word: &str) -> bool {
     tokens(condition).any(|(token, quoted)| token == word && !quoted)
 }
 
+/// The words of a condition, also those in quotes, and each character between them.
+pub(crate) fn words(condition: &str) -> impl Iterator<Item = &str> {
+    tokens(condition).map(|(token, _)| token)
+}
+
 /// The words of a condition, and each character between them, with whether it is in quotes or in a comment.
 pub(super) fn tokens(condition: &str) -> impl Iterator<Item = (&str, bool)> {
     let mut quoted = condition::quoted(condition).into_iter().peekable();

@@ -13,6 +13,7 @@ impl Scenario {
         let mut dilated = self.clone();
         let factor = factor.get();
         dilated.timeout = dilated.timeout.saturating_mul(factor);
+        dilated.calm = dilated.calm.map(|calm| calm.saturating_mul(factor));
         for step in &mut dilated.steps {
             let is_refusal = matches!(
                 step.action,

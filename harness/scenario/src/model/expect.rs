@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::fault::FaultFamily;
 use crate::condition::Condition;
 use crate::words::words;
 
@@ -24,6 +25,8 @@ pub struct Expectation {
     pub since: Option<String>,
     /// The point until which it counts; the end of the run if absent.
     pub until: Option<String>,
+    /// The added faults under which `explore` judges it; its rule decides if absent.
+    pub despite: Option<Vec<FaultFamily>>,
 }
 
 /// When a condition must hold.

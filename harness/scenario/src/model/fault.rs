@@ -114,6 +114,40 @@ pub enum NodeFault {
     Hostile,
 }
 
+words! {
+    /// A family of the faults that `explore` adds to a file.
+    pub enum FaultFamily {
+        /// Stands for all of the others.
+        All = "all",
+        /// Partitions in both directions: of a node, a minority or a majority, with a bridge, or as a ring.
+        Partition = "partition",
+        /// Partitions in one direction.
+        OneWay = "one-way",
+        /// A partition that is in force when the nodes start.
+        StartCut = "start-cut",
+        /// Nodes end at once, and start again.
+        Crash = "crash",
+        /// Nodes are suspended.
+        Pause = "pause",
+        /// Wall clocks are wrong.
+        Clock = "clock",
+        /// Packets are lost, damaged or repeated.
+        Loss = "loss",
+        /// Packets are late, or overtake each other.
+        Delay = "delay",
+        /// The `fault_point!`s of the service fire.
+        FaultPoints = "fault-points",
+    }
+}
+
+impl FaultFamily {
+    /// Whether a list has this family, by its name or as one of `all`.
+    #[must_use]
+    pub fn is_among(self, families: &[Self]) -> bool {
+        families.contains(&self) || families.contains(&Self::All)
+    }
+}
+
 impl FaultKind {
     /// Whether it can keep nodes from hearing of each other.
     #[must_use]

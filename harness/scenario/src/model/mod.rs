@@ -21,14 +21,17 @@ pub use cluster::{Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMo
 pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{
-    Effect, Fault, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides, Target,
+    Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides,
+    Target,
 };
 pub use load::{
     AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
-pub use scenario::{Capability, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, World};
+pub use scenario::{
+    Capability, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, Tolerance, World,
+};
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,
     PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT, ScopedName, SendWay, Spawn, SpawnResult, Step,

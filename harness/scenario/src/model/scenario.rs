@@ -42,6 +42,10 @@ pub struct Scenario {
     pub seed: Option<u64>,
     /// The time after which the run is given up.
     pub timeout: Duration,
+    /// The longest time for which the run goes on without faults after its last step; no such phase if absent.
+    pub calm: Option<Duration>,
+    /// What does not keep the run from passing.
+    pub tolerate: Vec<Tolerance>,
     /// The worlds that it can run in; the first is the default. Never empty.
     pub worlds: Vec<World>,
     /// Which of a node's ready processes runs next in `sim`.
@@ -142,6 +146,12 @@ impl Scenario {
         heavy || self.has_tag(LONG_TAG) && (world != World::Sim || self.worlds == [World::Sim])
     }
 
+    /// Whether this does not keep a run from passing.
+    #[must_use]
+    pub fn tolerates(&self, tolerance: Tolerance) -> bool {
+        self.tolerate.contains(&tolerance)
+    }
+
     /// Whether the scenario has this tag.
     #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
@@ -201,6 +211,16 @@ impl Scenario {
         let ids = of_steps.chain(of_nemeses).filter_map(|fault| fault.id.as_deref());
         let mut seen = BTreeSet::new();
         ids.filter(|id| seen.insert(*id)).collect()
+    }
+}
+
+words! {
+    /// Something that keeps a run from passing, unless its file tolerates it.
+    pub enum Tolerance {
+        /// A fault has no effect.
+        IdleFaults = "idle-faults",
+        /// A step or a load fails, or the steps take longer than the `timeout`. The run goes on.
+        FailedSteps = "failed-steps",
     }
 }
 

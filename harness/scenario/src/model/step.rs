@@ -227,6 +227,45 @@ pub enum Action {
     Sleep(Duration),
 }
 
+impl Action {
+    /// Whether it only looks, waits, sends, or begins or ends a fault. Whether it succeeds does not decide which nodes and
+    /// processes run in the end.
+    #[must_use]
+    pub const fn leaves_no_state(&self) -> bool {
+        matches!(
+            self,
+            Self::Await { .. }
+                | Self::Barrier
+                | Self::Sleep(_)
+                | Self::Snapshot(_)
+                | Self::Attach { query: AttachQuery::List(_), .. }
+                | Self::Send { .. }
+                | Self::Call { .. }
+                | Self::Monitor { .. }
+                | Self::Load(_)
+                | Self::Fault(_)
+                | Self::Heal(_)
+        )
+    }
+
+    /// Whether it may start, end, name or link a single process.
+    pub(crate) const fn changes_processes(&self) -> bool {
+        let is_of_nodes = matches!(
+            self,
+            Self::Start(_)
+                | Self::Stop(_)
+                | Self::Kill(_)
+                | Self::Pause(_)
+                | Self::Resume(_)
+                | Self::Restart(_)
+                | Self::Connect(_)
+                | Self::Rotate(_)
+                | Self::Revoke(_)
+        );
+        !is_of_nodes && !self.leaves_no_state()
+    }
+}
+
 /// One explicit dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dial {

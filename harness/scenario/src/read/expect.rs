@@ -6,7 +6,7 @@ use super::schema;
 use crate::model::{Expectation, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
-const CHECKERS: [&str; 5] = ["order", "delivery", "down-once", "names", "linearizable"];
+const CHECKERS: [&str; 6] = ["order", "delivery", "down-once", "names", "linearizable", "no-panic"];
 
 /// When a condition must hold.
 const RULES: &[Choice<Rule>] = &[
@@ -45,12 +45,16 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
         f.ignores("since", why);
         f.ignores("until", why);
     }
+    if matches!(rule, Rule::Sometimes(_)) {
+        f.ignores("despite", "added faults can always keep a `sometimes` from being met");
+    }
 
     Expectation {
         id: f.text("id", "converges").required(),
         line: f.line(),
         since: f.point("since").optional(),
         until: f.point("until").optional(),
+        despite: f.words("despite").about("The added faults under which `explore` judges it.").optional(),
         kind,
         rule,
     }

@@ -56,6 +56,11 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .or_default(),
         seed: f.integer("seed", 0..=u64::MAX).about("Decides every random choice.").optional(),
         timeout: f.time("timeout").about("When the run is given up.").or(TIMEOUT_DEFAULT),
+        calm: f
+            .time("calm")
+            .about("The longest time to recover in, without faults, after the last step.")
+            .optional(),
+        tolerate: f.words("tolerate").about("What does not keep the run from passing.").or_default(),
         worlds: f
             .words("worlds")
             .about("Where it can run; the first is the default.")

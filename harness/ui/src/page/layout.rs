@@ -32,6 +32,7 @@ impl Selection {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tab {
     Run,
+    Explore,
     Watch,
     Results,
 }
@@ -52,7 +53,7 @@ pub(crate) fn document(current: Option<Tab>, content: &Markup) -> String {
             body {
                 nav {
                     strong { "Regatta" }
-                    @for (tab, path) in [(Tab::Run, "./"), (Tab::Watch, "watch"), (Tab::Results, "results")] {
+                    @for (tab, path) in [(Tab::Run, "./"), (Tab::Explore, "explore"), (Tab::Watch, "watch"), (Tab::Results, "results")] {
                         a href=(path) aria-current=[(current == Some(tab)).then_some("page")] { (format!("{tab:?}")) }
                     }
                 }

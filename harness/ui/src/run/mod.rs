@@ -3,6 +3,7 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `control` | starts, stops and shrinks a run, and records what it writes |
+//! | `explore` | the same for an exploration, `regatta explore --live` |
 //! | `job` | the OS process |
 //! | `pace` | the speed of a simulation |
 //! | `recording` | the frames so far, within a bound |
@@ -10,11 +11,13 @@
 
 mod control;
 mod events;
+mod explore;
 mod job;
 mod pace;
 mod recording;
 
 pub(crate) use control::{Record, Run, RunRequest};
 pub(crate) use events::some_of;
+pub(crate) use explore::{ExploreRequest, Explored, Explorer};
 pub(crate) use pace::Speed;
 pub(crate) use recording::Moment;

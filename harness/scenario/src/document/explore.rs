@@ -1,0 +1,225 @@
+//! The JSON document of an exploration: what `regatta explore --json` writes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::format::Format;
+use super::{Deselected, Finding, Machine, WrongFile, revision};
+use crate::words::words;
+
+/// The format and its version, which changes with the shape of the document.
+pub const SCHEMA: &str = "regatta.explore/1";
+
+/// Reads an [`Exploration`].
+pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
+
+/// The whole document.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Exploration {
+    /// The format and its version: `regatta.explore/1`.
+    pub schema: String,
+    /// The commit of the working tree, followed by `-dirty` if files differ from it.
+    pub revision: String,
+    /// The machine.
+    pub machine: Machine,
+    /// How far it has come.
+    pub phase: Phase,
+    /// The first seed.
+    pub first_seed: u64,
+    /// The seed after the last one that was run.
+    pub end_seed: u64,
+    /// How long the runs took, without shrinking.
+    pub duration_ms: u64,
+    /// How much simulated time passed in them.
+    pub virtual_ms: u64,
+    /// The runs of all sources.
+    pub runs: Runs,
+    /// The generators and scenarios that were explored.
+    pub sources: Vec<Source>,
+    /// For each `sometimes!`, the number of runs in which it held.
+    pub situations: BTreeMap<String, u64>,
+    /// What went wrong. Equal findings of several runs are one entry.
+    pub findings: Vec<Discovery>,
+    /// The number of runs that could not be judged, by reason.
+    pub unjudged: BTreeMap<String, u64>,
+    /// The cells that were not explored.
+    pub deselected: Vec<Deselected>,
+    /// Files with mistakes, also those that a generator wrote.
+    pub wrong: Vec<WrongFile>,
+}
+
+words! {
+    /// How far an exploration has come.
+    #[derive(Serialize, Deserialize)]
+    #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+    #[serde(rename_all = "lowercase")]
+    #[non_exhaustive]
+    pub enum Phase {
+        /// It runs seeds.
+        Exploring = "exploring",
+        /// It reduces what it has found.
+        Shrinking = "shrinking",
+        /// It has ended.
+        Done = "done",
+        /// It was stopped from outside.
+        Interrupted = "interrupted",
+    }
+}
+
+/// Numbers of runs.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Runs {
+    /// All that have ended.
+    pub total: u64,
+    /// Those with a finding.
+    pub failed: u64,
+    /// Those without a finding in which an expectation was not judged, because a step had failed.
+    pub partly_judged: u64,
+    /// Those that prove nothing.
+    pub unjudged: u64,
+    /// Those that were run twice, to compare their digests.
+    pub repeated: u64,
+}
+
+/// A generator, or a cell of a scenario file.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Source {
+    /// The name of the generator, or area, name and cell of the scenario.
+    pub name: String,
+    /// Its runs.
+    pub runs: Runs,
+    /// The ids of its expectations that are judged only in runs without added faults.
+    pub only_as_written: Vec<String>,
+}
+
+/// A finding, with the runs that had it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Discovery {
+    /// The finding, as a run of `file` has it.
+    pub finding: Finding,
+    /// The number of runs that had it.
+    pub runs: u64,
+    /// The time from the start to the first of them.
+    pub found_after_ms: u64,
+    /// The sources of these runs.
+    pub sources: Vec<String>,
+    /// The lowest of their seeds, ten at most.
+    pub seeds: Vec<u64>,
+    /// The scenario file that shows it.
+    pub file: Option<String>,
+    /// The command that runs this file.
+    pub again: Option<String>,
+    /// The folder that explains a run of the file.
+    pub folder: Option<String>,
+    /// The size of the run that the file was made from.
+    pub before: Option<Extent>,
+    /// The size of the file, if it was shrunk.
+    pub after: Option<Extent>,
+    /// Why the file is missing or is not minimal.
+    pub note: Option<String>,
+}
+
+/// The size of a scenario.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Extent {
+    /// Steps, those that begin a fault included.
+    pub steps: u64,
+    /// Strikes of nemeses.
+    pub strikes: u64,
+    /// Processes, as the file lists them.
+    pub processes: u64,
+    /// Nodes.
+    pub nodes: u64,
+}
+
+impl Exploration {
+    /// An exploration on this machine that begins with this seed.
+    #[must_use]
+    pub fn new(first_seed: u64) -> Self {
+        Self {
+            schema: SCHEMA.to_owned(),
+            revision: revision(),
+            machine: Machine::this(),
+            phase: Phase::Exploring,
+            first_seed,
+            end_seed: first_seed,
+            duration_ms: 0,
+            virtual_ms: 0,
+            runs: Runs::default(),
+            sources: Vec::new(),
+            situations: BTreeMap::new(),
+            findings: Vec::new(),
+            unjudged: BTreeMap::new(),
+            deselected: Vec::new(),
+            wrong: Vec::new(),
+        }
+    }
+
+    /// Runs per second so far.
+    #[must_use]
+    pub fn rate(&self) -> f64 {
+        self.runs.total as f64 * 1000.0 / self.duration_ms.max(1) as f64
+    }
+
+    /// The situations that no run has reached.
+    pub fn unreached(&self) -> impl Iterator<Item = &str> {
+        self.situations.iter().filter(|(_, runs)| **runs == 0).map(|(name, _)| name.as_str())
+    }
+
+    /// The exit code of the command.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        use crate::exit;
+
+        let others = [
+            (self.phase == Phase::Interrupted, exit::INTERRUPTED),
+            (!self.wrong.is_empty(), exit::BAD_FILE),
+            (self.runs.unjudged == self.runs.total, exit::INVALID),
+        ];
+        let others = others.into_iter().filter_map(|(applies, code)| applies.then_some(code));
+        exit::combine(self.findings.iter().map(|found| found.finding.outcome.code()).chain(others))
+    }
+}
+
+impl Discovery {
+    /// A finding that no run is counted for yet.
+    #[must_use]
+    pub const fn new(finding: Finding, found_after_ms: u64) -> Self {
+        Self {
+            finding,
+            runs: 0,
+            found_after_ms,
+            sources: Vec::new(),
+            seeds: Vec::new(),
+            file: None,
+            again: None,
+            folder: None,
+            before: None,
+            after: None,
+            note: None,
+        }
+    }
+}
+
+impl std::fmt::Display for Extent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let counts = [
+            (self.steps, "step"),
+            (self.strikes, "strike"),
+            (self.processes, "process"),
+            (self.nodes, "node"),
+        ];
+        f.write_str(&counts.map(|(count, noun)| regatta_text::plural(count, noun)).join(", "))
+    }
+}

@@ -1,0 +1,164 @@
+//! Which expectations must hold under added faults.
+//!
+//! The key `despite` decides. Without it, a checker of the history must hold under all faults, and so must a condition on the
+//! end state that a cluster can [regain](is_regained). Any other expectation may be false only because of an added fault.
+
+use super::push;
+use crate::draft::{Draft, Part, words};
+use crate::model::{Action, Connect, Expectation, FaultFamily, Point, Rule, Scenario};
+use crate::tree::{Node, Table};
+
+/// An expectation, and the faults under which it must hold.
+#[derive(Debug, Clone)]
+pub(super) struct Claim {
+    pub(super) id: String,
+    pub(super) despite: Vec<FaultFamily>,
+    /// Whether the file does not ask for it, so that it counts only if it holds without added faults.
+    pub(super) is_assumed: bool,
+}
+
+/// Leaves in `draft` the expectations that must hold under some faults, and adds those of every file. Returns them in order.
+pub(super) fn rewrite(scenario: &Scenario, draft: &mut Draft) -> Vec<Claim> {
+    let own = scenario.expectations.iter().enumerate();
+    let own = own.filter_map(|(index, expectation)| Some((index, claim(expectation, scenario)?)));
+    let (kept, mut claims): (Vec<usize>, Vec<Claim>) = own.unzip();
+    *draft = draft.keep(Part::Expect, &kept);
+
+    let tree = draft.tree_mut();
+    tree.tables_mut("expect").for_each(without_deadline);
+    free_from_expectations(scenario, tree);
+
+    for (id, rule, value) in added(scenario) {
+        if scenario.point(id).is_none() {
+            let mut expectation = Table::default();
+            expectation.set("id", Node::text(id));
+            expectation.set(rule, Node::text(value));
+            push(tree, "expect", expectation);
+            claims.push(Claim { id: id.to_owned(), despite: vec![FaultFamily::All], is_assumed: true });
+        }
+    }
+    claims
+}
+
+fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
+    let is_step =
+        |point: &Option<String>| point.iter().all(|id| matches!(scenario.point(id), Some(Point::Step(_))));
+    let (can_count, counts) = match &expectation.rule {
+        Rule::History(_) => (true, true),
+        Rule::Always(_) | Rule::Never(_) => {
+            (is_step(&expectation.since) && is_step(&expectation.until), false)
+        }
+        Rule::Finally { after: after @ Some(_), .. } => (is_step(after), false),
+        Rule::Finally { condition, .. } => (true, is_regained(condition.source(), scenario)),
+        Rule::Eventually { condition, .. } => {
+            (expectation.until.is_none(), is_regained(condition.source(), scenario))
+        }
+        Rule::Sometimes(_) => (false, false),
+    };
+
+    let despite = expectation.despite.clone().or_else(|| counts.then(|| vec![FaultFamily::All]))?;
+    let is_assumed = expectation.despite.is_none() && !matches!(expectation.rule, Rule::History(_));
+    can_count.then(|| Claim { id: expectation.id.clone(), despite, is_assumed })
+}
+
+/// The expectations that every file gets: id, rule and value.
+fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, &str)> {
+    let mut added = vec![("explore-no-panic", "history", "no-panic")];
+    if is_mesh(scenario) {
+        added.push(("explore-converges", "finally", CONVERGES));
+    }
+
+    let is_of_end = |it: &Expectation| matches!(it.rule, Rule::Finally { .. } | Rule::Eventually { .. });
+    let last_await = scenario.steps.iter().rev().find_map(|step| match &step.action {
+        Action::Await { condition, .. } => Some(condition.source()),
+        _ => None,
+    });
+    if let Some(condition) = last_await
+        && !scenario.expectations.iter().any(is_of_end)
+        && is_regained(condition, scenario)
+    {
+        added.push(("explore-last-await", "finally", condition));
+    }
+    added
+}
+
+/// Whether a condition is about a state that the cluster returns to by itself, whatever has happened before.
+fn is_regained(condition: &str, scenario: &Scenario) -> bool {
+    let reads = |any: &[&str]| words(condition).any(|word| any.contains(&word));
+    if !is_mesh(scenario) || reads(OF_THE_PAST) {
+        return false;
+    }
+
+    // A crash undoes what a step did to a process, and faults decide on which node a name ends up.
+    let names_a_node = scenario.nodes.iter().any(|node| {
+        ["'", "\""].iter().any(|quote| condition.contains(&format!("{quote}{}{quote}", node.name)))
+    });
+    let changes_processes = scenario.steps.iter().any(|step| step.action.changes_processes());
+    !reads(OF_PROCESSES) || !(names_a_node || changes_processes)
+}
+
+/// Whether all nodes that run find each other by themselves.
+fn is_mesh(scenario: &Scenario) -> bool {
+    let by_steps = |action: &Action| matches!(action, Action::Connect(_) | Action::Revoke(_));
+    let trust = &scenario.nodes[0].trust;
+    let mut nodes = scenario.nodes.iter();
+    nodes.all(|node| {
+        node.connect == Connect::First && node.connect_all && !node.hidden && node.trust == *trust
+    }) && !scenario.steps.iter().any(|step| by_steps(&step.action))
+}
+
+/// Makes an `eventually` a `finally`: faults would make it late.
+fn without_deadline(expectation: &mut Table) {
+    if let Some(condition) = expectation.text("eventually").map(Node::text) {
+        expectation.remove(&["eventually", "within", "since"]);
+        expectation.set("finally", condition);
+    }
+}
+
+/// Lets nothing wait for an expectation, which may be gone or never be met.
+fn free_from_expectations(scenario: &Scenario, tree: &mut Table) {
+    let waits = |table: &Table, key| {
+        table.text(key).is_some_and(|id| matches!(scenario.point(id), Some(Point::Expectation(_))))
+    };
+    for nemesis in tree.tables_mut("nemesis") {
+        for key in ["from", "until"] {
+            if waits(nemesis, key) {
+                nemesis.remove(&[key]);
+            }
+        }
+    }
+
+    let mut loads = Vec::new();
+    for load in tree.tables_mut("load").filter(|load| waits(load, "after")) {
+        load.remove(&["after"]);
+        loads.extend(load.text("id").map(Node::text));
+    }
+    if !loads.is_empty() {
+        let mut step = Table::default();
+        step.set("load", Node::from_iter(loads));
+        push(tree, "step", step);
+    }
+}
+
+/// The nodes that run are each other's members, and know the same names.
+const CONVERGES: &str = "nodes.filter(n, n.running).all(n, nodes.all(m, \
+                         m.running ? m.name in n.members && m.names_digest == n.names_digest : !(m.name in n.members)))";
+
+/// Variables and fields that count or remember what has happened, or that never settle.
+const OF_THE_PAST: &[&str] = &[
+    "received",
+    "steps",
+    "downs",
+    "faults",
+    "loads",
+    "statuses",
+    "nodes_down",
+    "connections_down",
+    "handshakes_refused",
+    "requests_denied",
+    "messages_dropped",
+    "memory_kib",
+    "mailbox",
+];
+/// Those that depend on which processes run.
+const OF_PROCESSES: &[&str] = &["names", "names_count", "groups", "processes"];

@@ -1,0 +1,124 @@
+//! Adds faults to a scenario: each seed makes another file of it, with another subset of the kinds of faults.
+//!
+//! A subset finds more than all kinds at once, because faults mask each other (Groce et al., "Swarm Testing", 2012).
+//!
+//! The file was not written for these faults. So the files of a swarm tolerate failed steps, end with a calm phase, and keep
+//! only the expectations that must hold under their faults.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `base` | what the files of all seeds share |
+//! | `despite` | which expectations must hold under which faults |
+//! | `strikes` | the faults of one seed |
+
+mod base;
+mod despite;
+mod strikes;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use crate::Words;
+use crate::draft::{Draft, Part};
+use crate::model::{FaultFamily, Scenario, StartMode};
+use crate::random::Random;
+use crate::read::units::written;
+use crate::tree::{self, Node, Table};
+use despite::Claim;
+use strikes::Storm;
+
+/// A scenario to which seeds add faults.
+#[derive(Debug, Clone)]
+pub struct Swarm {
+    title: String,
+    base: Draft,
+    /// One for each expectation of `base`.
+    claims: Vec<Claim>,
+    /// The nodes that start before the first step.
+    first_nodes: Vec<String>,
+    /// When the steps of the rehearsal started, and when the last one ended.
+    moments: Vec<Duration>,
+}
+
+impl Swarm {
+    /// The swarm of one cell of a file.
+    #[must_use]
+    pub fn new(scenario: &Scenario) -> Self {
+        let mut base = base::of(scenario);
+        let claims = despite::rewrite(scenario, &mut base);
+        let first_nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
+        let first_nodes = first_nodes.map(|node| node.name.clone()).collect();
+        Self { title: scenario.title(), base, claims, first_nodes, moments: Vec::new() }
+    }
+
+    /// The file without added faults. A run of it tells [`learn`](Self::learn) what to expect.
+    #[must_use]
+    pub fn rehearsal(&self) -> String {
+        self.base.text()
+    }
+
+    /// Learns from a run of the rehearsal: when its steps started and ended, counted from the first one, and which
+    /// expectations failed. Those that the file does not ask for are dropped then.
+    pub fn learn(&mut self, moments: Vec<Duration>, has_failed: impl Fn(&str) -> bool) {
+        self.moments = moments;
+        for claim in self.claims.iter_mut().filter(|claim| claim.is_assumed && has_failed(&claim.id)) {
+            claim.despite.clear();
+        }
+    }
+
+    /// The ids of the expectations that are judged under some added faults.
+    pub fn judged(&self) -> impl Iterator<Item = &str> {
+        self.claims.iter().filter(|claim| !claim.despite.is_empty()).map(|claim| claim.id.as_str())
+    }
+
+    /// The file of a seed, with faults of some of the `allowed` families.
+    #[must_use]
+    pub fn text(&self, seed: u64, allowed: &[FaultFamily]) -> String {
+        let mut random = Random::apart(seed, &format!("swarm {}", self.title));
+        let families = some_of(allowed, &mut random);
+
+        let holds = |claim: &Claim| families.iter().all(|family| family.is_among(&claim.despite));
+        let claims = self.claims.iter().enumerate().filter(|(_, claim)| !claim.despite.is_empty());
+        let kept: Vec<usize> = claims.filter(|(_, claim)| holds(claim)).map(|(at, _)| at).collect();
+        let mut draft = self.base.keep(Part::Expect, &kept);
+
+        let tree = draft.tree_mut();
+        tree.set("seed", seed);
+        if random.happens(SEEDED_ORDER) {
+            tree.set("process_order", Node::text("seeded"));
+        }
+        let storm = Storm::draw(&families, &self.first_nodes, &self.moments, &mut random);
+        storm.add_to(tree, &self.first_nodes);
+        draft.text()
+    }
+}
+
+/// Each of the allowed families with a chance that is itself drawn, and at least one.
+fn some_of(allowed: &[FaultFamily], random: &mut Random) -> Vec<FaultFamily> {
+    let is_allowed = |family: &FaultFamily| *family != FaultFamily::All && family.is_among(allowed);
+    let mut families: Vec<FaultFamily> = FaultFamily::ALL.iter().copied().filter(is_allowed).collect();
+    random.shuffle(&mut families);
+
+    let chance = 0.1 + 0.6 * random.share();
+    let mut is_first = true;
+    families.retain(|_| std::mem::take(&mut is_first) || random.happens(chance));
+    families
+}
+
+/// A table, from the text of its keys.
+fn table(text: &str) -> Table {
+    tree::parse(text, &tree::Problems::default())
+}
+
+/// Adds a table to the end of a list.
+fn push(tree: &mut Table, key: &str, table: Table) {
+    tree.set(key, tree.list(key).iter().cloned().chain([table.into()]).collect::<Node>());
+}
+
+fn duration(duration: Duration) -> Node {
+    Node::text(written(duration))
+}
+
+/// The share of files in which the seed orders the processes of a node. The others keep the order of production.
+const SEEDED_ORDER: f64 = 0.75;

@@ -1,0 +1,163 @@
+//! The faults of one seed, and when they strike.
+
+use std::time::Duration;
+
+use super::{duration, push, table};
+use crate::model::FaultFamily;
+use crate::random::Random;
+use crate::tree::{Node, Table, Value};
+
+/// What a seed adds to a file.
+pub(super) struct Storm {
+    /// A fault that is in force when the nodes start.
+    first_cut: Option<Table>,
+    strikes: Vec<(Duration, Table)>,
+    /// How long the faults go on after the last step of the file.
+    tail: Duration,
+    /// The share of fault points that fire.
+    fault_points: Option<f64>,
+}
+
+impl Storm {
+    /// Draws faults of these families, for a run with these nodes whose steps start and end at these `moments`.
+    pub(super) fn draw(
+        families: &[FaultFamily],
+        nodes: &[String],
+        moments: &[Duration],
+        random: &mut Random,
+    ) -> Self {
+        let has = |family| families.contains(&family);
+        let first_cut = (has(FaultFamily::StartCut) && nodes.len() > 1).then(|| first_cut(nodes, random));
+        let fault_points = has(FaultFamily::FaultPoints).then(|| pick(&[0.01, 0.05, 0.25], random));
+
+        let tail = Duration::from_secs(pick(&[1, 4, 10, 20], random));
+        let span = moments.last().copied().unwrap_or_default() + tail;
+        let count = 1 + random.below((2 + span.as_secs()).min(STRIKES_MAX));
+        let mut strikes = Vec::new();
+        let mut last = Duration::ZERO;
+        for _ in 0..count {
+            // Bugs hide in the midst of a step, and in the recovery from another fault.
+            let at = match random.below(4) {
+                0 if !moments.is_empty() => pick(moments, random) + soon(random),
+                1 => (last + soon(random)).min(span),
+                _ => random.up_to(span),
+            };
+            let hold = hold(random);
+            if let Some(fault) = fault(families, random) {
+                let mut fault = table(&fault);
+                fault.set("hold", duration(hold));
+                strikes.push((Duration::from_micros(at.as_micros() as u64), fault));
+                last = if random.happens(0.5) { at } else { at + hold };
+            }
+        }
+        strikes.sort_by_key(|(at, _)| *at);
+        Self { first_cut, strikes, tail, fault_points }
+    }
+
+    /// Adds the faults to a file, in which `nodes` start before the first step.
+    pub(super) fn add_to(self, tree: &mut Table, nodes: &[String]) {
+        if let Some(share) = self.fault_points {
+            tree.set("fault_points", Value::Float(share));
+        }
+        if let Some(cut) = self.first_cut {
+            start_behind(cut, nodes, tree);
+        }
+        push(tree, "step", with("sleep", duration(self.tail)));
+
+        let strikes = self.strikes.into_iter().map(|(at, fault)| {
+            let mut strike = with("at", duration(at));
+            strike.entries.extend(fault.entries);
+            Node::from(strike)
+        });
+        if strikes.len() > 0 {
+            push(tree, "nemesis", with("strikes", strikes.collect::<Node>()));
+        }
+    }
+}
+
+/// The keys of a fault of one of these families, if any of them strikes.
+fn fault(families: &[FaultFamily], random: &mut Random) -> Option<String> {
+    let each: Vec<&[&str]> = families.iter().copied().map(faults).filter(|all| !all.is_empty()).collect();
+    (!each.is_empty()).then(|| pick(pick(&each, random), random).replace(", ", "\n"))
+}
+
+/// The faults with which a family strikes. One that is listed twice is twice as likely.
+const fn faults(family: FaultFamily) -> &'static [&'static str] {
+    match family {
+        FaultFamily::Partition => &[
+            "partition = 'one'",
+            "partition = 'one'",
+            "partition = 'minority'",
+            "partition = 'one', shape = 'bridge'",
+            "partition = 'all', shape = 'ring'",
+            "isolate = 'majority'",
+        ],
+        FaultFamily::OneWay => {
+            &["partition = 'one', shape = 'one-way'", "partition = 'majority', shape = 'one-way'"]
+        }
+        FaultFamily::Crash => {
+            &["crash = 'one'", "crash = 'one'", "crash = 'one'", "crash = 'majority'", "crash = 'all'"]
+        }
+        FaultFamily::Pause => &["pause = 'one'", "pause = 'one'", "pause = 'majority'"],
+        FaultFamily::Clock => &[
+            "clock = 'one', offset = '-10s'",
+            "clock = 'one', offset = '10s'",
+            "clock = 'one', offset = '-500ms'",
+            "clock = 'one', drift = 0.1",
+        ],
+        FaultFamily::Loss => {
+            &["loss = 0.05", "loss = 0.3", "burst-loss = 0.2", "duplicate = 0.2", "corrupt = 0.1"]
+        }
+        FaultFamily::Delay => &["latency = '30ms'", "latency = '700ms'", "jitter = '50ms'", "reorder = 0.3"],
+        FaultFamily::All | FaultFamily::StartCut | FaultFamily::FaultPoints => &[],
+    }
+}
+
+/// A partition of two or more nodes that do not run yet.
+fn first_cut(nodes: &[String], random: &mut Random) -> Table {
+    let count = 1 + random.below(nodes.len() as u64 - 1) as usize;
+    let side: Node = random.choose(nodes, count).into_iter().map(Node::text).collect();
+    let mut cut = with("partition", Node::from_iter([side, Node::from_iter([Node::text("rest")])]));
+    if random.happens(0.3) {
+        cut.set("shape", Node::text("one-way"));
+    }
+    cut.set("hold", duration(hold(random).max(Duration::from_millis(500))));
+    cut
+}
+
+/// Lets the nodes start by a step, after one that begins the cut.
+fn start_behind(cut: Table, nodes: &[String], tree: &mut Table) {
+    tree.tables_mut("node").for_each(|node| node.set("start", Node::text("manual")));
+
+    let mut start = with("start", with("node", nodes.iter().map(Node::text).collect::<Node>()));
+    // A node waits for each of its dials.
+    start.set("within", Node::text("1min"));
+    let first = [with("fault", cut).into(), start.into()];
+    tree.set("step", first.into_iter().chain(tree.list("step").iter().cloned()).collect::<Node>());
+}
+
+/// How long a fault holds: unnoticed by the failure detector, until about its verdict, or well beyond.
+fn hold(random: &mut Random) -> Duration {
+    let (from_ms, to_ms) = pick(&[(10, 200), (200, 2_000), (2_000, 5_000), (5_000, 12_000)], random);
+    Duration::from_millis((from_ms + random.below(to_ms - from_ms)) / 10 * 10)
+}
+
+/// A short time: of a message, an exchange, or a retry.
+fn soon(random: &mut Random) -> Duration {
+    let max = Duration::from_millis(pick(&[1, 20, 500], random));
+    random.up_to(max)
+}
+
+fn pick<T: Copy>(all: &[T], random: &mut Random) -> T {
+    all[random.below(all.len() as u64) as usize]
+}
+
+/// A table with one key.
+fn with(key: &str, value: impl Into<Node>) -> Table {
+    let mut table = Table::default();
+    table.set(key, value);
+    table
+}
+
+/// The most strikes that a seed adds.
+const STRIKES_MAX: u64 = 30;

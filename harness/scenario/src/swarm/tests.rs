@@ -1,0 +1,110 @@
+//! The files of a swarm are valid, and judge what must hold under their faults.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::*;
+use crate::model::{Action, Heal};
+use crate::{Vocabulary, discover, load, load_str};
+
+const ALL: &[FaultFamily] = &[FaultFamily::All];
+
+fn read(text: &str) -> Scenario {
+    let cells = load_str("f.toml", text, &Vocabulary::default());
+    cells.unwrap_or_else(|mistakes| panic!("{}\n{text}", mistakes.render(false))).swap_remove(0)
+}
+
+fn swarm(rest: &str) -> Swarm {
+    let start = "about = 'x'\nnode = [{ name = 'n', count = 3 }]\n\
+                 process = [{ on = 'n1', behaviour = 'echo', global = 'echo' }]\n";
+    Swarm::new(&read(&format!("{start}{rest}")))
+}
+
+fn own_ids(swarm: &Swarm) -> Vec<&str> {
+    swarm.judged().filter(|id| !id.starts_with("explore-")).collect()
+}
+
+#[test]
+fn every_shipped_scenario_takes_added_faults() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
+    for (seed, file) in (0..).zip(discover([folder]).expect("scenarios")) {
+        // Some need behaviours of the command.
+        let Ok(cells) = load(&file, &Vocabulary::default()) else { continue };
+        let swarm = Swarm::new(&cells[0]);
+        read(&swarm.rehearsal());
+        assert_eq!(read(&swarm.text(seed, ALL)).seed, Some(seed), "{}", file.display());
+    }
+}
+
+#[test]
+fn a_seed_repeats_its_file_and_seeds_differ_in_their_kinds_of_faults() {
+    let swarm = swarm("step = [{ sleep = '1s' }]");
+    assert_eq!(swarm.text(7, ALL), swarm.text(7, ALL));
+
+    let kinds = |seed, allowed| -> BTreeSet<&str> {
+        let scenario = read(&swarm.text(seed, allowed));
+        scenario.nemeses.iter().flat_map(|nemesis| nemesis.faults()).map(|fault| fault.name).collect()
+    };
+    let subsets: BTreeSet<_> = (0..100).map(|seed| kinds(seed, ALL)).collect();
+    assert!(subsets.len() > 30, "{subsets:?}");
+    assert_eq!(subsets.iter().flatten().collect::<BTreeSet<_>>().len(), 12, "{subsets:?}");
+    assert!((0..20).all(|seed| kinds(seed, &[FaultFamily::Crash]) == ["crash"].into()));
+}
+
+#[test]
+fn checkers_and_states_that_return_are_judged_and_the_rest_only_if_the_file_says_so() {
+    let swarm = swarm(
+        r#"expect = [
+            { id = "checker", history = "order" },
+            { id = "members", eventually = "nodes.all(n, n.members.size() == 3)", within = "1s" },
+            { id = "name", finally = "'echo' in nodes[0].names" },
+            { id = "owner", finally = "nodes[0].names['echo'] == 'n1'" },
+            { id = "counter", finally = "nodes.all(n, n.nodes_down == 0)" },
+            { id = "quiet", always = "nodes.all(n, n.running)" },
+            { id = "invariant", always = "names.size() <= 1", despite = "all" },
+            { id = "excused", history = "names", despite = [] },
+            { id = "proof", sometimes = "names.size() == 1" },
+        ]"#,
+    );
+    assert_eq!(own_ids(&swarm), ["checker", "members", "name", "invariant"]);
+    assert!(!swarm.text(1, ALL).contains("eventually"), "faults would make it late");
+}
+
+#[test]
+fn what_a_step_has_built_need_not_return() {
+    let swarm = swarm(
+        r#"step = [{ register = { process = "echo", global = "more" } }, { await = "'more' in nodes[0].names" }]"#,
+    );
+    assert_eq!(Vec::from_iter(swarm.judged()), ["explore-no-panic", "explore-converges"]);
+}
+
+#[test]
+fn an_expectation_is_left_out_of_runs_with_faults_that_it_does_not_list() {
+    let swarm =
+        swarm("expect = [{ id = 'stays', always = 'nodes.all(n, n.running)', despite = ['loss', 'delay'] }]");
+    assert!(swarm.text(1, &[FaultFamily::Loss, FaultFamily::Delay]).contains("stays"));
+    assert!(!swarm.text(1, &[FaultFamily::Crash]).contains("stays"));
+}
+
+#[test]
+fn only_what_the_file_does_not_ask_for_is_dropped_if_it_fails_without_faults() {
+    let mut swarm = swarm(
+        "step = [{ await = 'names.size() == 1' }]\n\
+         expect = [{ id = 'asked', never = 'names.size() > 1', despite = 'all' }, { id = 'order', history = 'order' }]",
+    );
+    assert!(swarm.judged().any(|id| id == "explore-last-await"));
+    swarm.learn(Vec::new(), |_| true);
+    assert_eq!(Vec::from_iter(swarm.judged()), ["asked", "order"]);
+}
+
+#[test]
+fn a_step_that_heals_all_leaves_the_added_faults_alone() {
+    let swarm = swarm(
+        "step = [{ fault = { isolate = 'n1' } }, { heal = 'all' }]\n\
+         nemesis = [{ every = { mean = '1s' }, faults = [{ loss = 0.1 }] }]",
+    );
+    let scenario = read(&swarm.text(1, &[FaultFamily::Crash]));
+    assert_eq!(scenario.steps[1].action, Action::Heal(Heal::Ids(vec!["explore-fault-1".to_owned()])));
+    let ends: Vec<_> = scenario.nemeses.iter().map(|nemesis| nemesis.until.as_deref()).collect();
+    assert_eq!(ends, [Some("explore-heal"), None]);
+}

@@ -1,0 +1,169 @@
+//! Runs seeds on all cores, until the time or the seeds are used up.
+//!
+//! Sources share the time equally, so that a slow one does not keep the others from their seeds. Nothing of a run is kept but what the [`Tally`] takes.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use regatta_scenario::World;
+use regatta_scenario::document::explore::Exploration;
+use tokio::sync::watch;
+
+use super::TICK;
+use super::source::Source;
+use super::tally::{Tally, Trial};
+use crate::run::{Job, RunOptions};
+
+/// Of so many seeds, one runs twice. It is odd, so that files are repeated both as written and with added faults.
+const TWICE_EVERY: u64 = 25;
+/// How long runs may go on after the search is over, and then how long they may take to stop.
+const GRACE: Duration = Duration::from_secs(5);
+/// The real time after which a run that stands still is given up.
+const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+/// The search ends after so many runs that stood still, because each may leave a thread behind.
+const STANDSTILLS_MAX: u64 = 4;
+/// Longer than most runs, so that all threads do not pick a source whose first run turns out to be slow.
+const UNDER_WAY: Duration = Duration::from_secs(60);
+
+/// What to run, and until when.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    pub(crate) seeds: Range<u64>,
+    /// The time after which no run starts.
+    pub(crate) time: Option<Duration>,
+    /// How many runs go on at the same time.
+    pub(crate) jobs: usize,
+    /// Whether the first finding ends the search.
+    pub(crate) ends_at_finding: bool,
+}
+
+/// What the threads share.
+struct Work {
+    sources: Vec<Source>,
+    /// One for each source.
+    shares: Mutex<Vec<Share>>,
+    options: RunOptions,
+    is_over: AtomicBool,
+}
+
+/// How far a source has come.
+#[derive(Clone)]
+struct Share {
+    /// The seeds that have not started.
+    seeds: Range<u64>,
+    /// The time of its runs. One that goes on counts as [`UNDER_WAY`].
+    spent: Duration,
+}
+
+/// Runs the seeds of a plan with at least one source, and calls `show` with the progress. `options.stop` interrupts it.
+///
+/// # Errors
+/// The operating system provides no thread.
+pub(crate) fn search(
+    sources: Vec<Source>,
+    plan: &Plan,
+    options: &RunOptions,
+    show: &mut dyn FnMut(&Exploration),
+) -> io::Result<Tally> {
+    let mut tally = Tally::new(plan.seeds.start, &sources);
+    let (stop, stopped) = watch::channel(false);
+    let work = Arc::new(Work {
+        shares: Mutex::new(vec![Share { seeds: plan.seeds.clone(), spent: Duration::ZERO }; sources.len()]),
+        sources,
+        options: RunOptions { stop: Some(stopped), standstill_max: Some(STANDSTILL_MAX), ..options.clone() },
+        is_over: AtomicBool::new(false),
+    });
+
+    let (done, trials) = sync_channel(plan.jobs);
+    for number in 0..plan.jobs {
+        let work = work.clone();
+        let done = done.clone();
+        thread::Builder::new().name(format!("run {number}")).spawn(move || work.run_all(&done))?;
+    }
+    drop(done);
+
+    let started = Instant::now();
+    let mut over_since = None;
+    loop {
+        let trial = trials.recv_timeout(TICK);
+        tally.document.duration_ms = started.elapsed().as_millis() as u64;
+        match trial {
+            Ok(trial) => tally.add(trial),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
+        show(&tally.document);
+
+        if options.is_stopped() || plan.is_over(&tally, started.elapsed()) {
+            work.is_over.store(true, Relaxed);
+            let waited = over_since.get_or_insert_with(Instant::now).elapsed();
+            let may_go_on = if options.is_stopped() { Duration::ZERO } else { GRACE };
+            stop.send_replace(waited >= may_go_on);
+            if waited >= may_go_on + GRACE {
+                break;
+            }
+        }
+    }
+
+    for (shown, source) in tally.document.sources.iter_mut().zip(&work.sources) {
+        shown.only_as_written = source.only_as_written();
+    }
+    Ok(tally)
+}
+
+impl Plan {
+    fn is_over(&self, tally: &Tally, elapsed: Duration) -> bool {
+        self.time.is_some_and(|time| elapsed >= time)
+            || self.ends_at_finding && !tally.document.findings.is_empty()
+            || !tally.document.wrong.is_empty()
+            || tally.standstills >= STANDSTILLS_MAX
+    }
+}
+
+impl Work {
+    /// Makes one run after another, as long as there are any.
+    fn run_all(&self, done: &SyncSender<Trial>) {
+        while let Some((source, seed)) = self.next() {
+            let started = Instant::now();
+            let trial = self.run(source, seed);
+            {
+                let share = &mut self.shares.lock()[source];
+                share.spent = share.spent - UNDER_WAY + started.elapsed();
+            }
+            if done.send(trial).is_err() {
+                return;
+            }
+        }
+    }
+
+    /// The source that has had the least time, and its next seed.
+    fn next(&self) -> Option<(usize, u64)> {
+        if self.is_over.load(Relaxed) {
+            return None;
+        }
+        let mut shares = self.shares.lock();
+        let open = shares.iter_mut().enumerate().filter(|(_, share)| !share.seeds.is_empty());
+        let (source, share) = open.min_by_key(|(_, share)| share.spent)?;
+        share.spent += UNDER_WAY;
+        Some((source, share.seeds.next()?))
+    }
+
+    fn run(&self, source: usize, seed: u64) -> Trial {
+        let twice = seed % TWICE_EVERY == 1;
+        let result = self.sources[source].scenario(seed, &self.options).map(|scenario| {
+            let seed = scenario.seed.unwrap_or(seed);
+            let mut report =
+                Job { scenario: Arc::new(scenario), world: World::Sim, seed, twice }.run(&self.options);
+            report.artifacts = None;
+            report
+        });
+        Trial { source, seed, twice, result }
+    }
+}

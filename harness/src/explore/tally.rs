@@ -1,0 +1,182 @@
+//! Counts runs and situations, and groups equal findings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_scenario::Scenario;
+use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
+use regatta_scenario::document::{Finding, Outcome, WrongFile};
+
+use super::source::Source;
+use crate::run::{DIGEST, RunReport, STANDSTILL, declared_situations};
+use crate::shrink::gist;
+
+/// The most findings that are told apart. Runs with others are only counted.
+const FINDINGS_MAX: usize = 100;
+/// The most seeds that a finding lists.
+const SEEDS_MAX: usize = 10;
+/// The most situations, and the most reasons for runs that were not judged.
+const NAMES_MAX: usize = 10_000;
+
+/// One seed with one source.
+pub(super) struct Trial {
+    pub(super) source: usize,
+    pub(super) seed: u64,
+    /// Whether it was to run again if it passed.
+    pub(super) twice: bool,
+    /// The run, or why the seed has no scenario.
+    pub(super) result: Result<RunReport, String>,
+}
+
+/// The results so far.
+pub(crate) struct Tally {
+    pub(crate) document: Exploration,
+    /// For each finding, the run that its file is made from.
+    pub(super) examples: Vec<Example>,
+    /// The number of runs that stood still.
+    pub(super) standstills: u64,
+    /// The index of each finding.
+    groups: BTreeMap<Group, usize>,
+}
+
+/// A run with a finding.
+pub(super) struct Example {
+    pub(super) scenario: Arc<Scenario>,
+    /// The name of its source.
+    pub(super) source: String,
+    /// The seed that made the scenario.
+    pub(super) seed: u64,
+    virtual_time: Duration,
+}
+
+/// What equal findings share.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    /// The source, if the finding means something only in its file.
+    source: Option<usize>,
+    gist: String,
+}
+
+impl Group {
+    fn of(finding: &Finding, source: usize) -> Self {
+        match finding.what.as_str() {
+            DIGEST => Self { source: None, gist: DIGEST.to_owned() },
+            what => Self {
+                source: (what.starts_with("step ") || what == "timeout").then_some(source),
+                gist: gist(finding),
+            },
+        }
+    }
+}
+
+impl Tally {
+    pub(super) fn new(first_seed: u64, sources: &[Source]) -> Self {
+        let mut document = Exploration::new(first_seed);
+        for source in sources {
+            let mut shown = explore::Source::default();
+            shown.name.clone_from(&source.name);
+            document.sources.push(shown);
+        }
+        document.situations.extend(declared_situations().into_iter().map(|it| (it.name.to_owned(), 0)));
+        Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new() }
+    }
+
+    /// Counts a run. One that was interrupted does not count.
+    pub(super) fn add(&mut self, Trial { source, seed, twice, result }: Trial) {
+        let report = match result {
+            Ok(report) if report.outcome == Outcome::Interrupted => return,
+            Ok(report) => report,
+            Err(mistakes) => return self.add_mistakes(source, seed, mistakes),
+        };
+        let document = &mut self.document;
+        document.end_seed = document.end_seed.max(seed + 1);
+        document.virtual_ms += report.virtual_time.unwrap_or_default().as_millis() as u64;
+        for (name, held) in report.situations() {
+            add(&mut document.situations, name, u64::from(*held));
+        }
+
+        let failure = failure(&report);
+        let is_unjudged = failure.is_none() && report.outcome != Outcome::Pass;
+        let count = |runs: &mut Runs| {
+            runs.total += 1;
+            runs.failed += u64::from(failure.is_some());
+            runs.unjudged += u64::from(is_unjudged);
+            runs.partly_judged += u64::from(report.outcome == Outcome::Pass && report.is_partly_judged);
+            runs.repeated += u64::from(twice && report.findings.iter().all(|it| it.what == DIGEST));
+        };
+        count(&mut document.runs);
+        count(&mut document.sources[source].runs);
+
+        if let Some(finding) = failure {
+            self.add_finding(finding, source, seed, &report);
+        } else if let Some(Finding { what, message, .. }) = report.findings.first() {
+            let reason = format!("{what}: {}", message.lines().next().unwrap_or_default());
+            add(&mut document.unjudged, &reason, 1);
+        }
+    }
+
+    fn add_mistakes(&mut self, source: usize, seed: u64, mistakes: String) {
+        if self.document.wrong.is_empty() {
+            let file = format!("{} with seed {seed}", self.document.sources[source].name);
+            self.document.wrong.push(WrongFile { file, mistakes });
+        }
+    }
+
+    fn add_finding(&mut self, finding: &Finding, source: usize, seed: u64, report: &RunReport) {
+        self.standstills += u64::from(finding.what == STANDSTILL);
+        let name = self.document.sources[source].name.clone();
+        let example = Example {
+            scenario: report.scenario.clone(),
+            source: name.clone(),
+            seed,
+            virtual_time: report.virtual_time.unwrap_or_default(),
+        };
+
+        let group = Group::of(finding, source);
+        let findings = &mut self.document.findings;
+        let index = match self.groups.get(&group) {
+            Some(&index) => {
+                // The shortest run is the quickest to shrink. The choice does not depend on the order of the threads.
+                let known = &mut self.examples[index];
+                if (example.virtual_time, seed, &name) < (known.virtual_time, known.seed, &known.source) {
+                    *known = example;
+                    findings[index].finding = finding.clone();
+                }
+                index
+            }
+            None if findings.len() == FINDINGS_MAX => return,
+            None => {
+                self.groups.insert(group, findings.len());
+                self.examples.push(example);
+                findings.push(Discovery::new(finding.clone(), self.document.duration_ms));
+                findings.len() - 1
+            }
+        };
+
+        let discovery = &mut findings[index];
+        discovery.runs += 1;
+        insert_sorted(&mut discovery.sources, name);
+        insert_sorted(&mut discovery.seeds, seed);
+        discovery.seeds.truncate(SEEDS_MAX);
+    }
+}
+
+/// The finding that stands for a run, if it has failed or did not repeat.
+pub(super) fn failure(report: &RunReport) -> Option<&Finding> {
+    report.failure().or_else(|| report.findings.iter().find(|finding| finding.what == DIGEST))
+}
+
+fn add(counts: &mut BTreeMap<String, u64>, name: &str, more: u64) {
+    if let Some(count) = counts.get_mut(name) {
+        *count += more;
+    } else if counts.len() < NAMES_MAX {
+        counts.insert(name.to_owned(), more);
+    }
+}
+
+fn insert_sorted<T: Ord>(all: &mut Vec<T>, one: T) {
+    if let Err(at) = all.binary_search(&one) {
+        all.insert(at, one);
+    }
+}

@@ -1,0 +1,285 @@
+//! An exploration on a terminal: its progress, and its result.
+
+use std::time::{Duration, Instant};
+
+use owo_colors::Style;
+use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs};
+use regatta_text::{name_text, plural};
+
+use super::output::Output;
+use super::terminal::style;
+
+/// The width of the word that begins an entry, as in the report of runs.
+const WORD_WIDTH: usize = 11;
+/// A terminal with fewer columns gets no column for that word.
+const NARROW: usize = 72;
+/// How often the progress is redrawn on a terminal, and how often it is logged elsewhere.
+const DRAW_EVERY: Duration = Duration::from_millis(100);
+const LOG_EVERY: Duration = Duration::from_secs(10);
+/// How many sources or expectations a list shows, and how many lines of values.
+const LISTED_MAX: usize = 5;
+const VALUE_LINES_MAX: usize = 12;
+
+/// Shows how far an exploration has come, and each finding as it comes.
+pub(crate) struct Progress {
+    /// When it ends, if by time.
+    time: Option<Duration>,
+    /// How many runs it has, if it ends by seeds.
+    runs: Option<u64>,
+    /// The number of findings that were shown.
+    announced: usize,
+    shown: Instant,
+}
+
+impl Progress {
+    pub(crate) fn new(time: Option<Duration>, runs: Option<u64>) -> Self {
+        Self { time, runs, announced: 0, shown: Instant::now() }
+    }
+
+    pub(crate) fn show(&mut self, out: &mut Output<'_>, exploration: &Exploration) {
+        for Discovery { finding, found_after_ms, seeds, sources, .. } in
+            &exploration.findings[self.announced..]
+        {
+            Self::clear(out);
+            let message = finding.message.lines().next().unwrap_or_default();
+            let run = format!("{}, seed {}, after {}", sources[0], seeds[0], time(*found_after_ms));
+            entry(out, "found", style(finding.outcome), &format!("{}: {message} ({run})", finding.what));
+        }
+        self.announced = exploration.findings.len();
+
+        if self.shown.elapsed() < if out.live { DRAW_EVERY } else { LOG_EVERY } {
+            return;
+        }
+        self.shown = Instant::now();
+        let (word, text) = match exploration.phase {
+            Phase::Exploring => (self.elapsed(exploration), self.counts(exploration, is_narrow(out))),
+            _ => ("shrinking".to_owned(), shrinking(exploration)),
+        };
+        let line =
+            if is_narrow(out) { format!("{word} {text}") } else { format!("{word:>WORD_WIDTH$}  {text}") };
+        if out.live {
+            out.overwrite(&out.paint(&line, Style::new().dimmed()));
+        } else {
+            writeln!(out, "{line}");
+        }
+    }
+
+    /// Removes the line that is overwritten.
+    pub(crate) fn clear(out: &mut Output<'_>) {
+        if out.live {
+            out.overwrite("");
+        }
+    }
+
+    fn elapsed(&self, exploration: &Exploration) -> String {
+        let clock = |seconds: u64| format!("{}:{:02}", seconds / 60, seconds % 60);
+        let elapsed = clock(exploration.duration_ms / 1000);
+        self.time.map_or(elapsed.clone(), |time| format!("{elapsed}/{}", clock(time.as_secs())))
+    }
+
+    fn counts(&self, exploration: &Exploration, is_narrow: bool) -> String {
+        let total = exploration.runs.total;
+        let rate = rate(exploration);
+        let found = exploration.findings.len();
+        let situations = exploration.situations.len();
+        let reached = situations - exploration.unreached().count();
+        if is_narrow {
+            let reached =
+                if situations == 0 { String::new() } else { format!(", {reached}/{situations} reached") };
+            return format!("{found} found, {rate}/s{reached}");
+        }
+
+        let runs = self.runs.map_or_else(|| plural(total, "run"), |all| format!("{total} of {all} runs"));
+        let mut parts = vec![format!("{runs} ({rate}/s)")];
+        if situations > 0 {
+            parts.push(format!("{reached} of {}", plural(situations, "situation")));
+        }
+        parts.push(plural(found, "finding"));
+        parts.join(", ")
+    }
+}
+
+fn shrinking(exploration: &Exploration) -> String {
+    let open = || exploration.findings.iter().filter(|found| found.file.is_none() && found.note.is_none());
+    let smallest = open().find_map(|found| found.after).map_or(String::new(), |size| format!(", at {size}"));
+    format!("{} left{smallest}", plural(open().count(), "finding"))
+}
+
+/// Writes the result: each finding, what was not reached or not judged, and the totals.
+pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose: bool) {
+    let yellow = Style::new().yellow();
+    let dimmed = Style::new().dimmed();
+    for found in &exploration.findings {
+        writeln!(out);
+        discovery(out, found);
+    }
+    writeln!(out);
+
+    for name in exploration.unreached() {
+        entry(out, "unreached", yellow, &name_text(name));
+    }
+    for (reason, runs) in &exploration.unjudged {
+        entry(out, "not judged", yellow, &format!("{}: {reason}", plural(*runs, "run")));
+    }
+    for source in &exploration.sources {
+        if is_verbose {
+            entry(out, "explored", dimmed, &format!("{}: {}", source.name, runs(source.runs)));
+        }
+        if !source.only_as_written.is_empty() && (is_verbose || exploration.sources.len() <= LISTED_MAX) {
+            let ids = some_of(&source.only_as_written);
+            let text = format!("{}: {ids} judged only without added faults; see `despite`", source.name);
+            entry(out, "note", dimmed, &text);
+        }
+    }
+    if is_verbose {
+        for (name, runs) in exploration.situations.iter().filter(|(_, runs)| **runs > 0) {
+            entry(out, "reached", dimmed, &format!("{} in {}", name_text(name), plural(*runs, "run")));
+        }
+        for left in &exploration.deselected {
+            entry(out, "deselected", dimmed, &format!("{}: {}", left.name, left.reason));
+        }
+    } else if !exploration.deselected.is_empty() {
+        let count = plural(exploration.deselected.len(), "scenario");
+        entry(out, "deselected", dimmed, &format!("{count}; --verbose says why"));
+    }
+    totals(out, exploration);
+}
+
+fn totals(out: &mut Output<'_>, exploration: &Exploration) {
+    let Exploration { first_seed, end_seed, findings, situations, .. } = exploration;
+    let simulated = time(exploration.virtual_ms);
+    let speed = format!("{} a second, {simulated} simulated", rate(exploration));
+    entry(out, "seeds", Style::new().bold(), &format!("{first_seed}..{end_seed}"));
+    entry(out, "runs", Style::new().bold(), &format!("{}; {speed}", runs(exploration.runs)));
+    if !situations.is_empty() {
+        let reached = situations.len() - exploration.unreached().count();
+        entry(out, "situations", Style::new().bold(), &format!("{reached} of {} reached", situations.len()));
+    }
+
+    let (verdict, colour) = match findings.len() {
+        0 if exploration.runs.unjudged == exploration.runs.total => {
+            ("no run was judged".to_owned(), Style::new().yellow())
+        }
+        0 => ("no finding".to_owned(), Style::new().green()),
+        count => (plural(count, "finding"), Style::new().red()),
+    };
+    let verdict = out.paint(&verdict, colour.bold());
+    let end = if exploration.phase == Phase::Interrupted { ", then interrupted" } else { "" };
+    writeln!(out, "\n{verdict} in {}{end}", time(exploration.duration_ms));
+}
+
+/// `120 runs, 3 failed, 2 not judged`
+fn runs(runs: Runs) -> String {
+    let parts = [
+        (runs.failed, "failed"),
+        (runs.partly_judged, "partly judged"),
+        (runs.unjudged, "not judged"),
+        (runs.repeated, "run twice"),
+    ];
+    let parts = parts.iter().filter(|(count, _)| *count > 0).map(|(count, word)| format!(", {count} {word}"));
+    plural(runs.total, "run") + &parts.collect::<String>()
+}
+
+fn discovery(out: &mut Output<'_>, found: &Discovery) {
+    let finding = &found.finding;
+    entry(out, finding.outcome.name(), style(finding.outcome), &finding.what);
+    let indent = indent(out);
+    for line in finding.message.lines() {
+        wrapped(out, &indent, line);
+    }
+    for line in finding.values.iter().flat_map(|values| values.lines()).take(VALUE_LINES_MAX) {
+        writeln!(out, "{indent}{}", out.paint(&format!("| {line}"), Style::new().dimmed()));
+    }
+
+    let seeds: Vec<String> = found.seeds.iter().map(ToString::to_string).collect();
+    let more = if found.runs > seeds.len() as u64 { " …" } else { "" };
+    let runs = format!(
+        "in {} of {}; seeds {}{more}",
+        plural(found.runs, "run"),
+        some_of(&found.sources),
+        seeds.join(" ")
+    );
+    wrapped(out, &indent, &runs);
+    if let Some((before, after)) = found.before.zip(found.after) {
+        wrapped(
+            out,
+            &indent,
+            &format!(
+                "shrunk to {after} (from {} and {})",
+                plural(before.steps, "step"),
+                plural(before.strikes, "strike")
+            ),
+        );
+    }
+    if let Some(note) = &found.note {
+        wrapped(out, &indent, note);
+    }
+    // Commands and paths stay on one line, so that they can be copied.
+    for (label, text) in [("again with", &found.again), ("explained in", &found.folder)] {
+        if let Some(text) = text {
+            writeln!(out, "{indent}{}  {text}", out.paint(label, Style::new().bold()));
+        }
+    }
+}
+
+/// Writes a word and its text.
+pub(crate) fn entry(out: &mut Output<'_>, word: &str, style: Style, text: &str) {
+    let word = if is_narrow(out) { format!("{word} ") } else { format!("{word:>WORD_WIDTH$}  ") };
+    write!(out, "{}", out.paint(&word, style));
+    fill(out, word.chars().count(), text);
+}
+
+fn wrapped(out: &mut Output<'_>, indent: &str, text: &str) {
+    write!(out, "{indent}");
+    fill(out, indent.len(), text);
+}
+
+/// Writes a text from this column on. On a terminal, its lines break between words.
+fn fill(out: &mut Output<'_>, mut column: usize, text: &str) {
+    let indent = indent(out);
+    let columns = out.columns.unwrap_or(usize::MAX);
+    for (index, word) in text.split(' ').enumerate() {
+        let width = word.chars().count();
+        if index > 0 && column + 1 + width > columns {
+            write!(out, "\n{indent}");
+            column = indent.len();
+        } else if index > 0 {
+            write!(out, " ");
+            column += 1;
+        }
+        write!(out, "{word}");
+        column += width;
+    }
+    writeln!(out);
+}
+
+fn indent(out: &Output<'_>) -> String {
+    " ".repeat(if is_narrow(out) { 2 } else { WORD_WIDTH + 2 })
+}
+
+fn is_narrow(out: &Output<'_>) -> bool {
+    out.columns.is_some_and(|columns| columns < NARROW)
+}
+
+/// `a, b, c, d, e and 7 more`
+pub(crate) fn some_of(names: &[String]) -> String {
+    match names.split_at_checked(LISTED_MAX) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+fn rate(exploration: &Exploration) -> String {
+    let rate = exploration.rate();
+    if rate < 10.0 { format!("{rate:.1}") } else { format!("{rate:.0}") }
+}
+
+/// `4.2 s`, `12 min`, `3.5 h`
+fn time(milliseconds: u64) -> String {
+    let seconds = milliseconds as f64 / 1000.0;
+    match milliseconds / 1000 {
+        0..120 => format!("{seconds:.1} s"),
+        120..7200 => format!("{:.0} min", seconds / 60.0),
+        _ => format!("{:.1} h", seconds / 3600.0),
+    }
+}

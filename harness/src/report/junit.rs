@@ -1,0 +1,108 @@
+//! An exploration as JUnit tests, for build servers that show them.
+//!
+//! Each source is a test, which fails with its findings. Each situation is one too, and is skipped if it was never reached.
+
+use regatta_scenario::document::Outcome;
+use regatta_scenario::document::explore::{Discovery, Exploration, Source};
+use regatta_text::xml::escaped;
+use regatta_text::{name_text, plural};
+
+/// A test, and the element that says why it did not pass.
+struct Case {
+    name: String,
+    problem: Option<Problem>,
+}
+
+struct Problem {
+    /// `failure`, `error` or `skipped`.
+    element: &'static str,
+    message: String,
+    details: String,
+}
+
+/// The document as JUnit XML.
+pub(crate) fn junit(exploration: &Exploration) -> String {
+    let sources = exploration
+        .sources
+        .iter()
+        .map(|source| Case { name: source.name.clone(), problem: problem(source, &exploration.findings) });
+    let wrong = exploration.wrong.iter().map(|wrong| Case {
+        name: wrong.file.clone(),
+        problem: Some(Problem {
+            element: "error",
+            message: "it has mistakes".to_owned(),
+            details: wrong.mistakes.clone(),
+        }),
+    });
+    let situations = exploration.situations.iter().map(|(name, runs)| Case {
+        name: name.clone(),
+        problem: (*runs == 0).then(|| skipped("never reached")),
+    });
+
+    let suites = suite("explore", &sources.chain(wrong).collect::<Vec<_>>())
+        + &suite("situations", &situations.collect::<Vec<_>>());
+    let seconds = exploration.duration_ms as f64 / 1000.0;
+    let name = format!("regatta explore --seeds {}..{}", exploration.first_seed, exploration.end_seed);
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{name}\" time=\"{seconds}\">\n{suites}</testsuites>\n"
+    )
+}
+
+fn problem(source: &Source, findings: &[Discovery]) -> Option<Problem> {
+    let runs = source.runs;
+    if runs.failed == 0 {
+        return match runs.total {
+            0 => Some(skipped("not run")),
+            total if total == runs.unjudged => {
+                Some(Problem { element: "error", ..skipped("no run was judged") })
+            }
+            _ => None,
+        };
+    }
+
+    let own: Vec<_> = findings.iter().filter(|found| found.sources.contains(&source.name)).collect();
+    let is_error = own.iter().all(|found| found.finding.outcome != Outcome::Fail);
+    let details = own.iter().map(|found| {
+        let heading = format!("{}: {}", found.finding.what, found.finding.message);
+        let lines = [Some(heading), found.finding.values.clone(), found.again.clone()];
+        lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
+    });
+    Some(Problem {
+        element: if is_error { "error" } else { "failure" },
+        message: format!(
+            "{} in {} of {}",
+            plural(own.len(), "finding"),
+            runs.failed,
+            plural(runs.total, "run")
+        ),
+        details: details.collect::<Vec<_>>().join("\n\n"),
+    })
+}
+
+fn skipped(message: &str) -> Problem {
+    Problem { element: "skipped", message: message.to_owned(), details: String::new() }
+}
+
+fn suite(title: &str, cases: &[Case]) -> String {
+    if cases.is_empty() {
+        return String::new();
+    }
+    let count =
+        |element| cases.iter().flat_map(|case| &case.problem).filter(|it| it.element == element).count();
+    let [failures, errors, skipped] = ["failure", "error", "skipped"].map(count);
+    let counts = format!(
+        "tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\"",
+        cases.len()
+    );
+
+    let cases = cases.iter().map(|Case { name, problem }| {
+        let content = problem.as_ref().map_or_else(String::new, |Problem { element, message, details }| {
+            format!("<{element} message=\"{}\">{}</{element}>", escaped(message), escaped(details))
+        });
+        format!(
+            "    <testcase name=\"{}\" classname=\"{title}\">{content}</testcase>\n",
+            escaped(&name_text(name))
+        )
+    });
+    format!("  <testsuite name=\"{title}\" {counts}>\n{}  </testsuite>\n", cases.collect::<String>())
+}

@@ -1,0 +1,113 @@
+//! The verdict on a whole history: each key is searched by itself.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use regatta_text::{plural, printable};
+
+use crate::history::{End, History, Operation};
+use crate::model::Model;
+use crate::search::{Found, search};
+use crate::violation::Violation;
+
+/// The default bound on the search of one key: see [`check_within`].
+pub const STEPS_MAX: u64 = 20_000_000;
+
+/// The result of a [`check`].
+#[derive(Debug, Clone)]
+#[must_use]
+pub enum Verdict {
+    /// Some order explains all answers, and there is at least one answer.
+    Linearizable,
+    /// No order does.
+    Violation(Box<Violation>),
+    /// The history proves nothing either way.
+    Unknown(Undecided),
+}
+
+/// Why a verdict is unknown.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Undecided {
+    /// No operation has an answer.
+    NoAnswer {
+        /// How many operations were invoked.
+        invoked: usize,
+        /// Why the last one that ended has no answer.
+        last_reason: Option<String>,
+    },
+    /// The search reached its bound, and no other key has a violation.
+    Bound {
+        /// The first key whose search did.
+        key: Option<String>,
+        /// How many operations of that key have an answer.
+        answered: usize,
+        /// How many may or may not have taken effect.
+        unanswered: usize,
+    },
+}
+
+/// Checks a history against a model, within [`STEPS_MAX`] steps.
+pub fn check<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> Verdict {
+    check_within(model, history, STEPS_MAX)
+}
+
+/// Like [`check`], with another bound on time and memory.
+///
+/// A step is one try of an operation; remembering a state counts as 32. The search of a key may take `steps_max` steps, and
+/// 512 more for each operation, so that length alone never reaches the bound. Each key that reaches it halves it for the others.
+/// The verdict does not depend on the speed of the machine.
+pub fn check_within<M: Model>(model: &M, history: &History<M::Input, M::Output>, steps_max: u64) -> Verdict {
+    if history.operations.iter().all(|operation| operation.output().is_none()) {
+        let last_reason = history.operations.iter().rev().find_map(|operation| match &operation.ended {
+            Some((_, End::Failed(reason) | End::GivenUp(reason))) => Some(reason.clone()),
+            _ => None,
+        });
+        return Verdict::Unknown(Undecided::NoAnswer { invoked: history.len(), last_reason });
+    }
+
+    let mut keys: BTreeMap<Option<String>, Vec<&Operation<_, _>>> = BTreeMap::new();
+    for operation in history.operations.iter().filter(|operation| !operation.has_failed()) {
+        keys.entry(model.key(&operation.input)).or_default().push(operation);
+    }
+
+    let mut steps_max = steps_max;
+    let mut undecided = None;
+    for (key, operations) in keys {
+        match search(model, &operations, steps_max) {
+            Found::Order => {}
+            Found::DeadEnd(dead_end) => {
+                return Verdict::Violation(Box::new(Violation::new(key, &operations, &dead_end)));
+            }
+            Found::Bound => {
+                let answered = operations.iter().filter(|operation| operation.output().is_some()).count();
+                let unanswered = operations.len() - answered;
+                undecided.get_or_insert(Undecided::Bound { key, answered, unanswered });
+                steps_max /= 2;
+            }
+        }
+    }
+    undecided.map_or(Verdict::Linearizable, Verdict::Unknown)
+}
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoAnswer { invoked: 0, .. } => {
+                write!(f, "no operation was invoked: there is nothing to judge")
+            }
+            Self::NoAnswer { invoked, last_reason } => {
+                write!(f, "{} and no answer: there is nothing to judge", plural(*invoked, "operation"))?;
+                last_reason.iter().try_for_each(|reason| write!(f, "\nthe last error: {}", printable(reason)))
+            }
+            Self::Bound { key, answered, unanswered } => {
+                write!(
+                    f,
+                    "the search reached its bound on {answered} answered and {unanswered} unanswered operations"
+                )?;
+                key.iter().try_for_each(|key| write!(f, " of the key {}", printable(key)))?;
+                write!(f, "\nuse more keys, fewer clients at a time, or fewer different operations")
+            }
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! The entries of a history as Jepsen has them, whatever their model: read from its three layouts, and written as EDN.
+
+use std::fmt;
+use std::ops::Range;
+
+use regatta_text::diagnostic::{Lines, Problem};
+
+use super::edn::{Reader, Value};
+
+const EXAMPLE: &str = "an operation looks like {:process 0, :type :invoke, :f :write, :value 3}";
+
+/// A history in Jepsen's terms. It is displayed as EDN, one operation a line.
+#[derive(Debug, Clone, Default)]
+pub struct Log {
+    pub(super) entries: Vec<Entry>,
+}
+
+/// The invocation or the end of an operation.
+#[derive(Debug, Clone)]
+pub(super) struct Entry {
+    /// A number for a client; anything else, such as `:nemesis`, is not one.
+    pub(super) process: Value,
+    pub(super) kind: Kind,
+    pub(super) f: Value,
+    pub(super) value: Value,
+    pub(super) key: Option<Value>,
+    /// Nanoseconds since the start.
+    pub(super) time: Option<Value>,
+    pub(super) error: Option<Value>,
+    /// Its bytes in the text that it was read from.
+    pub(super) span: Range<usize>,
+    pub(super) line: usize,
+}
+
+/// The `:type` of an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Invoke,
+    Ok,
+    Fail,
+    Info,
+}
+
+impl Log {
+    /// Reads EDN maps, one after the other or in one vector, as in `history.edn`. Also reads lines of the form
+    /// `0 :invoke :write 3`, as in `history.txt` or among the other lines of `jepsen.log`.
+    ///
+    /// # Errors
+    /// The first mistake in the text.
+    pub fn read(text: &str) -> Result<Self, Problem> {
+        let mut reader = Reader::new(text, 0..text.len());
+        let is_edn = matches!(reader.peek(), Some('{' | '[' | '(' | '#'));
+        let mut entries = if is_edn { read_maps(reader)? } else { read_lines(text)? };
+        if entries.is_empty() {
+            return Err(Problem::new(0..0, "this is not a history: it has no operation").help(EXAMPLE));
+        }
+
+        let lines = Lines::new(text);
+        for entry in &mut entries {
+            entry.line = lines.line(entry.span.start);
+        }
+        Ok(Self { entries })
+    }
+
+    /// How many operations the clients invoked.
+    #[must_use]
+    pub fn operations(&self) -> usize {
+        self.of_clients().filter(|entry| entry.kind == Kind::Invoke).count()
+    }
+
+    pub(super) fn of_clients(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter().filter(|entry| matches!(entry.process, Value::Integer(_)))
+    }
+}
+
+impl fmt::Display for Log {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, entry) in self.entries.iter().enumerate() {
+            let Entry { process, kind, f, value, key, time, error, .. } = entry;
+            write!(out, "{{:index {index}, :process {process}, :type :{}, :f {f}", kind.name())?;
+            for (name, field) in [
+                ("key", key.as_ref()),
+                ("value", Some(value)),
+                ("time", time.as_ref()),
+                ("error", error.as_ref()),
+            ] {
+                field.iter().try_for_each(|field| write!(out, ", :{name} {field}"))?;
+            }
+            writeln!(out, "}}")?;
+        }
+        Ok(())
+    }
+}
+
+impl Entry {
+    pub(super) const fn new(process: Value, kind: Kind, f: Value, value: Value) -> Self {
+        Self { process, kind, f, value, key: None, time: None, error: None, span: 0..0, line: 0 }
+    }
+
+    pub(super) fn problem(&self, message: impl Into<String>) -> Problem {
+        Problem::new(self.span.clone(), message)
+    }
+
+    fn from_map(map: &Value, span: Range<usize>) -> Result<Self, Problem> {
+        let problem = |message: String| Problem::new(span.clone(), message);
+        let Value::Map(pairs) = map else {
+            return Err(problem("expected an operation".to_owned()).help(EXAMPLE));
+        };
+        let field = |name: &str| pairs.iter().find(|(key, _)| key.name() == Some(name))?.1.present();
+        let required = |name| {
+            field(name).ok_or_else(|| problem(format!("this operation has no `:{name}`")).help(EXAMPLE))
+        };
+
+        let kind = required("type")?;
+        let unknown =
+            || problem(format!("unknown type `{kind}`")).help("the types are :invoke, :ok, :fail and :info");
+        Ok(Self {
+            process: required("process")?,
+            kind: Kind::of(&kind).ok_or_else(unknown)?,
+            f: required("f")?,
+            value: field("value").unwrap_or(Value::Nil),
+            key: field("key"),
+            time: field("time"),
+            error: field("error"),
+            span,
+            line: 0,
+        })
+    }
+}
+
+impl Kind {
+    fn of(value: &Value) -> Option<Self> {
+        [Self::Invoke, Self::Ok, Self::Fail, Self::Info]
+            .into_iter()
+            .find(|kind| value.name() == Some(kind.name()))
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Invoke => "invoke",
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Info => "info",
+        }
+    }
+}
+
+fn read_maps(mut reader: Reader<'_>) -> Result<Vec<Entry>, Problem> {
+    let mut entries = Vec::new();
+    let mut read_one = |reader: &mut Reader<'_>| {
+        let (map, span) = reader.value()?;
+        Entry::from_map(&map, span).map(|entry| entries.push(entry))
+    };
+
+    for (open, close) in [('[', ']'), ('(', ')')] {
+        if let Some(opened) = reader.bracket(open) {
+            while reader.has_element(opened, close)? {
+                read_one(&mut reader)?;
+            }
+        }
+    }
+    while reader.peek().is_some() {
+        read_one(&mut reader)?;
+    }
+    Ok(entries)
+}
+
+fn read_lines(text: &str) -> Result<Vec<Entry>, Problem> {
+    let mut entries = Vec::new();
+    let mut end = 0;
+    for line in text.split_inclusive('\n') {
+        end += line.len();
+        // The prefix of a logger ends with a dash.
+        let after_prefix = line.split_once(" - ").map(|(_, message)| message);
+        if let Some(message) = [Some(line), after_prefix].into_iter().flatten().find(|it| is_operation(it)) {
+            entries.push(read_line(text, end - message.len()..end)?);
+        }
+    }
+    Ok(entries)
+}
+
+/// Whether a line begins with the number of a process and a keyword.
+fn is_operation(line: &str) -> bool {
+    let mut words = line.split_whitespace();
+    words.next().is_some_and(|word| word.parse::<i64>().is_ok())
+        && words.next().is_some_and(|word| word.starts_with(':'))
+}
+
+fn read_line(text: &str, span: Range<usize>) -> Result<Entry, Problem> {
+    let mut reader = Reader::new(text, span.start..span.start + text[span.clone()].trim_end().len());
+    let mut fields = Vec::new();
+    let mut end = span.start;
+    for name in ["process", "type", "f", "value"] {
+        let (value, read) =
+            reader.value().map_err(|problem| problem.help("a line looks like `0 :invoke :write 3`"))?;
+        fields.push((Value::keyword(name), value));
+        end = read.end;
+    }
+
+    // An error is any text.
+    let error = text[end..span.end].trim();
+    if !error.is_empty() {
+        fields.push((Value::keyword("error"), error.parse().unwrap_or_else(|_| Value::Text(error.into()))));
+    }
+    Entry::from_map(&Value::map(fields), span)
+}

@@ -1,0 +1,26 @@
+//! Jepsen's history format: EDN maps such as `{:process 0, :type :invoke, :f :write, :value 3}`.
+//!
+//! ```
+//! use regatta_linear::Verdict;
+//! use regatta_linear::jepsen::{Log, Options};
+//!
+//! let log = Log::read(
+//!     "{:process 0, :type :invoke, :f :write, :value 3}
+//!      {:process 0, :type :ok, :f :write, :value 3}
+//!      {:process 1, :type :invoke, :f :read, :value nil}
+//!      {:process 1, :type :ok, :f :read, :value nil}",
+//! );
+//! let verdict = log.and_then(|log| log.check(&Options::default()));
+//! assert!(matches!(verdict, Ok(Verdict::Violation(_))));
+//! ```
+
+mod check;
+mod edn;
+mod export;
+mod log;
+#[cfg(test)]
+mod tests;
+
+pub use check::{ModelName, Options};
+pub use edn::Value;
+pub use log::Log;

@@ -1,0 +1,152 @@
+//! Histories are read in each layout, mistakes are placed, and what is written is read again.
+
+use proptest::prelude::*;
+use regatta_text::diagnostic::Lines;
+use serde::Serialize;
+
+use super::{Log, Options, Value};
+use crate::search_tests::{decided, histories, key_value_operation, queue_operation, register_operation};
+use crate::{History, KeyValue, Keyed, Model, Queue, Register, check, from_fn};
+
+fn verdict_with(text: &str, options: &Options) -> Result<Option<bool>, String> {
+    let verdict = Log::read(text).and_then(|log| log.check(options));
+    verdict
+        .map(|verdict| decided(&verdict))
+        .map_err(|problem| Lines::new(text).diagnostic("f", problem).to_string())
+}
+
+fn verdict(text: &str) -> Result<Option<bool>, String> {
+    verdict_with(text, &Options::default())
+}
+
+#[test]
+fn every_layout_is_read() {
+    let maps = "{:process 0, :type :invoke, :f :write, :value 3} ; a comment
+        {:process :nemesis, :type :info, :f :start, :value [:isolated {\"n1\" #{\"n2\"}}]}
+        #jepsen.history.Op{:process 0, :type :ok, :f :write, :value 3N, :time 12, :at #inst \"2020\"}
+        {:process 1, :type :invoke, :f :read}
+        {:process 1, :type :ok, :f :read, :value READ}";
+    let lines = "0\t:invoke\t:write\t3\n0 :ok :write 3\n1 :invoke :read nil\n1 :ok :read READ\n";
+    let logged =
+        lines.lines().map(|line| format!("INFO [worker] jepsen.util - {line}\nINFO core - 5 nodes {{\n"));
+
+    for text in
+        [maps.to_owned(), format!("[{maps}]"), format!("({maps})"), lines.to_owned(), logged.collect()]
+    {
+        assert_eq!(verdict(&text.replace("READ", "3")), Ok(Some(true)), "{text}");
+        assert_eq!(verdict(&text.replace("READ", "4")), Ok(Some(false)), "{text}");
+    }
+}
+
+#[test]
+fn a_failed_compare_and_set_saw_another_value_unless_it_has_an_error() {
+    let ending =
+        |end: &str| verdict(&format!("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :cas [1 2]\n0 {end}"));
+    assert_eq!(ending(":fail :cas [1 2]"), Ok(Some(false)));
+    assert_eq!(ending(":fail :cas [1 2] connection refused"), Ok(Some(true)));
+    assert_eq!(ending(":fail :cas :timed-out"), Ok(Some(true)));
+}
+
+#[test]
+fn registers_can_be_independent_and_have_a_first_value() {
+    let text = "0 :invoke :write [1 5]\n0 :ok :write [1 5]\n0 :invoke :read [2 nil]\n0 :ok :read [2 0]";
+    let independent = Options { independent: true, ..Options::default() };
+    assert_eq!(verdict_with(text, &independent), Ok(Some(false)));
+    assert_eq!(verdict_with(text, &Options { initial: Value::Integer(0), ..independent }), Ok(Some(true)));
+    assert!(verdict(text).unwrap_err().contains("--independent"));
+}
+
+#[test]
+fn a_mistake_is_named_with_its_place() {
+    let deep = "[".repeat(10_000);
+    for (text, message) in [
+        ("", "f:1:1: this is not a history"),
+        ("about = 'x'", "f:1:1: this is not a history"),
+        ("{:process 0, :type :invoke, :f :read}\n{:process 0, :type", "f:2:1: this is not closed by `}`"),
+        ("{:process 0, :f :read}", "f:1:1: this operation has no `:type`"),
+        ("{:process 0, :type :okay, :f :read}", "f:1:1: unknown type `:okay`"),
+        ("{:process 0, :type}", "f:1:1: this map has a key without a value"),
+        ("[1]", "f:1:2: expected an operation"),
+        ("{:f \"a}", "f:1:5: this string is not closed"),
+        ("{:f \"\\é\"}", "f:1:6: this escape is unknown"),
+        ("{:f ]", "f:1:5: expected a value, found `]`"),
+        (&deep, "f:1:103: values are nested more than 100 deep"),
+        ("0 :invoke :read\n", "f:1:16: expected a value"),
+        ("0 :ok :read 1", "f:1:1: process 0 ends an operation that it has not invoked"),
+        (
+            "0 :invoke :read nil\n0 :invoke :read nil",
+            "f:2:1: process 0 has not ended its operation of line 1",
+        ),
+        (
+            "0 :invoke :read nil\n0 :ok :write 1",
+            "f:2:1: process 0 ends `:write`, but invoked `:read` in line 1",
+        ),
+        ("0 :invoke :add 1", "f:1:1: no built-in model has the operation `:add`"),
+        ("0 :invoke :read nil\n1 :invoke :get nil", "f:2:1: the model has no operation `:get`"),
+        ("0 :invoke :cas 1", "f:1:1: the value of a `:cas` is `[from to]`"),
+        ("0 :invoke :write nil", "f:1:1: `nil` stands for no value"),
+        ("0 :invoke :get nil", "f:1:1: this operation has no `:key`"),
+    ] {
+        let found = verdict(text).unwrap_err();
+        assert!(found.starts_with(message), "{found}");
+    }
+}
+
+#[test]
+fn the_history_of_any_model_is_written_and_a_client_without_an_answer_becomes_another_process() {
+    #[derive(Debug, PartialEq, Eq, Hash, Serialize)]
+    enum Order {
+        Buy { tickets: u8 },
+    }
+
+    let mut history = History::new();
+    let first = history.invoke("ann", Order::Buy { tickets: 1 });
+    history.give_up(first, "no \"reply\"");
+    let second = history.invoke("ann", Order::Buy { tickets: 2 });
+    history.answer(second, 3);
+
+    let log = Log::of(&from_fn((), |(), _: &Order| 3), &history).unwrap();
+    let expected = r#"{:index 0, :process 0, :type :invoke, :f :buy, :value {:tickets 1}}
+{:index 1, :process 0, :type :info, :f :buy, :value {:tickets 1}, :error "no \"reply\""}
+{:index 2, :process 1, :type :invoke, :f :buy, :value {:tickets 2}}
+{:index 3, :process 1, :type :ok, :f :buy, :value 3}
+"#;
+    assert_eq!(log.to_string(), expected);
+}
+
+fn survives<M>(model: &M, history: &History<M::Input, M::Output>) -> Result<(), TestCaseError>
+where
+    M: Model<Input: Serialize, Output: Serialize>,
+{
+    let text = Log::of(model, history).unwrap().to_string();
+    prop_assert_eq!(verdict(&text), Ok(decided(&check(model, history))), "{}", text);
+    prop_assert_eq!(Log::read(&text).unwrap().to_string(), text);
+    Ok(())
+}
+
+proptest! {
+    #[test]
+    fn a_history_that_is_written_and_read_keeps_its_verdict(
+        register in histories(register_operation()),
+        keyed in histories((0..2_u8, register_operation()).prop_map(|(key, (input, output))| ((key.to_string(), input), output))),
+        key_value in histories(key_value_operation()),
+        queue in histories(queue_operation()),
+    ) {
+        survives(&Register::default(), &register)?;
+        survives(&Keyed(Register::default()), &keyed)?;
+        survives(&KeyValue, &key_value)?;
+        survives(&Queue::default(), &queue)?;
+    }
+
+    #[test]
+    fn any_string_is_written_and_read(text in any::<String>()) {
+        let value = Value::Text(format!("\0\n{text}").into());
+        prop_assert_eq!(value.to_string().parse(), Ok(value));
+    }
+
+    #[test]
+    fn no_text_makes_the_reader_panic(text in r#"(\{|\}|\[|\]|\(|\)|#|"|\\|;|\n| - | |é|0 |:invoke |:ok |:cas |:f |nil){0,20}"#) {
+        let error = verdict(&text).err();
+        prop_assert!(error.is_none_or(|error| error.starts_with("f:")));
+    }
+}

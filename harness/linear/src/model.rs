@@ -1,0 +1,80 @@
+//! What a service does when its operations come one at a time.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use crate::models::ByKey;
+
+/// A sequential model of a service.
+///
+/// [`from_fn`](crate::from_fn) makes one of a function. Implement the trait if an operation may have several answers, or to
+/// give the search the hints [`is_read`](Self::is_read) and [`unseen`](Self::unseen).
+///
+/// ```
+/// use regatta_linear::Model;
+///
+/// /// Hands out tokens. Each is higher than the one before, by any amount.
+/// struct Tokens;
+///
+/// impl Model for Tokens {
+///     type State = u64;
+///     type Input = ();
+///     type Output = u64;
+///
+///     fn initial(&self) -> u64 {
+///         0
+///     }
+///
+///     fn step(&self, highest: &u64, (): &(), token: Option<&u64>) -> impl IntoIterator<Item = u64> {
+///         token.copied().filter(|token| token > highest)
+///     }
+/// }
+/// ```
+pub trait Model {
+    /// What the service remembers. The search keeps many copies, and is faster the more of them are equal.
+    type State: Clone + Eq + Hash + Debug;
+    /// An operation.
+    type Input: Eq + Hash + Debug;
+    /// The answer to an operation.
+    type Output: Debug;
+
+    /// The state before the first operation.
+    fn initial(&self) -> Self::State;
+
+    /// The states that the operation can lead to from `state`; none if it cannot have this answer there.
+    ///
+    /// `output` is `None` for an operation without an answer. The search also considers that such an operation never took effect.
+    fn step(
+        &self,
+        state: &Self::State,
+        input: &Self::Input,
+        output: Option<&Self::Output>,
+    ) -> impl IntoIterator<Item = Self::State>;
+
+    /// The key of an operation. Each key has a state of its own, and is checked by itself. By default there is one state.
+    fn key(&self, _input: &Self::Input) -> Option<String> {
+        None
+    }
+
+    /// A hint: whether the operation, with this answer, changes no state at all. A wrong `true` can change the verdict.
+    fn is_read(&self, _input: &Self::Input, _output: Option<&Self::Output>) -> bool {
+        false
+    }
+
+    /// A hint: the indices of unanswered operations that no answer can depend on, among all `operations` of one key. The
+    /// search leaves them out, so a wrong index can change the verdict.
+    fn unseen(&self, _operations: &[Observed<'_, Self::Input, Self::Output>]) -> Vec<usize> {
+        Vec::new()
+    }
+
+    /// This model once for each key. Operations with different keys do not affect each other.
+    fn by_key<K: Debug, F: Fn(&Self::Input) -> K>(self, key: F) -> ByKey<Self, F>
+    where
+        Self: Sized,
+    {
+        ByKey { model: self, key }
+    }
+}
+
+/// An operation, and its answer if it has one.
+pub type Observed<'a, I, O> = (&'a I, Option<&'a O>);

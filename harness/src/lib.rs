@@ -103,6 +103,7 @@
 //! |---|---|
 //! | write what processes do | [`behaviour`] |
 //! | check what happened in a run | [`history`] |
+//! | check that a service is linearizable | [`add_client`](behaviour::Behaviours::add_client), [`linear`] |
 //! | count the allocations of a load | [`load::allocation`] |
 //! | read scenario files and their conditions | [`scenario`], [`condition`] |
 //! | run and reduce scenarios from a program | [`run`], [`world`], [`shrink`], [`report`] |
@@ -127,6 +128,7 @@ pub mod world;
 
 #[doc(hidden)]
 pub use compat::root::*;
+pub use regatta_linear as linear;
 pub use regatta_scenario as scenario;
 pub use regatta_scenario::{condition, diagnostic};
 pub use suite::suite;

@@ -5,8 +5,10 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use libtest_mimic::{Arguments, Trial};
-use regatta::{always, fault_point};
-use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
+use regatta::{Received, always, fault_point};
+use regatta_harness::behaviour::message::{self, Kind, Message};
+use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
+use regatta_harness::linear;
 
 /// The environment variable that makes this program a suite.
 const AS_SUITE: &str = "REGATTA_TEST_AS_SUITE";
@@ -33,6 +35,7 @@ fn main() -> ExitCode {
         a_process_that_blocks_a_node_in_another_os_process_is_named,
         a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
         a_node_in_another_os_process_keeps_its_data_and_reports_its_macros,
+        an_operation_that_ends_with_its_node_counts_in_every_world,
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
@@ -54,7 +57,32 @@ fn behaviours() -> Behaviours {
         tokio::spawn(std::future::pending::<()>());
     });
     behaviours.add("diarist", diarist);
+    behaviours.add("sum", sum);
+    let model = linear::from_fn(0, |sum: &mut u64, add: &u64| {
+        *sum += add;
+        *sum
+    });
+    behaviours.add_client("adder", model, |random| 1 + random.below(100), add);
     behaviours
+}
+
+/// Adds up the numbers of requests, and answers all but the first.
+async fn sum(mut inbox: Inbox, _: Setup) {
+    let mut sum = 0;
+    while let Some(request) = inbox.next().await {
+        let is_first = sum == 0;
+        sum += request.number;
+        if !is_first {
+            inbox.send(request.from, message::write(Kind::Reply, inbox.context.pid(), sum, &[])).await;
+        }
+    }
+}
+
+async fn add(mut client: Client, number: u64) -> Result<u64, Failure> {
+    let sum = client.setup.resolve("the/sum").expect("the scenario has waited for the name");
+    client.context.send(sum, message::write(Kind::Request, client.context.pid(), number, &[])).await?;
+    let Received::Message(reply) = client.context.recv().await else { panic!("only a reply can come") };
+    Ok(Message::read(reply).expect("a whole message").number)
 }
 
 /// For each request, notes in the data folder whether a fault point has fired. The fourth note is one too many.
@@ -205,4 +233,28 @@ fn a_node_in_another_os_process_keeps_its_data_and_reports_its_macros() {
     let text = project.suite("regatta run", 1);
     assert!(text.contains("always on: the diary is short") && text.contains(file!()), "{text}");
     assert!(text.contains("first on `n`") && text.contains("it reads FF--"), "{text}");
+}
+
+/// Only the operation that the killed client had invoked explains the sums that the other client sees.
+fn an_operation_that_ends_with_its_node_counts_in_every_world() {
+    let text = r#"
+        about = "x"
+        worlds = ["sim", "inproc", "process"]
+        node = [{ name = "n", count = 2 }]
+        process = [{ on = "n1", behaviour = "sum", label = "sum", global = "the/sum" }]
+        step = [
+            { await = "nodes.all(n, 'the/sum' in n.names)" },
+            { spawn = { from = "n2", on = "n2", factory = "adder", label = "a", args = { timeout_ms = 600000 } } },
+            { await = "received.sum.messages == 1" },
+            { kill = { node = "n2" } },
+            { spawn = { from = "n1", on = "n1", factory = "adder", label = "b", args = { timeout_ms = 600000 } } },
+            { await = "received.sum.messages > 3" },
+        ]
+        expect = [{ id = "linearizable", history = "adder" }]
+    "#;
+    let project = Project::with(&[("a/adds", "")]);
+    fs::write(project.0.path().join("scenarios/a/adds.toml"), text).expect("the file is written");
+
+    let text = project.suite("", 0);
+    assert!(text.contains("3 passed"), "{text}");
 }

@@ -2,7 +2,8 @@
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
-//! `acl` checks access rights. `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
+//! `acl` checks access rights. `linear` checks linearizability.
+//! `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
 //! command lines of earlier releases working.
 //!
 //! A benchmark or a build script can call the command without starting a program:
@@ -19,6 +20,7 @@ mod compat;
 mod completions;
 mod gate;
 mod hand_over;
+mod linear;
 mod output;
 
 use std::ffi::OsString;
@@ -48,6 +50,7 @@ enum Verb {
     Explore(regatta_harness::cli::Explore),
     Bench(bench::BenchArgs),
     Gate(gate::GateArgs),
+    Linear(linear::LinearArgs),
     Node(NodeArgs),
     Attach(AttachArgs),
     Top(TopArgs),
@@ -88,6 +91,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
+            Verb::Linear(linear) => return linear.run(terminal),
             Verb::Node(node) => return node.run(),
             Verb::Attach(attach) => return attach.run(),
             Verb::Top(top) => return top.run(),

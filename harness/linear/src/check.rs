@@ -8,7 +8,7 @@ use regatta_text::{plural, printable};
 use crate::history::{End, History, Operation};
 use crate::model::Model;
 use crate::search::{Found, search};
-use crate::violation::Violation;
+use crate::violation::{Row, Violation};
 
 /// The default bound on the search of one key: see [`check_within`].
 pub const STEPS_MAX: u64 = 20_000_000;
@@ -30,6 +30,7 @@ pub enum Verdict {
 #[non_exhaustive]
 pub enum Undecided {
     /// No operation has an answer.
+    #[non_exhaustive]
     NoAnswer {
         /// How many operations were invoked.
         invoked: usize,
@@ -37,6 +38,7 @@ pub enum Undecided {
         last_reason: Option<String>,
     },
     /// The search reached its bound, and no other key has a violation.
+    #[non_exhaustive]
     Bound {
         /// The first key whose search did.
         key: Option<String>,
@@ -44,6 +46,8 @@ pub enum Undecided {
         answered: usize,
         /// How many may or may not have taken effect.
         unanswered: usize,
+        /// The first operation that no order so far explains, as text.
+        unexplained: String,
     },
 }
 
@@ -79,10 +83,11 @@ pub fn check_within<M: Model>(model: &M, history: &History<M::Input, M::Output>,
             Found::DeadEnd(dead_end) => {
                 return Verdict::Violation(Box::new(Violation::new(key, &operations, &dead_end)));
             }
-            Found::Bound => {
+            Found::Bound(stuck) => {
                 let answered = operations.iter().filter(|operation| operation.output().is_some()).count();
                 let unanswered = operations.len() - answered;
-                undecided.get_or_insert(Undecided::Bound { key, answered, unanswered });
+                let unexplained = Row::new(operations[stuck]).to_string();
+                undecided.get_or_insert(Undecided::Bound { key, answered, unanswered, unexplained });
                 steps_max /= 2;
             }
         }
@@ -100,12 +105,13 @@ impl fmt::Display for Undecided {
                 write!(f, "{} and no answer: there is nothing to judge", plural(*invoked, "operation"))?;
                 last_reason.iter().try_for_each(|reason| write!(f, "\nthe last error: {}", printable(reason)))
             }
-            Self::Bound { key, answered, unanswered } => {
+            Self::Bound { key, answered, unanswered, unexplained } => {
                 write!(
                     f,
                     "the search reached its bound on {answered} answered and {unanswered} unanswered operations"
                 )?;
                 key.iter().try_for_each(|key| write!(f, " of the key {}", printable(key)))?;
+                write!(f, "\nit found no order that explains\n  {unexplained}")?;
                 write!(f, "\nuse more keys, fewer clients at a time, or fewer different operations")
             }
         }

@@ -26,7 +26,8 @@ use crate::model::{Model, Observed};
 pub(crate) enum Found<S> {
     Order,
     DeadEnd(DeadEnd<S>),
-    Bound,
+    /// The bound was reached before an order got past the answer to this operation.
+    Bound(usize),
 }
 
 /// How far any order gets. Operations are indices into those that were searched.
@@ -58,13 +59,19 @@ pub(crate) fn search<M: Model>(
             return Found::Order;
         }
         if search.steps > steps_max {
-            return Found::Bound;
+            break;
         }
         if !configuration.is_dropped {
             search.perform(task, steps_max);
         }
     }
-    if search.steps > steps_max { Found::Bound } else { Found::DeadEnd(search.dead_end()) }
+
+    // The last step may have completed an order.
+    match search.configurations[search.furthest].position.front.open.first() {
+        None => Found::Order,
+        Some(next) if search.steps > steps_max => Found::Bound(search.answered[*next].operation),
+        Some(_) => Found::DeadEnd(search.dead_end()),
+    }
 }
 
 struct Search<'a, M: Model> {
@@ -140,8 +147,18 @@ struct Used(Rc<[u64]>);
 struct Task {
     priority: i64,
     configuration: usize,
-    /// The place of the open operation to try. Behind the last one come the unanswered operations.
-    next: usize,
+    next: Try,
+}
+
+/// What is tried from a configuration, in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Try {
+    /// The open operation at this place.
+    Open(usize),
+    /// The unanswered operation after the one that led to it.
+    Successor,
+    /// Each unanswered operation.
+    Unanswered,
 }
 
 impl<'a, M: Model> Search<'a, M> {
@@ -185,29 +202,38 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     fn perform(&mut self, task: Task, steps_max: u64) {
-        let position = self.configurations[task.configuration].position.clone();
+        let from = task.configuration;
+        let place = match task.next {
+            Try::Open(place) => place,
+            Try::Successor => {
+                self.use_successor(from);
+                return self.agenda.push(Task {
+                    next: Try::Unanswered,
+                    priority: task.priority - STEPS_BACK,
+                    ..task
+                });
+            }
+            Try::Unanswered => return self.use_each(from, steps_max),
+        };
+        let position = self.configurations[from].position.clone();
         let open = &position.front.open;
-        if task.next == open.len() {
-            return self.use_unanswered(task.configuration, steps_max);
-        }
 
         // A read that fits now can be moved here from any later place in an order, so nothing else needs a try.
-        if task.next == 0 {
+        if place == 0 {
             for (place, index) in open.iter().enumerate() {
-                if self.answered[*index].is_read && self.apply(task.configuration, place) {
+                if self.answered[*index].is_read && self.apply(from, place) {
                     return;
                 }
             }
         }
 
-        if !self.answered[open[task.next]].is_read {
-            self.apply(task.configuration, task.next);
+        if !self.answered[open[place]].is_read {
+            self.apply(from, place);
         }
-        let next = task.next + 1;
-        if next < open.len() {
-            self.agenda.push(Task { next, ..task });
+        if place + 1 < open.len() {
+            self.agenda.push(Task { next: Try::Open(place + 1), ..task });
         } else if !self.unanswered.is_empty() {
-            self.agenda.push(Task { next, priority: task.priority - STEPS_BACK, ..task });
+            self.agenda.push(Task { next: Try::Successor, ..task });
         }
     }
 
@@ -231,34 +257,47 @@ impl<'a, M: Model> Search<'a, M> {
         is_allowed
     }
 
-    /// Tries all unanswered operations at once, so that each state is first reached with as few of them as possible.
-    fn use_unanswered(&mut self, from: usize, steps_max: u64) {
-        let Configuration { position, used, penalty, .. } = &self.configurations[from];
-        let position = position.clone();
-        let used = used.clone();
-        let penalty = *penalty;
+    /// After an unanswered operation, tries the next one without a penalty: a server that has stalled works off its backlog.
+    fn use_successor(&mut self, from: usize) {
+        let Configuration { position, used, origin, .. } = &self.configurations[from];
+        let last = origin.and_then(|origin| {
+            self.unanswered.binary_search_by_key(&origin.operation, |it| it.operation).ok()
+        });
+        let Some(last) = last else { return };
 
+        let next_answer = self.next_answer(&position.front);
+        if self.unanswered.get(last + 1).is_some_and(|it| it.invoked < next_answer)
+            && !used.contains(last + 1)
+        {
+            self.use_one(from, last + 1, 0);
+        }
+    }
+
+    /// Tries all unanswered operations at once, so that each state is first reached with as few of them as possible.
+    fn use_each(&mut self, from: usize, steps_max: u64) {
         for (age, index) in self.unused(from).into_iter().enumerate() {
-            let Unanswered { operation, input, twin, .. } = self.unanswered[index];
-            self.steps += 1;
             if self.steps > steps_max {
                 return;
             }
-            if twin.is_some_and(|twin| !used.contains(twin)) {
-                continue;
-            }
+            self.use_one(from, index, STEPS_BACK * i64::from((age + 2).ilog2()));
+        }
+    }
 
-            let penalty = penalty + STEPS_BACK * i64::from((age + 2).ilog2());
-            for state in self.model.step(&position.state, input, None) {
-                if state != position.state {
-                    let next = Position { front: position.front.clone(), state };
-                    self.visit(
-                        next,
-                        used.with(index),
-                        Some(Origin { configuration: from, operation }),
-                        penalty,
-                    );
-                }
+    fn use_one(&mut self, from: usize, index: usize, steps_back: i64) {
+        let Unanswered { operation, input, twin, .. } = self.unanswered[index];
+        let Configuration { position, used, penalty, .. } = &self.configurations[from];
+        self.steps += 1;
+        if twin.is_some_and(|twin| !used.contains(twin)) {
+            return;
+        }
+
+        let position = position.clone();
+        let used = used.clone();
+        let penalty = penalty + steps_back;
+        for state in self.model.step(&position.state, input, None) {
+            if state != position.state {
+                let next = Position { front: position.front.clone(), state };
+                self.visit(next, used.with(index), Some(Origin { configuration: from, operation }), penalty);
             }
         }
     }
@@ -300,7 +339,7 @@ impl<'a, M: Model> Search<'a, M> {
         let applied = position.front.invoked - position.front.open.len();
 
         self.steps += STEPS_PER_CONFIGURATION;
-        self.agenda.push(Task { priority: applied as i64 - penalty, configuration, next: 0 });
+        self.agenda.push(Task { priority: applied as i64 - penalty, configuration, next: Try::Open(0) });
         self.configurations.push(Configuration { position, used, origin, penalty, is_dropped: false });
     }
 

@@ -325,6 +325,22 @@ fn a_model_without_hints_is_decided_despite_dozens_of_unanswered_operations() {
 }
 
 #[test]
+fn the_backlog_of_a_server_that_has_stalled_is_found_among_operations_that_were_lost() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut sum = 0;
+    let operations = (0..400).map(|number| {
+        let add = random.u64(1..1 << 40);
+        let is_lost = (100..130).contains(&number);
+        let is_late = (200..260).contains(&number);
+        if !is_lost {
+            sum += add;
+        }
+        (add, (!is_lost && !is_late).then_some(sum))
+    });
+    assert_eq!(decided(&check(&counter(), &in_turn(operations))), Some(true));
+}
+
+#[test]
 fn a_search_that_reaches_its_bound_has_no_verdict_and_hides_no_violation_of_another_key() {
     // Every subset of the unanswered operations has another sum, and none is odd.
     let hard = (1..30).map(|bit| (1 << bit, None)).chain([(0, Some(1))]);
@@ -332,8 +348,10 @@ fn a_search_that_reaches_its_bound_has_no_verdict_and_hides_no_violation_of_anot
     let hard: Vec<_> = hard.map(|operation| on("hard", operation)).collect();
 
     let verdict = check_within(&Keyed(counter()), &in_turn(hard.clone()), 10_000);
-    let bound = Undecided::Bound { key: Some("hard".to_owned()), answered: 1, unanswered: 29 };
-    assert!(matches!(&verdict, Verdict::Unknown(why) if *why == bound), "{verdict:?}");
+    let Verdict::Unknown(why) = verdict else { panic!("{verdict:?}") };
+    let expected = "the search reached its bound on 1 answered and 29 unanswered operations of the key hard\n\
+                    it found no order that explains\n  c: (\"hard\", 0) → 1  (event 59 to event 60)\n";
+    assert!(why.to_string().starts_with(expected), "{why}");
 
     let both = in_turn(hard.into_iter().chain([on("wrong", (1, Some(2)))]));
     assert_eq!(decided(&check_within(&Keyed(counter()), &both, 10_000)), Some(false));
@@ -368,7 +386,7 @@ fn a_violation_names_the_first_wrong_answer_and_shows_texts_as_text() {
 
     let expected = r#"no order of the operations explains
   c: Read → Value("old")  (event 7 to event 8)
-the states that are possible there: Some("<new>"), Some("late")
+the states in which it was tried: Some("<new>"), Some("late")
 an order of 2 operations gets that far, and ends with
   c: Write("old") → Done  (event 1 to event 2)
   c: Write("<new>") → Done  (event 3 to event 4)

@@ -112,7 +112,7 @@ impl Picture {
         let key = violation.key.as_ref().map(|key| format!(" on the key {key}")).unwrap_or_default();
         let fitting = (self.width - 2 * MARGIN) / CHARACTER;
         let title = format!("No order of the operations{key} explains the red one");
-        let states = format!("The states that are possible there: {}", violation.states);
+        let states = format!("The states in which it was tried: {}", violation.states);
         self.text("title", MARGIN, 28, &shortened(&title, fitting * 7 / 8));
         self.text("", MARGIN, 50, &shortened(&states, fitting));
 

@@ -82,7 +82,7 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "no order of the operations")?;
         self.key.iter().try_for_each(|key| write!(f, " on the key {key}"))?;
-        write!(f, " explains\n  {}\nthe states that are possible there: {}", self.unexplained, self.states)?;
+        write!(f, " explains\n  {}\nthe states in which it was tried: {}", self.unexplained, self.states)?;
 
         if !self.ordered.is_empty() {
             write!(f, "\nan order of {} gets that far, and ends with", plural(self.length, "operation"))?;
@@ -99,7 +99,7 @@ impl fmt::Display for Violation {
 }
 
 impl Row {
-    fn new<I: Debug, O: Debug>(operation: &Operation<I, O>) -> Self {
+    pub(crate) fn new<I: Debug, O: Debug>(operation: &Operation<I, O>) -> Self {
         let output = operation.output().map_or_else(|| "?".to_owned(), short);
         Self {
             client: shortened(&name_text(&operation.client), CHARACTERS_MAX),

@@ -14,7 +14,7 @@ use super::inbox::Inbox;
 use super::message::{Kind, Message};
 use super::setup::{HARNESS_LABEL, Setup, SpawnArgs};
 use super::{basic, caller, client, mixer, names, register, server, supervisor, watcher};
-use crate::history::{self, Checker, FinishedRun, History, Rules, Violation};
+use crate::history::{self, Checker, FinishedRun, History, Linearizability, Rules, Violation};
 
 type Start = Arc<dyn Fn(&Runtime, Setup) -> Pid + Send + Sync>;
 /// Writes the scenario file of a seed.
@@ -44,6 +44,8 @@ pub(crate) type Generator = Arc<dyn Fn(u64) -> String + Send + Sync>;
 pub struct Behaviours {
     pub(crate) all: BTreeMap<String, Start>,
     checkers: BTreeMap<String, Checker>,
+    /// Those of the checkers that can also find a history inconclusive, draw it and export it.
+    pub(crate) linearizability: BTreeMap<String, Arc<dyn Linearizability>>,
     pub(crate) rules: BTreeMap<String, Rules>,
     pub(crate) generators: BTreeMap<String, Generator>,
     /// The names of those that are not built in.
@@ -56,6 +58,7 @@ impl Default for Behaviours {
         let mut all = Self {
             all: BTreeMap::new(),
             checkers: history::built_in(),
+            linearizability: BTreeMap::new(),
             rules: history::built_in_rules(),
             generators: BTreeMap::new(),
             added: Vocabulary::default(),
@@ -79,6 +82,7 @@ impl Default for Behaviours {
         all.add("unique", names::unique);
         all.add("supervisor", supervisor::supervisor);
         all.add(FINDER, finder);
+        all.add_linearizability(history::LINEARIZABLE, history::register_checker());
         all.added = Vocabulary::default();
         all
     }
@@ -151,7 +155,14 @@ impl Behaviours {
         let name = name.into();
         self.added.checkers.insert(name.clone());
         self.rules.remove(&name);
+        self.linearizability.remove(&name);
         self.checkers.insert(name, Arc::new(check));
+    }
+
+    pub(super) fn add_linearizability(&mut self, name: &str, checker: Arc<dyn Linearizability>) {
+        let plain = checker.clone().plain();
+        self.add_checker(name, move |history| plain(history));
+        self.linearizability.insert(name.to_owned(), checker);
     }
 
     /// Like [`add_checker`](Self::add_checker), for a checker of several rules, or one that has to know the faults.
@@ -165,6 +176,7 @@ impl Behaviours {
         let name = name.into();
         self.added.checkers.insert(name.clone());
         self.checkers.remove(&name);
+        self.linearizability.remove(&name);
         self.rules.insert(name, Arc::new(check));
     }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta::{CallError, Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef};
+use regatta::{CallError, Context, ExitReason, Next, Pid, ReplyTo, Server};
 use tokio::time::Instant;
 
 use super::inbox::Inbox;
@@ -48,13 +48,7 @@ pub(super) async fn asker(mut inbox: Inbox, setup: Setup) {
             return;
         }
         next += every;
-        let registry = &setup.shared.registry;
-        let server = match (to.rsplit_once('@'), registry.pid(to).filter(|_| registry.named(to).is_none())) {
-            (_, Some(pid)) => Ok(ServerRef::from_pid(pid)),
-            (Some((name, node)), None) => ServerRef::on(node, name),
-            (None, None) => ServerRef::global(to),
-        };
-        let Ok(server) = server else { continue };
+        let Ok(server) = setup.server(to) else { continue };
         let request =
             (inbox.context.pid(), number, if number % 2 == 0 { body.clone() } else { String::new() });
         let call = inbox.context.call_timeout::<NumberServer>(&server, request.clone(), deadline);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use regatta::actor::{MailboxLimits, OverflowPolicy, SpawnOptions};
 use regatta::disk::DataFolder;
-use regatta::{ClusterNode, Pid};
+use regatta::{ClusterNode, ParseIdError, Pid, Server, ServerRef};
 use regatta_scenario::model::{Mailbox, Overflow};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -30,6 +30,8 @@ pub struct Setup {
     pub node: String,
     /// The run's seed.
     pub seed: u64,
+    /// How often its node was started before.
+    pub(crate) starts_before: u64,
     /// The state that the run shares.
     pub(crate) shared: Arc<SharedState>,
 }
@@ -108,6 +110,17 @@ impl Setup {
     /// The argument `to`, for [`resolve`](Self::resolve).
     pub(super) fn to(&self) -> &str {
         self.text("to").unwrap_or_default()
+    }
+
+    /// A server by its pid if the text is a label, by node and name if it is one as in `name@node`, and otherwise by its
+    /// global name.
+    pub(super) fn server<S: Server>(&self, target: &str) -> Result<ServerRef<S>, ParseIdError> {
+        let registry = &self.shared.registry;
+        match (target.rsplit_once('@'), registry.pid(target).filter(|_| registry.named(target).is_none())) {
+            (_, Some(pid)) => Ok(ServerRef::from_pid(pid)),
+            (Some((name, node)), None) => ServerRef::on(node, name),
+            (None, None) => ServerRef::global(target),
+        }
     }
 
     /// A body of as many bytes as the argument says; empty by default, at most 1 GiB.

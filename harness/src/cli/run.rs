@@ -75,6 +75,9 @@ pub struct Run {
     /// Write the folders of runs that do not pass here [default: results/runs of the project, or its target/regatta].
     #[arg(long, value_name = "FOLDER", help_heading = "Reports")]
     report: Option<PathBuf>,
+    /// Write the folders of runs that pass too.
+    #[arg(long, conflicts_with_all = ["seeds", "repeat"], help_heading = "Reports")]
+    explain: bool,
     /// Stop before a step (its id, its number from 1, or `end`) and open a prompt.
     #[arg(long, value_name = "STEP", conflicts_with_all = ["seeds", "repeat", "twice"], help_heading = "Control")]
     break_at: Option<String>,
@@ -104,7 +107,7 @@ impl Run {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;
         }
         let (accept, time_factor) = (self.accept, self.time_factor);
-        let mut options = RunOptions { accept, time_factor, ..terminal.options() };
+        let mut options = RunOptions { accept, time_factor, explain: self.explain, ..terminal.options() };
         #[cfg(feature = "planted")]
         if let Some(bug) = &self.plant {
             options.plant(bug).map_err(Failure::usage)?;

@@ -5,16 +5,15 @@ use std::sync::Arc;
 
 use super::checker::Checker;
 use super::rules::Rules;
-use super::{delivery, downs, names, order, panics, register};
+use super::{delivery, downs, names, order, panics};
 
-/// The checkers of every build, by name.
+/// The checkers of every build, by name, except that of linearizability.
 pub(crate) fn built_in() -> BTreeMap<String, Checker> {
-    let all: [(&str, Checker); 5] = [
+    let all: [(&str, Checker); 4] = [
         ("order", Arc::new(order::check)),
         ("delivery", Arc::new(delivery::check)),
         ("down-once", Arc::new(downs::check)),
         ("names", Arc::new(names::check)),
-        ("linearizable", Arc::new(register::check)),
     ];
     all.map(|(name, check)| (name.to_owned(), check)).into()
 }

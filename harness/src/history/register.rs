@@ -1,81 +1,63 @@
-//! The operations on a register are [linearizable](super::linearizable).
+//! The operations of the built-in `client` on a register are [linearizable](super::linearizable).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_linear::{Register, RegisterInput, Reply, Stamp};
 
 use super::checker::{History, seconds};
 use super::event::{EventKind, RegisterOperation};
-use super::linearizable::{Call, Operation, is_linearizable};
+use super::linearizable::{Linearizability, Modelled, Operations};
 
-pub(super) fn check(history: &History) -> Result<(), String> {
-    let operations = operations(history)?;
-    if operations.is_empty() {
-        return Err("no client asked a register anything: there is nothing to judge".to_owned());
-    }
-    let responses = history.events.iter().enumerate().filter_map(|(at, event)| match &event.kind {
-        EventKind::Responded { client, number, value } => Some((at, event.at_ns, client, number, value)),
-        _ => None,
-    });
-    let responses: Vec<_> = responses.collect();
-    let read: BTreeSet<u64> = responses.iter().filter_map(|(.., value)| **value).collect();
-    let is_linearizable_until = |end: usize| {
-        let invoked = operations.iter().filter(|operation| operation.invoked <= end);
-        let seen = invoked.map(|it| Operation { responded: it.responded.filter(|at| *at <= end), ..*it });
-        // Without a response, a read proves nothing, and a write that no client has read need not have taken
-        // effect.
-        let relevant = seen.filter(|it| {
-            it.responded.is_some() || matches!(it.call, Call::Write(value) if read.contains(&value))
-        });
-        is_linearizable(&relevant.collect::<Vec<_>>())
-    };
-    if is_linearizable_until(usize::MAX) {
-        return Ok(());
-    }
-    // Every prefix of a linearizable history is linearizable, so bisection finds the first wrong response.
-    let first_wrong = responses.partition_point(|(at, ..)| is_linearizable_until(*at));
-    let (at, at_ns, client, number, value) = responses[first_wrong];
-    let read = value.map_or_else(String::new, |value| format!(" that read {value}"));
-    Err(format!(
-        "no order of the operations explains operation {number} of `{}`{read}, answered at {}, {} operations \
-         into the history",
-        history.label(*client),
-        seconds(at_ns),
-        operations.iter().filter(|operation| operation.invoked <= at).count(),
-    ))
+/// The name of the checker.
+pub(crate) const LINEARIZABLE: &str = "linearizable";
+
+pub(crate) fn checker() -> Arc<dyn Linearizability> {
+    Arc::new(Modelled { model: Register::default(), read: operations })
 }
 
-/// All operations of the history. Times are indices of events.
-fn operations(history: &History) -> Result<Vec<Operation>, String> {
-    let mut all = Vec::new();
-    let mut pending = BTreeMap::new();
-    for (at, event) in history.events.iter().enumerate() {
-        match &event.kind {
+/// The register's first value is 0, and that of Jepsen's is none. So that an export needs no options, the first value is
+/// written before all else, unless that would be the only answer.
+fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
+    let mut operations = Operations::<Register<u64>>::new();
+    if history.events.iter().any(|event| matches!(event.kind, EventKind::Responded { .. })) {
+        let start = operations.at(Stamp::Time(Duration::ZERO)).invoke("(start)", RegisterInput::Write(0));
+        operations.answer(start, Reply::Done);
+    }
+
+    let mut open = BTreeMap::new();
+    for event in &history.events {
+        operations.at(Stamp::Time(Duration::from_nanos(event.at_ns)));
+        match event.kind {
             EventKind::Invoked { client, number, operation } => {
-                pending.insert((*client, *number), all.len());
-                let call = match operation {
-                    RegisterOperation::Read => Call::Read(0),
-                    RegisterOperation::Write(value) => Call::Write(*value),
+                let input = match operation {
+                    RegisterOperation::Read => RegisterInput::Read,
+                    RegisterOperation::Write(value) => RegisterInput::Write(value),
                 };
-                all.push(Operation { invoked: at, responded: None, call });
+                open.insert((client, number), (operations.invoke(history.label(client), input), operation));
             }
-            EventKind::Responded { client, number, value } => {
-                let Some(index) = pending.remove(&(*client, *number)) else {
-                    return Err(format!("a response without a request, at {}", seconds(event.at_ns)));
-                };
-                all[index].responded = Some(at);
-                if let Call::Read(read) = &mut all[index].call {
-                    *read = value.unwrap_or_default();
+            EventKind::Responded { client, number, value } => match open.remove(&(client, number)) {
+                Some((read, RegisterOperation::Read)) => {
+                    operations.answer(read, Reply::Value(value.unwrap_or_default()))
                 }
-            }
+                Some((write, RegisterOperation::Write(_))) => operations.answer(write, Reply::Done),
+                None => return Err(format!("a response without a request, at {}", seconds(event.at_ns))),
+            },
             _ => {}
         }
     }
-    Ok(all)
+    Ok(operations)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::history::testing::{history, pid};
+
+    fn check(history: &History) -> Result<(), String> {
+        checker().plain()(history)
+    }
 
     fn asked(client: u64, number: u64, operation: RegisterOperation) -> EventKind {
         EventKind::Invoked { client: pid(1, client), number, operation }
@@ -121,5 +103,11 @@ mod tests {
     #[test]
     fn a_history_without_operations_proves_nothing() {
         assert!(check(&history(vec![])).is_err());
+    }
+
+    #[test]
+    fn a_history_without_an_answer_proves_nothing() {
+        let unanswered = history(vec![asked(1, 0, RegisterOperation::Write(7))]);
+        assert!(check(&unanswered).unwrap_err().contains("nothing to judge"));
     }
 }

@@ -20,6 +20,9 @@ pub(super) fn write(folder: &Path, scenario: &Scenario, artifacts: &Artifacts) -
     stream(&folder.join("events.jsonl"), |out| events(out, artifacts))?;
     fs::write(folder.join("sequence.svg"), sequence::svg(scenario, artifacts))?;
     stream(&folder.join("trace.json"), |out| perfetto::write(out, scenario, artifacts))?;
+    for (name, content) in &artifacts.files {
+        fs::write(folder.join(name), content)?;
+    }
 
     if !artifacts.captured.is_empty() {
         let Artifacts { captured, datagrams_forgotten, faults, .. } = artifacts;

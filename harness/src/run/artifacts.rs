@@ -41,6 +41,8 @@ pub(crate) struct Artifacts {
     pub(crate) logs: BTreeMap<String, String>,
     /// The global names that each node knew at the end, with their owners.
     pub(crate) registries: Vec<(String, Vec<(String, String)>)>,
+    /// What checkers add to the folder, by file name.
+    pub(crate) files: BTreeMap<String, String>,
     /// When the run ended.
     pub(crate) ended: Duration,
 }
@@ -60,7 +62,9 @@ impl Artifacts {
         let (events, forgotten) = shared.recorder.events();
         let with_counts = |(key, record)| (key, record, counts.get(&key).copied().unwrap_or_default());
         let names = cluster.views().map(|(node, view)| (node, view.names().to_vec()));
+        let files = std::mem::take(&mut session.results.lock().files);
         Self {
+            files,
             events,
             forgotten,
             labels: shared.registry.labels(),

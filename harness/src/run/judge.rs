@@ -11,6 +11,7 @@ use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 
 use super::faults::FaultOrigin;
 use super::inject::rule_of;
+use super::linear;
 use super::monitor::Monitor;
 use super::observe::Views;
 use super::session::{Session, finding};
@@ -80,7 +81,7 @@ fn failed(expectation: &Expectation, verdict: &Verdict) -> Option<Finding> {
 
 /// The events up to `until`; `None` if there were too many to keep. Later events are left out,
 /// because some nodes may not have reported theirs yet.
-fn collect_history(session: &Session, until: Duration) -> Option<History> {
+pub(super) fn collect_history(session: &Session, until: Duration) -> Option<History> {
     let (mut events, dropped) = session.shared.recorder.events();
     events.retain(|event| u128::from(event.at_ns) <= until.as_nanos());
     let running = session.cluster.nodes().iter().map(|node| node.control_pid.incarnation()).collect();
@@ -94,6 +95,9 @@ fn check_history(session: &Session, name: &str, history: Option<&History>) -> Op
         let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
         return Some(finding(Outcome::Invalid, "", message));
     };
+    if let Some(checker) = session.options.behaviours.linearizability.get(name) {
+        return linear::check(session, name, &**checker, history);
+    }
     let Some(checker) = session.options.behaviours.checker(name) else {
         return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
     };

@@ -14,6 +14,9 @@ mod error;
 mod faults;
 mod inject;
 mod judge;
+mod linear;
+#[cfg(test)]
+mod linear_tests;
 pub(crate) mod live;
 mod loads;
 mod many;

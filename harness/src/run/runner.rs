@@ -15,7 +15,8 @@ use tokio::time::timeout;
 
 use super::artifacts::Artifacts;
 use super::inject::FaultInjector;
-use super::judge::{is_judged, judge_always, judge_expectations, judge_violations};
+use super::judge::{collect_history, is_judged, judge_always, judge_expectations, judge_violations};
+use super::linear;
 use super::monitor::Monitor;
 use super::prompt::Prompt;
 use super::report::{FAILED, RunReport};
@@ -127,6 +128,7 @@ impl ScenarioRunner {
         // After a failure anything may be left. That failure is the finding to read.
         let passed = !self.session.has_findings();
         if !passed || options.explain {
+            linear::export(&self.session, || collect_history(&self.session, until));
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }
         blocked.iter().for_each(|node| cluster.abandon_node(node));

@@ -51,6 +51,8 @@ pub(super) struct Results {
     pub(super) findings: Vec<Finding>,
     /// Snapshot files that were accepted.
     pub(super) accepted: Vec<String>,
+    /// What checkers add to the folder of the run, by file name.
+    pub(super) files: BTreeMap<String, String>,
 }
 
 /// The state of a step, as the variable `steps` shows it.

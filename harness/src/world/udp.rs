@@ -62,7 +62,7 @@ impl UdpNode {
         };
         let addr = node.local_addr()?;
         let platform = UdpPlatform { tap: tap.clone(), tokio: tokio::runtime::Handle::current() };
-        let agent = Agent::new(launch.index, node, context, clock.clone(), Arc::new(platform));
+        let agent = Agent::new(launch.index, launch.before, node, context, clock.clone(), Arc::new(platform));
         Ok(Self { agent, addr, tap })
     }
 }

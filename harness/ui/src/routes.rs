@@ -25,7 +25,7 @@ use super::app::App;
 use super::cluster::REFRESH_EVERY;
 use super::guard::{self, Guard};
 use super::page::{self, Selection, Tab};
-use super::run::{ExploreRequest, RunRequest, Speed};
+use super::run::{ExploreRequest, RunRequest, Speed, timelines};
 
 /// The least time between two updates of a run. A slow browser skips those in between.
 const UPDATE_EVERY: Duration = Duration::from_millis(50);
@@ -48,6 +48,7 @@ pub(crate) fn router(app: Arc<App>, guard: Guard) -> Router {
         .route(&at("stop-{id}"), post(stop))
         .route(&at("shrink-{id}"), post(shrink))
         .route(&at("sequence-{id}"), get(sequence))
+        .route(&at("timeline-{id}"), get(timeline))
         .route(&at("explore"), show(Page::Explore).post(explore))
         .route(&at("stop-exploring"), post(stop_exploring))
         .route(&at("found-{index}"), get(found_sequence))
@@ -212,6 +213,21 @@ async fn sequence(State(app): State<Arc<App>>, Path(id): Path<u64>) -> Result<Re
 }
 
 #[derive(Deserialize)]
+struct TimelineQuery {
+    index: usize,
+}
+
+async fn timeline(
+    State(app): State<Arc<App>>,
+    Path(id): Path<u64>,
+    Query(query): Query<TimelineQuery>,
+) -> Result<Response, Refusal> {
+    let files = app.run(id)?.record.borrow().timelines();
+    let svg = std::fs::read(files.get(query.index).ok_or("The run has no such timeline.")?)?;
+    Ok(([(CONTENT_TYPE, "image/svg+xml")], svg).into_response())
+}
+
+#[derive(Deserialize)]
 struct ExploreForm {
     scenario: String,
     time: String,
@@ -236,7 +252,10 @@ async fn found_sequence(State(app): State<Arc<App>>, Path(index): Path<usize>) -
     let state = app.explorer.state.borrow();
     let found = state.document.as_ref().and_then(|document| document.findings.get(index));
     let folder = found.and_then(|found| found.folder.as_ref()).ok_or("The finding has no diagram.")?;
-    let svg = std::fs::read(std::path::Path::new(folder).join("sequence.svg"))?;
+    let folder = std::path::Path::new(folder);
+    // A timeline says more about a violation of linearizability than the end of the run does.
+    let svg =
+        std::fs::read(timelines(folder).into_iter().next().unwrap_or_else(|| folder.join("sequence.svg")))?;
     Ok(([(CONTENT_TYPE, "image/svg+xml")], svg).into_response())
 }
 

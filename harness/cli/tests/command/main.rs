@@ -12,6 +12,7 @@ mod explore;
 mod exports;
 mod files;
 mod folder;
+mod linear;
 mod manual;
 mod node;
 mod process;

@@ -156,6 +156,21 @@ fn a_failure_is_found_among_seeds_reached_with_the_slider_and_shrunk() {
 }
 
 #[test]
+fn a_violation_of_linearizability_is_shown_as_a_timeline() {
+    let home = project();
+    let scenario = include_str!("../data/two-registers.toml");
+    fs::write(home.path().join("scenarios/registers.toml"), scenario).expect("written");
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+    let browser = Browser::open(&format!("{url}?filter=registers"));
+    browser.press("#list .primary");
+    browser.press("#fast");
+
+    browser.sees("failure", "no order of the operations explains");
+    assert_eq!(browser.evaluate("document.querySelector('.violation img').decode().then(() => true)"), true);
+    browser.assert_sound();
+}
+
+#[test]
 fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
     let home = project();
     fs::write(home.path().join("short.toml"), LOAD.replace(r#"duration = "50s""#, "messages = 200"))

@@ -79,6 +79,7 @@ impl Agent {
     /// executor.
     pub(crate) fn new(
         index: NodeIndex,
+        starts_before: u64,
         node: ClusterNode,
         context: &Arc<RunContext>,
         clock: Arc<NodeClock>,
@@ -91,6 +92,7 @@ impl Agent {
             mailbox: None,
             node: name.clone(),
             seed: context.settings.seed,
+            starts_before,
             shared: shared.clone(),
         };
         context.behaviours.register_factories(&node, &setup);

@@ -89,7 +89,7 @@ impl SimBackend {
         let node = node.inspect_err(|_| sim.executor.end_owner(owner))?;
         let addr = node.local_addr()?;
         let platform = SimPlatform { sim: sim.clone(), owner, socket };
-        let agent = Agent::new(launch.index, node, context, clock, Arc::new(platform.clone()));
+        let agent = Agent::new(launch.index, launch.before, node, context, clock, Arc::new(platform.clone()));
         let control_pid = agent.control_pid;
         let (agent, context) = (Mutex::new(Some(agent)), context.clone());
         let control = Arc::new(SimControl { name: name.clone(), context, platform, agent });

@@ -123,7 +123,7 @@ fn finding(index: usize, found: &Discovery, file: Option<&str>) -> Markup {
             }
             @if let Some(file) = file { pre.scroll tabindex="0" aria-label="The scenario file" { (file) } }
             @if found.folder.is_some() {
-                a.scroll.from-end href=(diagram) { img src=(diagram) alt="Sequence diagram of the time before the failure"; }
+                a.scroll.from-end href=(diagram) { img src=(diagram) alt="Diagram of the time before the failure"; }
             }
         }
     }

@@ -39,5 +39,11 @@ pub(super) fn card(run: &Run, record: &Record) -> Markup {
                 a.scroll.from-end href={ "sequence-" (run.id) } { img src={ "sequence-" (run.id) } alt="Sequence diagram of the time before the failure"; }
             }
         }
+        @for index in 0..record.timelines().len() {
+            @let address = format!("timeline-{}?index={index}", run.id);
+            section.card.violation aria-label="Timeline of a violation" {
+                a href=(address) { img src=(address) alt="The operations around the first answer that no order explains"; }
+            }
+        }
     }
 }

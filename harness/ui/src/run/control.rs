@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::thread;
@@ -66,6 +67,11 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    /// The [`timelines`] in the folder of the run.
+    pub(crate) fn timelines(&self) -> Vec<PathBuf> {
+        self.ending.as_ref().and_then(|ending| ending.folder.as_deref()).map(timelines).unwrap_or_default()
+    }
+
     pub(crate) const fn is_busy(&self) -> bool {
         self.job.is_running() || self.shrinking.is_running()
     }
@@ -197,4 +203,13 @@ impl Run {
         self.record.send_modify(|record| child = job(record).child.take());
         drop(child.map(|mut child| child.wait()));
     }
+}
+
+/// The files in the folder of a run that draw violations of linearizability, in the order of their names.
+pub(crate) fn timelines(folder: &Path) -> Vec<PathBuf> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let timelines = entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"timeline-"));
+    let mut files: Vec<PathBuf> = timelines.map(|entry| entry.path()).collect();
+    files.sort();
+    files
 }

@@ -16,7 +16,7 @@ mod job;
 mod pace;
 mod recording;
 
-pub(crate) use control::{Record, Run, RunRequest};
+pub(crate) use control::{Record, Run, RunRequest, timelines};
 pub(crate) use events::some_of;
 pub(crate) use explore::{ExploreRequest, Explored, Explorer};
 pub(crate) use pace::Speed;

@@ -1,0 +1,133 @@
+//! `regatta linear`: checks a history in Jepsen's format for linearizability.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use regatta_console::arguments::path;
+use regatta_harness::cli::Terminal;
+use regatta_harness::linear::jepsen::{Log, ModelName, Options, Value};
+use regatta_harness::linear::{STEPS_MAX, Verdict};
+use regatta_text::diagnostic::Diagnostics;
+use regatta_text::{Source, exit, files, name_text, plural};
+
+/// The size of the largest history.
+const BYTES_MAX: u64 = 256 << 20;
+
+/// Check a history in Jepsen's format for linearizability.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Exit codes: 0 linearizable, 1 not linearizable, 2 unknown, 64 wrong command line, 65 unusable file."
+)]
+#[command(args = regatta_console::verb::without_suite_options())]
+pub(super) struct LinearArgs {
+    /// The history: EDN maps, or the lines of Jepsen's log.
+    #[arg(value_parser = path())]
+    file: PathBuf,
+    /// The model [default: the one that has the first operation].
+    #[arg(long, value_parser = model())]
+    model: Option<ModelName>,
+    /// What a register holds at first.
+    #[arg(long, value_name = "EDN", default_value = "nil", allow_negative_numbers = true)]
+    initial: Value,
+    /// Each value is `[key value]`, and each key is checked by itself.
+    #[arg(long)]
+    independent: bool,
+    /// Give up on a key after this many steps of the search.
+    #[arg(long, value_name = "N", default_value_t = STEPS_MAX)]
+    steps: u64,
+    /// Draw a violation as a timeline, in SVG.
+    #[arg(long, value_name = "FILE", value_parser = path(), help_heading = "Reports")]
+    timeline: Option<PathBuf>,
+    /// Write the history as EDN, one operation a line.
+    #[arg(long, value_name = "FILE", value_parser = path(), help_heading = "Reports")]
+    edn: Option<PathBuf>,
+}
+
+/// Why there is no verdict.
+enum Error {
+    Mistake(Diagnostics),
+    Other { code: u8, message: String },
+}
+
+impl LinearArgs {
+    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+        match self.check(terminal) {
+            Ok(code) => code,
+            Err(Error::Mistake(mistake)) => {
+                terminal.mistakes(&mistake);
+                exit::BAD_FILE
+            }
+            Err(Error::Other { code, message }) => {
+                writeln!(terminal.err, "error: {message}");
+                code
+            }
+        }
+    }
+
+    fn check(&self, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+        for path in self.timeline.iter().chain(&self.edn) {
+            files::check_writable(path).map_err(|error| Error::io(exit::USAGE, "write", path, &error))?;
+            if path.canonicalize().is_ok_and(|path| self.file.canonicalize().is_ok_and(|file| file == path)) {
+                let message = format!("`{}` is the history itself; choose another file", name_text(path));
+                return Err(Error::Other { code: exit::USAGE, message });
+            }
+        }
+        let source = Source::read(&self.file, BYTES_MAX).map_err(|error| {
+            let code = if self.file.exists() { exit::BAD_FILE } else { exit::USAGE };
+            Error::io(code, "read", &self.file, &error)
+        })?;
+
+        let mistake = |problem| Error::Mistake(vec![source.diagnostic(&self.file, problem)].into());
+        let log = Log::read(source.text()).map_err(mistake)?;
+        if let Some(path) = &self.edn {
+            write(path, &log.to_string())?;
+        }
+        let verdict = log.check(&self.options()).map_err(mistake)?;
+
+        let subject = format!("{}, {}", name_text(&self.file), plural(log.operations(), "operation"));
+        match verdict {
+            Verdict::Linearizable => {
+                writeln!(terminal.out, "linearizable: {subject}");
+                Ok(exit::PASS)
+            }
+            Verdict::Violation(violation) => {
+                writeln!(terminal.out, "not linearizable: {subject}\n{violation}");
+                if let Some(path) = &self.timeline {
+                    write(path, &violation.timeline())?;
+                }
+                Ok(exit::EXPECTATION_FAILED)
+            }
+            Verdict::Unknown(why) => {
+                writeln!(terminal.out, "unknown: {subject}\n{why}");
+                Ok(exit::INVALID)
+            }
+        }
+    }
+
+    fn options(&self) -> Options {
+        let mut options = Options::default();
+        options.model = self.model;
+        options.initial = self.initial.clone();
+        options.independent = self.independent;
+        options.steps_max = self.steps;
+        options
+    }
+}
+
+impl Error {
+    fn io(code: u8, verb: &str, path: &Path, error: &std::io::Error) -> Self {
+        Self::Other { code, message: format!("cannot {verb} `{}`: {error}", name_text(path)) }
+    }
+}
+
+fn write(path: &Path, content: &str) -> Result<(), Error> {
+    files::write(path, content).map_err(|error| Error::io(exit::INTERNAL, "write", path, &error))
+}
+
+fn model() -> impl TypedValueParser<Value = ModelName> {
+    let names = PossibleValuesParser::new(ModelName::ALL.iter().map(|model| model.name()));
+    names.try_map(|name| {
+        ModelName::ALL.iter().copied().find(|model| model.name() == name).ok_or("no such model")
+    })
+}

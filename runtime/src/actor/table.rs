@@ -87,7 +87,7 @@ impl Table {
 
     /// The number of cells. The shards are not read at the same instant.
     pub(crate) fn len(&self) -> usize {
-        self.shards.iter().map(|shard| shard.0.read()).map(|cells| cells.slots.len() - cells.gaps).sum()
+        self.used().iter().map(|shard| shard.0.read()).map(|cells| cells.slots.len() - cells.gaps).sum()
     }
 
     /// Returns up to `max` cells with serials above `after`, in order.
@@ -100,7 +100,7 @@ impl Table {
             let each = ((max - page.len()) / SHARDS + 8).min(SLICE_MAX);
             let mut horizon = u64::MAX;
             let mut slice: Vec<Arc<ProcessCell>> = Vec::new();
-            for shard in &self.shards {
+            for shard in self.used() {
                 let before = slice.len();
                 let cells = shard.0.read();
                 slice.extend(cells.above(after).take(each).map(|(_, cell)| Arc::clone(cell)));
@@ -149,6 +149,11 @@ impl Table {
                 picked.drain(..).for_each(&mut *visit);
             }
         }
+    }
+
+    /// The shards that any serial has reached. A runtime with few processes need not lock the others.
+    fn used(&self) -> &[Shard] {
+        &self.shards[..(self.reserved() + 1).min(SHARDS as u64) as usize]
     }
 
     fn shard(&self, serial: u64) -> &RwLock<Cells> {

@@ -170,28 +170,36 @@ impl Engine {
     /// When to call [`handle_timeout`](Self::handle_timeout).
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let connections = self
-            .connections
-            .iter()
-            .flatten()
-            .flat_map(|connection| {
-                let check = connection.contest.as_ref().map(|contest| contest.check_at);
-                [connection.timeout, connection.open_by, connection.loss_probe.due(), check]
-            })
-            .flatten();
-        let joined = self.superseded_dials.values().map(|joined| joined.by);
-        let members = self.members.next_due().filter(|_| !self.shut_down);
-        let confirmed = self.claimant.next_due().filter(|_| !self.shut_down);
-        let own = [
-            self.names_due,
-            self.heartbeat_due,
-            self.check_due,
-            self.connections_due,
-            self.shutdown_deadline,
-            confirmed,
-        ];
-        let own = own.into_iter().flatten();
-        connections.chain(joined).chain(members).chain(own).chain(self.calls.next_deadline()).min()
+        // Called twice in each turn of the loop. A chain of iterators takes several times as many instructions.
+        let mut first: Option<Instant> = None;
+        let mut note = |due: Option<Instant>| {
+            if let Some(due) = due
+                && first.is_none_or(|first| due < first)
+            {
+                first = Some(due);
+            }
+        };
+
+        for connection in self.connections.iter().flatten() {
+            note(connection.timeout);
+            note(connection.open_by);
+            note(connection.loss_probe.due());
+            note(connection.contest.as_ref().map(|contest| contest.check_at));
+        }
+        for joined in self.superseded_dials.values() {
+            note(Some(joined.by));
+        }
+        if !self.shut_down {
+            note(self.members.next_due());
+            note(self.claimant.next_due());
+        }
+        note(self.names_due);
+        note(self.heartbeat_due);
+        note(self.check_due);
+        note(self.connections_due);
+        note(self.shutdown_deadline);
+        note(self.calls.next_deadline());
+        first
     }
 
     /// Services one connection: QUIC's events, pending writes, and the next timer.

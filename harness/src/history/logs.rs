@@ -13,19 +13,20 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tracing::subscriber::DefaultGuard;
-use tracing::{Dispatch, Subscriber};
+use tracing::{Dispatch, Event, Subscriber};
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::MakeWriter;
-use tracing_subscriber::fmt::format::Writer;
-use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::fmt::format::{Format, Full, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::registry::LookupSpan;
 
 use super::recorder::Recorder;
 
 /// Bytes of one node's log that are kept; the oldest lines are dropped.
 const LOG_BYTES_MAX: usize = 1 << 20;
-/// What is logged when `RUST_LOG` is not set.
-const FILTER: &str = "info,regatta=debug,regatta_proto=debug";
+/// What is logged when `RUST_LOG` is not set. That includes failed dials, and leaves out the runtime's spans: it would
+/// enter one for each poll.
+const FILTER: &str = "info,regatta::cluster::core=debug";
 /// The same for a run that measures, where every line would be measured too.
 const FILTER_MEASURED: &str = "warn";
 
@@ -78,8 +79,8 @@ where
     let default = if time.messages { FILTER } else { FILTER_MEASURED };
     let wanted = std::env::var("RUST_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
     let filter = wanted.unwrap_or_else(|| default.parse().expect("targets and levels"));
-    let lines =
-        tracing_subscriber::fmt::layer().with_ansi(false).with_timer(RunTime(time)).with_writer(writer);
+    let line = Line { time, rest: Format::default().without_time().with_level(false) };
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).event_format(line).with_writer(writer);
     tracing_subscriber::registry().with(lines).with(filter)
 }
 
@@ -136,13 +137,33 @@ impl io::Write for &Kept {
     }
 }
 
-/// Time since the run's start.
-struct RunTime(Arc<Recorder>);
+/// Starts a line with the time since the run's start, the level, and the process that logs it.
+struct Line {
+    time: Arc<Recorder>,
+    rest: Format<Full, ()>,
+}
 
-impl FormatTime for RunTime {
-    fn format_time(&self, writer: &mut Writer<'_>) -> fmt::Result {
-        let now = self.0.now();
-        write!(writer, "{:>5}.{:06}", now.as_secs(), now.subsec_micros())
+impl<S, N> FormatEvent<S, N> for Line
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let now = self.time.now();
+        let level = event.metadata().level().as_str();
+        write!(writer, "{:>5}.{:06} {level:>5} ", now.as_secs(), now.subsec_micros())?;
+
+        // If `RUST_LOG` enables the runtime's span, that names the process.
+        let has_span = context.event_scope().into_iter().flatten().any(|span| span.name() == "process");
+        if let Some(pid) = regatta::actor::current().filter(|_| !has_span) {
+            write!(writer, "process{{pid={pid}}}: ")?;
+        }
+        self.rest.format_event(context, writer, event)
     }
 }
 
@@ -151,6 +172,26 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
+
+    #[test]
+    fn a_line_names_the_process_that_logs_it() {
+        let logs = Logs::new(Arc::default());
+        let tokio = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let pid = logs.collect(|| {
+            tokio.block_on(async {
+                let runtime = regatta::Runtime::new();
+                let process = runtime.spawn(|_| async { tracing::warn!(target: "shop", "inside") });
+                let pid = process.pid();
+                process.join().await;
+                tracing::warn!(target: "shop", "outside");
+                pid
+            })
+        });
+
+        let text = &logs.texts()["harness"];
+        let lines: Vec<&str> = text.lines().filter_map(line_time).map(|(_, line)| line).collect();
+        assert_eq!(lines, [&format!(" WARN process{{pid={pid}}}: shop: inside"), " WARN shop: outside"]);
+    }
 
     #[test]
     fn lines_are_kept_by_node_and_the_oldest_give_way() {

@@ -28,13 +28,18 @@ pub(crate) struct Captured {
     pub(crate) dropped: Option<Key>,
 }
 
-fn to_hex<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+/// Two hexadecimal digits for each byte.
+pub(crate) fn hex(data: &[u8]) -> String {
     let mut text = String::with_capacity(2 * data.len());
     for byte in data {
         text.push(char::from(HEX_DIGITS[usize::from(byte >> 4)]));
         text.push(char::from(HEX_DIGITS[usize::from(byte & 15)]));
     }
-    serializer.serialize_str(&text)
+    text
+}
+
+fn to_hex<S: Serializer>(data: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&hex(data))
 }
 
 fn from_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<[u8]>, D::Error> {

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::pulse::Pulse;
 use super::view_parts::ViewParts;
 use crate::behaviour::{Behaviours, SharedState};
+use crate::fault::capture::hex;
 use crate::history::Logs;
 use crate::instrument::ThreadObserver;
 
@@ -85,7 +86,6 @@ impl TlsKeyLog {
 
 impl rustls::KeyLog for TlsKeyLog {
     fn log(&self, label: &str, client_random: &[u8], secret: &[u8]) {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         self.extend(vec![format!("{label} {} {}", hex(client_random), hex(secret))]);
     }
 }

@@ -20,6 +20,7 @@ mod executor;
 mod network;
 mod order;
 mod queue;
+mod signatures;
 mod simulation;
 
 pub(crate) use backend::SimBackend;

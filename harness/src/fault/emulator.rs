@@ -66,12 +66,13 @@ impl PacketFate {
     }
 
     /// The copies that arrive.
-    pub(crate) fn copies(self) -> Vec<PacketCopy> {
-        match self {
-            Self::Pass => vec![PacketCopy::default()],
-            Self::Dropped(_) => Vec::new(),
-            Self::Copies(copies) => copies,
-        }
+    pub(crate) fn copies(self) -> impl Iterator<Item = PacketCopy> {
+        let (unchanged, changed) = match self {
+            Self::Pass => (Some(PacketCopy::default()), Vec::new()),
+            Self::Dropped(_) => (None, Vec::new()),
+            Self::Copies(copies) => (None, copies),
+        };
+        unchanged.into_iter().chain(changed)
     }
 }
 

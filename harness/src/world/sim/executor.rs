@@ -5,14 +5,15 @@
 //! chooses. Tasks that become ready during a turn run in the next one. So the replies of all processes that
 //! received one batch of datagrams leave together, as on a real runtime.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Waker};
 
+use futures_util::task::{ArcWake, waker_ref};
 use parking_lot::Mutex;
 use regatta_scenario::random::Random;
-use tokio::sync::Notify;
 
 use crate::history::enter;
 use crate::world::backend::{Boxed, Hook};
@@ -53,55 +54,60 @@ pub(super) struct Executor {
 
 struct State {
     owners: BTreeMap<OwnerId, Owner>,
-    tasks: BTreeMap<TaskId, Task>,
     next_task: u64,
     random: Random,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Owner {
     /// The node's name, for its log.
     node: Option<Arc<str>>,
-    tasks: BTreeSet<TaskId>,
-    paused: bool,
+    /// Shared with its tasks.
+    is_paused: Arc<AtomicBool>,
+    tasks: BTreeMap<TaskId, Arc<Task>>,
     /// Tasks that became ready while the owner was paused.
-    parked: BTreeSet<TaskId>,
+    parked: Vec<Arc<Task>>,
 }
 
+/// A task, and also its waker. It has what a turn needs of its owner, so that a turn looks nothing up.
 struct Task {
+    id: TaskId,
     owner: OwnerId,
-    /// `None` while the task runs.
-    body: Option<Boxed<()>>,
-    waker: Waker,
+    node: Option<Arc<str>>,
+    is_paused: Arc<AtomicBool>,
+    /// Whether it is among the ready or the parked tasks.
+    is_queued: AtomicBool,
+    is_ended: AtomicBool,
+    /// `None` while the task runs, and once it has ended.
+    body: Mutex<Option<Boxed<()>>>,
+    ready: Arc<Ready>,
 }
 
 /// The tasks that are ready. Wakers may be called from anywhere, so it has its own lock.
 #[derive(Default)]
 struct Ready {
-    tasks: Mutex<BTreeSet<TaskId>>,
-    /// Notifies the loop that runs the simulation.
-    any: Notify,
+    /// Whether there are any. Written under the lock, readable without it.
+    any: AtomicBool,
+    waiting: Mutex<Waiting>,
 }
 
-struct TaskWaker {
-    task: TaskId,
-    ready: Arc<Ready>,
+#[derive(Default)]
+struct Waiting {
+    tasks: Vec<Arc<Task>>,
+    /// The loop that runs the simulation, while it waits.
+    sleeper: Option<Waker>,
 }
 
-impl Wake for TaskWaker {
-    fn wake(self: Arc<Self>) {
-        self.ready.tasks.lock().insert(self.task);
-        self.ready.any.notify_one();
-    }
-}
+/// Room for the tasks of a turn, so that a turn allocates nothing.
+#[derive(Default)]
+pub(super) struct Turn(Vec<Arc<Task>>);
 
 impl Executor {
     /// Without tasks. `random` chooses the order of each turn.
     pub(super) fn new(random: Random) -> Self {
         let owners = BTreeMap::from([(OwnerId::HARNESS, Owner::default())]);
-        let state = State { owners, tasks: BTreeMap::new(), next_task: 0, random };
         Self {
-            state: Mutex::new(state),
+            state: Mutex::new(State { owners, next_task: 0, random }),
             ready: Arc::default(),
             between_tasks: OnceLock::new(),
             is_halted: AtomicBool::new(false),
@@ -119,31 +125,34 @@ impl Executor {
     /// Starts a task, or drops it if its owner has ended.
     pub(super) fn spawn(&self, owner: OwnerId, kind: Kind, body: Boxed<()>) {
         let mut state = self.state.lock();
-        let task = TaskId { kind, number: state.next_task };
+        let id = TaskId { kind, number: state.next_task };
         let Some(of) = state.owners.get_mut(&owner) else {
             drop(state);
             return drop(body);
         };
-        of.tasks.insert(task);
+
+        let task = Arc::new(Task {
+            id,
+            owner,
+            node: of.node.clone(),
+            is_paused: of.is_paused.clone(),
+            is_queued: AtomicBool::new(true),
+            is_ended: AtomicBool::new(false),
+            body: Mutex::new(Some(body)),
+            ready: self.ready.clone(),
+        });
+        of.tasks.insert(id, task.clone());
         state.next_task += 1;
-        let waker = Waker::from(Arc::new(TaskWaker { task, ready: self.ready.clone() }));
-        state.tasks.insert(task, Task { owner, body: Some(body), waker: waker.clone() });
         drop(state);
-        waker.wake();
+        self.ready.push(task);
     }
 
     /// Drops all tasks of an owner. Loops are dropped first, so that nothing that the others do while they
     /// end leaves the node.
     pub(super) fn end_owner(&self, owner: OwnerId) {
-        let mut bodies = Vec::new();
-        {
-            let mut state = self.state.lock();
-            let Some(ended) = state.owners.remove(&owner) else { return };
-            for task in ended.tasks.into_iter().rev() {
-                bodies.extend(state.tasks.remove(&task).and_then(|task| task.body));
-            }
-        }
-        // Dropped in order and without the lock: a body's destructor may run anything.
+        let Some(ended) = self.state.lock().owners.remove(&owner) else { return };
+        let bodies: Vec<_> = ended.tasks.values().rev().filter_map(|task| task.end()).collect();
+        // Dropped in order and without a lock: a body's destructor may run anything.
         bodies.into_iter().for_each(drop);
     }
 
@@ -151,6 +160,8 @@ impl Executor {
     pub(super) fn clear(&self) {
         let owners: Vec<OwnerId> = self.state.lock().owners.keys().rev().copied().collect();
         owners.into_iter().for_each(|owner| self.end_owner(owner));
+        // They and the list would keep each other alive.
+        self.ready.waiting.lock().tasks.clear();
     }
 
     /// How many tasks an owner has.
@@ -163,16 +174,17 @@ impl Executor {
         let parked = {
             let mut state = self.state.lock();
             let Some(of) = state.owners.get_mut(&owner) else { return };
-            of.paused = paused;
-            if paused { BTreeSet::new() } else { std::mem::take(&mut of.parked) }
+            of.is_paused.store(paused, Relaxed);
+            if paused { Vec::new() } else { std::mem::take(&mut of.parked) }
         };
-        self.ready.tasks.lock().extend(parked);
+        parked.into_iter().for_each(|task| self.ready.push(task));
     }
 
     /// Runs no turn after the current one. Any thread may call this.
     pub(super) fn halt(&self) {
         self.is_halted.store(true, Relaxed);
-        self.ready.any.notify_one();
+        let sleeper = self.ready.waiting.lock().sleeper.take();
+        sleeper.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn is_halted(&self) -> bool {
@@ -180,83 +192,126 @@ impl Executor {
     }
 
     /// Runs one turn. Returns whether any task ran.
-    pub(super) fn turn(&self) -> bool {
-        let ready = std::mem::take(&mut *self.ready.tasks.lock());
-        if ready.is_empty() || self.is_halted() {
+    pub(super) fn turn(&self, Turn(tasks): &mut Turn) -> bool {
+        if !self.is_ready() || self.is_halted() {
             return false;
         }
-        let tasks = self.state.lock().order(ready);
-        for task in &tasks {
-            self.run(*task);
+        self.ready.take(tasks);
+        self.order(tasks);
+
+        let any = !tasks.is_empty();
+        for task in tasks.drain(..) {
+            self.run(&task);
             if let Some(hook) = self.between_tasks.get().and_then(Hook::upgrade) {
                 hook();
             }
         }
-        !tasks.is_empty()
+        any
+    }
+
+    /// Leaves out the tasks that have ended or are paused, and puts the others into the order of this turn.
+    fn order(&self, tasks: &mut Vec<Arc<Task>>) {
+        tasks.retain(|task| {
+            if task.is_ended.load(Relaxed) {
+                return false;
+            }
+            if task.is_paused.load(Relaxed) {
+                self.state
+                    .lock()
+                    .owners
+                    .entry(task.owner)
+                    .and_modify(|owner| owner.parked.push(task.clone()));
+                return false;
+            }
+            task.is_queued.store(false, Relaxed);
+            true
+        });
+
+        if tasks.len() > 1 {
+            // The order in which they were woken must not matter.
+            tasks.sort_unstable_by_key(|task| task.id);
+            let random = &mut self.state.lock().random;
+            tasks
+                .chunk_by_mut(|one, other| one.id.kind == other.id.kind)
+                .for_each(|kind| random.shuffle(kind));
+        }
     }
 
     /// Polls a task.
-    fn run(&self, task: TaskId) {
-        let (mut body, waker, node) = {
-            let mut state = self.state.lock();
-            // An earlier task of this turn may have ended this one.
-            let Some(of) = state.tasks.get_mut(&task) else { return };
-            let Some(body) = of.body.take() else { return };
-            let (owner, waker) = (of.owner, of.waker.clone());
-            (body, waker, state.owners.get(&owner).and_then(|owner| owner.node.clone()))
-        };
-        let _entered = enter(node);
-        let poll = body.as_mut().poll(&mut Context::from_waker(&waker));
-        let mut state = self.state.lock();
-        match poll {
-            Poll::Pending => {
-                if let Some(of) = state.tasks.get_mut(&task) {
-                    of.body = Some(body);
-                    return;
-                }
-            }
-            Poll::Ready(()) => {
-                if let Some(ended) = state.tasks.remove(&task)
-                    && let Some(owner) = state.owners.get_mut(&ended.owner)
-                {
-                    owner.tasks.remove(&task);
-                }
+    fn run(&self, task: &Arc<Task>) {
+        // An earlier task of this turn may have ended this one.
+        let Some(mut body) = task.body.lock().take() else { return };
+        let _entered = enter(task.node.clone());
+        let poll = body.as_mut().poll(&mut Context::from_waker(&waker_ref(task)));
+
+        if poll.is_ready() {
+            task.is_ended.store(true, Relaxed);
+            if let Some(owner) = self.state.lock().owners.get_mut(&task.owner) {
+                owner.tasks.remove(&task.id);
             }
         }
-        // Without the lock: the body's destructor may run anything.
-        drop(state);
-        drop(body);
+        let mut place = task.body.lock();
+        if task.is_ended.load(Relaxed) {
+            // Without the lock: the body's destructor may run anything.
+            drop(place);
+            drop(body);
+        } else {
+            *place = Some(body);
+        }
     }
 
     /// Whether a task is ready.
     pub(super) fn is_ready(&self) -> bool {
-        !self.ready.tasks.lock().is_empty()
+        self.ready.any.load(Relaxed)
     }
 
-    /// Waits until a task is ready, or the executor is halted.
-    pub(super) async fn until_ready(&self) {
-        while !self.is_ready() && !self.is_halted() {
-            self.ready.any.notified().await;
+    /// Waits until `timer` has ended, a task is ready, or the executor is halted.
+    pub(super) async fn sleep(&self, timer: impl Future<Output = ()>) {
+        let mut timer = std::pin::pin!(timer);
+        poll_fn(|cx| {
+            let is_over = self.is_ready() || timer.as_mut().poll(cx).is_ready();
+            let mut waiting = self.ready.waiting.lock();
+            if is_over || self.is_ready() || self.is_halted() {
+                waiting.sleeper = None;
+                return Poll::Ready(());
+            }
+            waiting.sleeper = Some(cx.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+}
+
+impl Task {
+    /// Ends the task. Returns its body, unless that is being polled.
+    fn end(&self) -> Option<Boxed<()>> {
+        self.is_ended.store(true, Relaxed);
+        self.body.lock().take()
+    }
+}
+
+impl ArcWake for Task {
+    fn wake_by_ref(task: &Arc<Self>) {
+        if !task.is_ended.load(Relaxed) && !task.is_queued.swap(true, Relaxed) {
+            task.ready.push(task.clone());
         }
     }
 }
 
-impl State {
-    /// The ready tasks whose owners are not paused, in the order of this turn.
-    fn order(&mut self, ready: BTreeSet<TaskId>) -> Vec<TaskId> {
-        let mut kinds: [Vec<TaskId>; 3] = Default::default();
-        for task in ready {
-            let Some(owner) = self.tasks.get(&task).map(|task| task.owner) else { continue };
-            let Some(owner) = self.owners.get_mut(&owner) else { continue };
-            if owner.paused {
-                owner.parked.insert(task);
-            } else {
-                kinds[task.kind as usize].push(task);
-            }
-        }
-        for tasks in &mut kinds {
-            self.random.shuffle(tasks);
-        }
-        kinds.concat()
+impl Ready {
+    fn push(&self, task: Arc<Task>) {
+        let mut waiting = self.waiting.lock();
+        waiting.tasks.push(task);
+        self.any.store(true, Relaxed);
+        let sleeper = waiting.sleeper.take();
+        drop(waiting);
+        sleeper.into_iter().for_each(Waker::wake);
+    }
+
+    /// Moves the tasks into an empty list.
+    fn take(&self, into: &mut Vec<Arc<Task>>) {
+        let mut waiting = self.waiting.lock();
+        std::mem::swap(&mut waiting.tasks, into);
+        self.any.store(false, Relaxed);
     }
 }

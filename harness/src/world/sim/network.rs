@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use regatta::net::{EcnCodepoint, Received, Transmit};
 
 use crate::fault::capture::Capture;
-use crate::fault::emulator::{NetworkEmulator, PacketCopy, PacketFate};
+use crate::fault::emulator::{NetworkEmulator, PacketFate};
 use crate::fault::network::{NodeIndex, OWN};
 use crate::history::Digest;
 use crate::load::SocketCounts;
@@ -137,19 +137,21 @@ impl Network {
         waker: Option<&Waker>,
     ) -> bool {
         let Ok(socket) = self.socket(id) else { return false };
+        if socket.received.is_empty() {
+            if let Some(waker) = waker {
+                socket.waker.get_or_insert_with(|| waker.clone()).clone_from(waker);
+            }
+            return false;
+        }
+
         let batch = socket.received.len().min(BATCH);
         for datagram in socket.received.drain(..batch) {
             socket.received_bytes -= datagram.data.len();
             socket.counts.bytes += datagram.data.len() as u64;
             received.push_back(datagram);
         }
-        socket.counts.calls += u64::from(batch > 0);
-        if batch == 0
-            && let Some(waker) = waker
-        {
-            socket.waker = Some(waker.clone());
-        }
-        batch > 0
+        socket.counts.calls += 1;
+        true
     }
 
     /// Sends datagrams, and calls `arrives` with each one that arrives and its time.
@@ -167,7 +169,7 @@ impl Network {
         let (from, node) = (socket.addr, socket.node);
         let size = transmit.segment_size.unwrap_or(transmit.contents.len()).max(1);
         for data in transmit.contents.chunks(size) {
-            for copy in self.copies(now_ns, from, node, transmit.destination, data) {
+            for copy in self.judge(now_ns, from, node, transmit.destination, data).copies() {
                 let late_ns = u64::try_from(copy.late.as_nanos()).unwrap_or(u64::MAX);
                 let at_ns = now_ns.saturating_add(LATENCY_NS).saturating_add(late_ns);
                 self.digest.mix(at_ns);
@@ -177,15 +179,15 @@ impl Network {
         }
     }
 
-    /// The copies of a datagram that arrive.
-    fn copies(
+    /// Decides what becomes of a datagram, and records it.
+    fn judge(
         &mut self,
         now_ns: u64,
         from: SocketAddr,
         node: NodeIndex,
         to: SocketAddr,
         data: &[u8],
-    ) -> Vec<PacketCopy> {
+    ) -> PacketFate {
         let target = self.emulator.node_at(to).or_else(|| {
             let id = self.by_address.get(&to)?;
             Some(self.sockets.get(id)?.node)
@@ -206,7 +208,7 @@ impl Network {
         if let Some(key) = dropped {
             self.digest.mix(u64::from(key));
         }
-        fate.copies()
+        fate
     }
 
     /// A datagram arrives. Returns the task that waits for it.

@@ -1,12 +1,10 @@
-//! Virtual time, and the events to come.
+//! The events to come.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::task::Waker;
 
 use super::network::InFlight;
-
-/// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
-const TURN_NS: u64 = 1_000;
 
 /// What happens at a moment.
 pub(super) enum SimEvent {
@@ -16,49 +14,125 @@ pub(super) enum SimEvent {
     Timer(Waker),
 }
 
-/// An event's time and number. Events of the same time happen in the order in which they were added.
-pub(super) type EventKey = (u64, u64);
+/// Identifies an event. Events of the same time happen in the order in which they were added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EventKey {
+    at_ns: u64,
+    number: u64,
+    slot: usize,
+}
 
-/// The time, and the events to come.
+/// The events to come. They are large, so they stay in their slots while a heap orders their keys.
 #[derive(Default)]
 pub(super) struct EventQueue {
-    /// Nanoseconds since the start of the simulation. Never decreases.
-    now_ns: u64,
-    pub(super) events: BTreeMap<EventKey, SimEvent>,
+    /// Also those of cancelled events, until they come first or are the majority.
+    keys: BinaryHeap<Reverse<EventKey>>,
+    slots: Vec<Slot>,
+    free: Vec<usize>,
     added: u64,
 }
 
-impl EventQueue {
-    pub(super) const fn now_ns(&self) -> u64 {
-        self.now_ns
-    }
+#[derive(Default)]
+struct Slot {
+    /// That of its event; 0 if it is free.
+    number: u64,
+    event: Option<SimEvent>,
+}
 
+impl EventQueue {
     pub(super) fn add(&mut self, at_ns: u64, event: SimEvent) -> EventKey {
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(Slot::default());
+            self.slots.len() - 1
+        });
         self.added += 1;
-        let key = (at_ns, self.added);
-        self.events.insert(key, event);
+        self.slots[slot] = Slot { number: self.added, event: Some(event) };
+
+        let key = EventKey { at_ns, number: self.added, slot };
+        self.keys.push(Reverse(key));
         key
     }
 
-    /// The time of the next event; now if it is overdue.
-    pub(super) fn next_ns(&self) -> Option<u64> {
-        self.events.keys().next().map(|(at, _)| (*at).max(self.now_ns))
+    /// An event that has neither happened nor been cancelled.
+    pub(super) fn get_mut(&mut self, key: EventKey) -> Option<&mut SimEvent> {
+        let slot = &mut self.slots[key.slot];
+        slot.event.as_mut().filter(|_| slot.number == key.number)
     }
 
-    /// Advances to the next event and removes it.
+    /// Removes an event, unless it has happened.
+    pub(super) fn cancel(&mut self, key: EventKey) {
+        self.take(key);
+        let pending = self.slots.len() - self.free.len();
+        if self.keys.len() > 2 * pending + CANCELLED_KEPT {
+            self.keys.retain(|Reverse(key)| self.slots[key.slot].number == key.number);
+        }
+    }
+
+    /// The time of the next event.
+    pub(super) fn next_ns(&mut self) -> Option<u64> {
+        loop {
+            let Reverse(key) = self.keys.peek()?;
+            if self.slots[key.slot].number == key.number {
+                return Some(key.at_ns);
+            }
+            self.keys.pop();
+        }
+    }
+
+    /// Removes the next event.
     pub(super) fn pop(&mut self) -> Option<SimEvent> {
-        let ((at, _), event) = self.events.pop_first()?;
-        self.advance_to(at);
-        Some(event)
+        self.next_ns()?;
+        let Reverse(key) = self.keys.pop()?;
+        self.take(key)
     }
 
-    /// Advances to a time, unless it is over.
-    pub(super) fn advance_to(&mut self, at_ns: u64) {
-        self.now_ns = self.now_ns.max(at_ns);
+    fn take(&mut self, key: EventKey) -> Option<SimEvent> {
+        let slot = &mut self.slots[key.slot];
+        if slot.number != key.number {
+            return None;
+        }
+        slot.number = 0;
+        self.free.push(key.slot);
+        slot.event.take()
+    }
+}
+
+/// So many keys of cancelled events are not worth a pass over the heap.
+const CANCELLED_KEPT: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn add(queue: &mut EventQueue, at_ns: u64) -> EventKey {
+        queue.add(at_ns, SimEvent::Timer(Waker::noop().clone()))
     }
 
-    /// Advances by a turn of the executor.
-    pub(super) const fn advance_turn(&mut self) {
-        self.now_ns += TURN_NS;
+    #[test]
+    fn events_happen_by_time_and_then_in_the_order_in_which_they_were_added() {
+        let mut queue = EventQueue::default();
+        let [late, cancelled, first] = [9, 1, 5].map(|at_ns| add(&mut queue, at_ns));
+        queue.cancel(cancelled);
+        // It takes the slot of the cancelled one, whose key must not reach it.
+        let second = add(&mut queue, 5);
+        queue.cancel(cancelled);
+
+        for key in [first, second, late] {
+            assert_eq!(queue.next_ns(), Some(key.at_ns));
+            assert!(queue.get_mut(key).is_some() && queue.pop().is_some() && queue.get_mut(key).is_none());
+        }
+        assert!(queue.next_ns().is_none() && queue.pop().is_none());
+    }
+
+    #[test]
+    fn cancelled_events_do_not_pile_up() {
+        let mut queue = EventQueue::default();
+        add(&mut queue, 1);
+        for at_ns in 2..1_000 {
+            let key = add(&mut queue, at_ns);
+            queue.cancel(key);
+        }
+        assert!(queue.keys.len() <= 2 + CANCELLED_KEPT && queue.slots.len() == 2);
+        assert_eq!(queue.next_ns(), Some(1));
     }
 }

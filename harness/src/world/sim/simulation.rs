@@ -1,10 +1,12 @@
 //! The simulation as a whole: its loop, and the clock, timers and sockets that nodes get.
 
 use std::collections::VecDeque;
+use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -14,9 +16,10 @@ use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
+use tokio::time::sleep_until;
 
 use super::crypto::SeededCrypto;
-use super::executor::{Executor, Kind, OwnerId};
+use super::executor::{Executor, Kind, OwnerId, Turn};
 use super::network::{Network, SocketId};
 use super::queue::{EventKey, EventQueue, SimEvent};
 use crate::fault::capture::Capture;
@@ -25,6 +28,8 @@ use crate::world::pulse::Pulse;
 
 /// The resolution of tokio's clock.
 const TICK_NS: u64 = 1_000_000;
+/// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
+const TURN_NS: u64 = 1_000;
 /// When every simulation starts, in microseconds since 1970: 2026-01-01.
 const START_UNIX_US: u64 = 1_767_225_600_000_000;
 /// Datagrams in one transmit, like with segmentation offload.
@@ -34,6 +39,8 @@ const SEGMENTS_MAX: usize = 10;
 pub(crate) struct Sim {
     seed: u64,
     started: Instant,
+    /// Nanoseconds since the start. Never decreases.
+    now_ns: AtomicU64,
     pub(super) executor: Executor,
     queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
@@ -45,6 +52,7 @@ impl Sim {
         Arc::new(Self {
             seed,
             started: Instant::now(),
+            now_ns: AtomicU64::new(0),
             executor: Executor::new(Random::apart(seed, "order")),
             queue: Mutex::default(),
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
@@ -76,74 +84,100 @@ impl Sim {
     ) -> io::Result<Option<T>> {
         let _crypto = SeededCrypto::new(self.seed);
         let tokio = Builder::new_current_thread().enable_time().start_paused(true).build()?;
-        let (done, mut result) = oneshot::channel();
+        let (done, result) = oneshot::channel();
         let root = Box::pin(async move {
             let _unwanted = done.send(root.await);
         });
         self.executor.spawn(OwnerId::HARNESS, Kind::Harness, root);
         // To tokio, the whole simulation is one task, and it would throttle one that never yields.
-        let result = tokio.block_on(unconstrained(async {
-            let begun = tokio::time::Instant::now();
-            let tick_ns = || u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
-            let mut last_tick_ns = 0;
-            while !self.executor.is_halted() {
-                let now_tick_ns = tick_ns();
-                if std::mem::replace(&mut last_tick_ns, now_tick_ns) != now_tick_ns {
-                    pulse.beat();
-                }
-                // A task that a tokio timer has woken runs at the time of that timer.
-                self.queue.lock().advance_to(now_tick_ns);
-                while self.executor.turn() {
-                    self.queue.lock().advance_turn();
-                }
-                if let Ok(result) = result.try_recv() {
-                    return Some(result);
-                }
-                // Tasks that processes have given to tokio run now, at the same moment.
-                if Handle::current().metrics().num_alive_tasks() > 0 {
-                    tokio::task::yield_now().await;
-                    if self.executor.is_ready() {
-                        continue;
-                    }
-                }
-                let next_ns = self.queue.lock().next_ns();
-                match next_ns {
-                    // Tokio timers of a tick fire before the events within it.
-                    Some(next_ns) if next_ns / TICK_NS <= tick_ns() / TICK_NS => {
-                        pulse.beat();
-                        self.next_event();
-                    }
-                    Some(next_ns) => {
-                        let tick = begun + Duration::from_nanos(next_ns / TICK_NS * TICK_NS);
-                        tokio::select! {
-                            biased;
-                            () = self.executor.until_ready() => {}
-                            () = tokio::time::sleep_until(tick) => {}
-                        }
-                    }
-                    // Only tokio timers are left.
-                    None => self.executor.until_ready().await,
-                }
-            }
-            None
-        }));
+        let result = tokio.block_on(unconstrained(self.drive(result, pulse)));
         let _inside = tokio.enter();
         self.executor.clear();
         Ok(result)
     }
 
-    fn next_event(&self) {
+    /// Runs tasks and lets time pass, until there is a result or the simulation is halted.
+    async fn drive<T>(&self, mut result: oneshot::Receiver<T>, pulse: &Pulse) -> Option<T> {
+        let metrics = Handle::current().metrics();
+        let begun = tokio::time::Instant::now();
+        let mut turn = Turn::default();
+        // The time of tokio, which passes only while this waits.
+        let mut tick_ns = 0;
+
+        while !self.executor.is_halted() {
+            while self.executor.turn(&mut turn) {
+                self.advance_to(self.now_ns() + TURN_NS);
+            }
+            if let Ok(result) = result.try_recv() {
+                return Some(result);
+            }
+
+            // Tasks that processes have given to tokio run now, at the same moment.
+            let mut has_waited = metrics.num_alive_tasks() > 0;
+            if has_waited {
+                tokio::task::yield_now().await;
+            }
+            if !self.executor.is_ready()
+                && let Step::Wait(until_ns) = self.step(tick_ns, pulse)
+            {
+                has_waited = true;
+                match until_ns {
+                    Some(ns) => self.executor.sleep(sleep_until(begun + Duration::from_nanos(ns))).await,
+                    None => self.executor.sleep(pending()).await,
+                }
+            }
+
+            if has_waited {
+                let now_ns = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
+                if std::mem::replace(&mut tick_ns, now_ns) != now_ns {
+                    pulse.beat();
+                }
+                // A task that a tokio timer has woken runs at the time of that timer.
+                self.advance_to(tick_ns);
+            }
+        }
+        None
+    }
+
+    /// Lets the next event happen if tokio has reached its tick: tokio's timers fire before the events of their tick.
+    fn step(&self, tick_ns: u64, pulse: &Pulse) -> Step {
         let mut queue = self.queue.lock();
-        let waker = match queue.pop() {
-            Some(SimEvent::Arrival(datagram)) => self.network.lock().arrive(queue.now_ns(), datagram),
+        let Some(at_ns) = queue.next_ns().map(|at_ns| at_ns.max(self.now_ns())) else {
+            return Step::Wait(None);
+        };
+        if at_ns / TICK_NS > tick_ns / TICK_NS {
+            return Step::Wait(Some(at_ns / TICK_NS * TICK_NS));
+        }
+        let event = queue.pop();
+        drop(queue);
+
+        pulse.beat();
+        self.advance_to(at_ns);
+        let waker = match event {
+            Some(SimEvent::Arrival(datagram)) => self.network.lock().arrive(at_ns, datagram),
             Some(SimEvent::Timer(waker)) => Some(waker),
             None => None,
         };
-        drop(queue);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
+        waker.into_iter().for_each(Waker::wake);
+        Step::Happened
     }
+
+    fn now_ns(&self) -> u64 {
+        self.now_ns.load(Relaxed)
+    }
+
+    /// Advances to a time, unless it is over.
+    fn advance_to(&self, at_ns: u64) {
+        // Only the simulation's thread writes, so this needs no locked instruction.
+        self.now_ns.store(self.now_ns().max(at_ns), Relaxed);
+    }
+}
+
+/// The result of [`Sim::step`].
+enum Step {
+    Happened,
+    /// Tokio has to reach this tick first. `None` if only its timers are left.
+    Wait(Option<u64>),
 }
 
 /// The clock of a simulation.
@@ -152,11 +186,11 @@ pub(crate) struct SimClock(pub(crate) Arc<Sim>);
 
 impl Clock for SimClock {
     fn unix_us(&self) -> u64 {
-        START_UNIX_US + self.0.queue.lock().now_ns() / 1_000
+        START_UNIX_US + self.0.now_ns() / 1_000
     }
 
     fn now(&self) -> Instant {
-        self.0.started + Duration::from_nanos(self.0.queue.lock().now_ns())
+        self.0.started + Duration::from_nanos(self.0.now_ns())
     }
 
     fn timer(&self) -> Box<dyn Timer> {
@@ -175,7 +209,7 @@ struct SimTimer {
 impl SimTimer {
     fn cancel(&mut self) {
         if let Some(event) = self.event.take() {
-            self.sim.queue.lock().events.remove(&event);
+            self.sim.queue.lock().cancel(event);
         }
     }
 }
@@ -188,15 +222,15 @@ impl Timer for SimTimer {
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut queue = self.sim.queue.lock();
         let Some(at_ns) = self.at_ns else { return Poll::Pending };
-        if at_ns <= queue.now_ns() {
+        if at_ns <= self.sim.now_ns() {
             return Poll::Ready(());
         }
-        let event = SimEvent::Timer(cx.waker().clone());
-        match self.event {
-            Some(key) => drop(queue.events.insert(key, event)),
-            None => self.event = Some(queue.add(at_ns, event)),
+
+        let mut queue = self.sim.queue.lock();
+        match self.event.and_then(|key| queue.get_mut(key)) {
+            Some(SimEvent::Timer(waker)) => waker.clone_from(cx.waker()),
+            _ => self.event = Some(queue.add(at_ns, SimEvent::Timer(cx.waker().clone()))),
         }
         Poll::Pending
     }
@@ -241,8 +275,7 @@ impl Socket for SimSocket {
 
     fn try_send(&mut self, transmit: &Transmit<'_>) -> io::Result<()> {
         let mut queue = self.sim.queue.lock();
-        let now_ns = queue.now_ns();
-        self.sim.network.lock().send(now_ns, self.id, transmit, |at_ns, datagram| {
+        self.sim.network.lock().send(self.sim.now_ns(), self.id, transmit, |at_ns, datagram| {
             queue.add(at_ns, SimEvent::Arrival(datagram));
         });
         Ok(())

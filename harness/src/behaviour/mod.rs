@@ -41,7 +41,7 @@ pub(crate) use setup::SpawnArgs;
 pub use setup::{HARNESS_LABEL, Setup};
 pub(crate) use shared::{SharedState, StateUpdate};
 pub use tally::Tally;
-pub(crate) use tally::TallyCounts;
+pub(crate) use tally::{Tallies, TallyCounts};
 
 #[doc(hidden)]
 pub use crate::compat::behaviour::*;

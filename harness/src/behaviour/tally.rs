@@ -146,4 +146,15 @@ impl Tallies {
         }
         total
     }
+
+    /// Calls `visit` with each entry of [`total`](Self::total), if possible without copying them.
+    pub(crate) fn each_total(&self, mut visit: impl FnMut(&str, TallyCounts)) {
+        let state = self.0.lock();
+        if state.elsewhere.is_empty() {
+            state.here.iter().for_each(|(label, tally)| visit(label, *tally.lock()));
+        } else {
+            drop(state);
+            self.total().iter().for_each(|(label, counts)| visit(label, *counts));
+        }
+    }
 }

@@ -9,25 +9,25 @@ pub(super) fn check(history: &History) -> Result<(), String> {
     // In the world `process`, a message may be recorded as sent shortly after it was recorded as received:
     // all sends are collected first. Receivers are not compared, because a name can move while a message is
     // in flight. A sender numbers its messages to each receiver separately, so a number may have several sizes.
-    let mut sent = BTreeSet::new();
-    for event in &history.events {
-        if let EventKind::Sent(message) = &event.kind {
-            sent.insert(((message.from, &message.kind, message.number), message.bytes));
-        }
-    }
+    let sent =
+        history.select(|event| if let EventKind::Sent(message) = event { Some(message) } else { None });
+    let sent: BTreeSet<_> =
+        sent.map(|(_, message)| ((message.number, message.from, &message.kind), message.bytes)).collect();
+
     let mut arrived = BTreeSet::new();
     let mut problems = Problems::default();
     let received =
         history.select(|event| if let EventKind::Received(message) = event { Some(message) } else { None });
     for (at_ns, message) in received {
-        let key = (message.from, &message.kind, message.number);
-        let problem = match sent.range((key, 0)..=(key, u64::MAX)).next() {
-            _ if !arrived.insert((key, message.to)) => "twice".to_owned(),
-            None => "which nobody sent".to_owned(),
-            Some((_, bytes)) if !sent.contains(&(key, message.bytes)) => {
-                format!("with {} bytes instead of {bytes}", message.bytes)
-            }
-            Some(_) => continue,
+        let key = (message.number, message.from, &message.kind);
+        let problem = if !arrived.insert((key, message.to)) {
+            "twice".to_owned()
+        } else if sent.contains(&(key, message.bytes)) {
+            continue;
+        } else if let Some((_, bytes)) = sent.range((key, 0)..=(key, u64::MAX)).next() {
+            format!("with {} bytes instead of {bytes}", message.bytes)
+        } else {
+            "which nobody sent".to_owned()
         };
         let (to, from) = (history.label(message.to), history.label(message.from));
         let (kind, number) = (&message.kind, message.number);

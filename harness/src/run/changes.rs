@@ -20,12 +20,17 @@ pub(super) fn record_changes(before: &Views, now: &Views, recorder: &Recorder) {
         let peers = |view: Option<&Arc<NodeView>>| -> BTreeSet<String> {
             view.into_iter().flat_map(|view| view.connections.iter().cloned()).collect()
         };
-        let (old, new) = (peers(before), peers(now));
-        for peer in old.symmetric_difference(&new) {
-            let up = new.contains(peer);
-            recorder.record(EventKind::Connection { node: node.clone(), peer: peer.clone(), up });
+        if before.map(|view| &view.connections) != now.map(|view| &view.connections) {
+            let old = peers(before);
+            let new = peers(now);
+            for peer in old.symmetric_difference(&new) {
+                let up = new.contains(peer);
+                recorder.record(EventKind::Connection { node: node.clone(), peer: peer.clone(), up });
+            }
         }
-        if now.is_some_and(|now| now.omits_names()) {
+
+        let has_same_names = before.map(|view| view.names()) == now.map(|view| view.names());
+        if has_same_names || now.is_some_and(|now| now.omits_names()) {
             continue;
         }
         let owners = |view: Option<&Arc<NodeView>>| -> BTreeMap<String, String> {

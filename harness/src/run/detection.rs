@@ -51,6 +51,10 @@ impl DetectionMonitor {
         }
         self.last = now;
         self.together_since = if apart { None } else { self.together_since.or(Some(now)) };
+        if std::ptr::eq(before, views) {
+            return;
+        }
+
         let together = self.is_together();
         self.pairs.retain(|watcher, _| views.contains_key(watcher));
         for (watcher, view) in views {

@@ -1,10 +1,17 @@
-//! Which entries of the variables `steps` and `faults` a condition can read.
+//! Which variables a condition can read, and which entries of `steps` and `faults`.
 //!
 //! The cluster is observed after each step. If each observation held all steps, a run would take quadratic time.
 
+/// Whether `source` may read a variable. A field of the same name, as in `n.names`, does not count.
+pub(super) fn is_read(source: &str, variable: &str) -> bool {
+    source.match_indices(variable).any(|(at, _)| {
+        let follows = source[..at].ends_with(|char| char == '.' || is_word(char));
+        !follows && !source[at + variable.len()..].starts_with(is_word)
+    })
+}
+
 /// The keys that `source` reads of `variable`, as in `steps.up` or `steps['is-up']`. `None` if it may read any.
 pub(super) fn keys<'a>(source: &'a str, variable: &str) -> Option<Vec<&'a str>> {
-    let is_word = |char: char| char.is_alphanumeric() || char == '_';
     let mut keys = Vec::new();
     for (at, _) in source.match_indices(variable) {
         let rest = &source[at + variable.len()..];
@@ -33,9 +40,19 @@ pub(super) fn keys<'a>(source: &'a str, variable: &str) -> Option<Vec<&'a str>> 
     Some(keys)
 }
 
+fn is_word(char: char) -> bool {
+    char.is_alphanumeric() || char == '_'
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_field_or_a_part_of_a_word_is_not_the_variable() {
+        assert!(!is_read("n.names == nodes[0].names && n.names_digest != surnames", "names"));
+        assert!(is_read("n.names.size() == names.size()", "names") && is_read("names", "names"));
+    }
 
     #[test]
     fn only_plain_keys_narrow_a_variable() {

@@ -26,6 +26,7 @@ mod observe;
 mod options;
 mod points;
 mod prompt;
+mod received;
 mod report;
 mod runner;
 mod session;

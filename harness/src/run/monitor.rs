@@ -1,6 +1,6 @@
 //! Observes the cluster during a run, and judges expectations and snapshots by what it observes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -21,12 +21,13 @@ use super::detection::DetectionMonitor;
 use super::entries;
 use super::live::LastFrame;
 use super::observe::{Observer, Views, view_text};
+use super::received::Received;
 use super::session::Session;
 use super::snapshot;
 use super::waits::Waits;
 use crate::history::EventKind;
 use crate::load::allocation::uncounted;
-use crate::world::words;
+use crate::world::{NodeView, conditions};
 
 /// How often the cluster is observed in virtual time if nothing notifies of a change.
 const EVERY_SIM: Duration = Duration::from_millis(50);
@@ -59,6 +60,7 @@ pub(super) enum Unmet {
 
 struct State {
     observer: Observer,
+    received: Received,
     views: Views,
     detection: DetectionMonitor,
     waits: Waits,
@@ -73,13 +75,14 @@ struct State {
 impl Monitor {
     pub(super) fn new(session: Arc<Session>) -> Arc<Self> {
         let scenario = &session.scenario;
-        let words = words(scenario);
+        let is_read = |variable| conditions(scenario).any(|it| entries::is_read(it.source(), variable));
         // At a prompt, any variable can be asked for.
-        let used = |variable: &&'static str| session.options.breakpoint.is_some() || words.contains(variable);
+        let used = |variable: &&'static str| session.options.breakpoint.is_some() || is_read(*variable);
         let variables: BTreeSet<&'static str> = condition::variables().filter(used).collect();
         let nodes = u32::try_from(scenario.nodes.len()).unwrap_or(u32::MAX);
         let state = State {
             observer: Observer::new(scenario.clone(), variables.contains("names")),
+            received: Received::default(),
             views: Views::new(),
             detection: DetectionMonitor::default(),
             waits: Waits::default(),
@@ -156,21 +159,36 @@ impl Monitor {
     /// Takes an observation, and records what has changed since the last one.
     fn look(&self, state: &mut State) -> Arc<Observation> {
         let Session { cluster, shared, faults, kills, .. } = &*self.session;
-        let views = cluster.views().inspect(|_| state.frame.refresh(&self.session)).collect();
+        let views: Vec<_> = cluster.views().inspect(|_| state.frame.refresh(&self.session)).collect();
+        let changed = (!is_same(&state.views, &views)).then(|| Views::from_iter(views));
+        let views = changed.as_ref().unwrap_or(&state.views);
+
         let apart = faults.separate_nodes() || !cluster.paused().is_empty();
         for (at, node) in kills.lock().drain(..) {
             state.detection.killed(at, &node);
         }
         let now = self.session.points.now();
-        state.detection.look(now, &state.views, &views, apart);
-        state.waits.look(now, &views);
+        state.detection.look(now, &state.views, views, apart);
+        state.waits.look(now, views);
         state.looked = now;
-        record_changes(&state.views, &views, &shared.recorder);
-        state.views = views;
+        if let Some(views) = changed {
+            record_changes(&state.views, &views, &shared.recorder);
+            state.views = views;
+        }
+        self.observation(state)
+    }
+
+    /// The variables that conditions use. The others are empty.
+    fn observation(&self, state: &mut State) -> Arc<Observation> {
+        if self.variables.is_empty() {
+            return self.latest.borrow().clone();
+        }
+
+        let shared = &self.session.shared;
         let (nodes, names) = state.observer.cluster(&state.views, |pid| shared.registry.label(pid));
         let others = self.variables.iter().filter_map(|variable| {
             let value = match *variable {
-                "received" => json!(shared.tallies.total()),
+                "received" => return Some((*variable, state.received.value(&shared.tallies))),
                 "steps" => self.steps(),
                 "downs" => shared.downs(),
                 "faults" => self.faults(),
@@ -247,7 +265,8 @@ impl Monitor {
             Some(ids) => ids.into_iter().filter(|id| self.fault_ids.contains(*id)).collect(),
             None => self.fault_ids.iter().map(String::as_str).collect::<Vec<_>>(),
         };
-        faults.json(ids.into_iter(), &cluster.counts(), points.now())
+        let counts = if ids.is_empty() { BTreeMap::new() } else { cluster.counts() };
+        faults.json(ids.into_iter(), &counts, points.now())
     }
 
     /// The variable `loads`.
@@ -348,4 +367,10 @@ impl Monitor {
     pub(super) fn detection(&self, until: Duration) -> Detection {
         self.state.lock().detection.end(until)
     }
+}
+
+/// Whether the same nodes run, and none has a new view. That is so in most observations.
+fn is_same(before: &Views, now: &[(String, Arc<NodeView>)]) -> bool {
+    let mut pairs = before.iter().zip(now);
+    before.len() == now.len() && pairs.all(|((node, view), now)| *node == now.0 && Arc::ptr_eq(view, &now.1))
 }

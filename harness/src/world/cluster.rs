@@ -463,7 +463,7 @@ impl Cluster {
     /// The views of the running nodes.
     pub(crate) fn views(&self) -> impl Iterator<Item = (String, Arc<NodeView>)> {
         let running = self.nodes().into_iter().filter(|node| !node.control.is_gone());
-        running.map(|node| (node.name.clone(), node.control.view()))
+        running.map(|node| (node.name, node.control.view()))
     }
 
     /// See [`Backend::between_tasks`].

@@ -44,4 +44,4 @@ pub use support::unsupported;
 pub(crate) use tasks::Task;
 pub(crate) use udp::CAPTURE_BYTES;
 pub(crate) use view::{LongCall, NodeView, ProcessView};
-pub(crate) use view_parts::{ViewParts, words};
+pub(crate) use view_parts::{ViewParts, conditions};

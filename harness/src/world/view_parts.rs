@@ -65,13 +65,18 @@ impl ViewParts {
 }
 
 /// All identifiers in the scenario's conditions: variables, fields and functions.
-pub(crate) fn words(scenario: &Scenario) -> BTreeSet<&str> {
+fn words(scenario: &Scenario) -> BTreeSet<&str> {
+    conditions(scenario).flat_map(Condition::words).collect()
+}
+
+/// The conditions of the scenario's expectations and steps.
+pub(crate) fn conditions(scenario: &Scenario) -> impl Iterator<Item = &Condition> {
     let expected = scenario.expectations.iter().filter_map(|expectation| expectation.rule.condition());
     let awaited = scenario.steps.iter().filter_map(|step| match &step.action {
         Action::Await { condition, .. } => Some(condition),
         _ => None,
     });
-    expected.chain(awaited).flat_map(Condition::words).collect()
+    expected.chain(awaited)
 }
 
 #[cfg(test)]

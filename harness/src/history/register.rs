@@ -39,7 +39,7 @@ fn operations(history: &History) -> Result<Operations<Register<u64>>, String> {
             }
             EventKind::Responded { client, number, value } => match open.remove(&(client, number)) {
                 Some((read, RegisterOperation::Read)) => {
-                    operations.answer(read, Reply::Value(value.unwrap_or_default()))
+                    operations.answer(read, Reply::Value(value.unwrap_or_default()));
                 }
                 Some((write, RegisterOperation::Write(_))) => operations.answer(write, Reply::Done),
                 None => return Err(format!("a response without a request, at {}", seconds(event.at_ns))),

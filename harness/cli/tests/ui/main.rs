@@ -163,7 +163,6 @@ fn a_violation_of_linearizability_is_shown_as_a_timeline() {
     let (_server, url) = serve(home.path(), "127.0.0.1:0");
     let browser = Browser::open(&format!("{url}?filter=registers"));
     browser.press("#list .primary");
-    browser.press("#fast");
 
     browser.sees("failure", "no order of the operations explains");
     assert_eq!(browser.evaluate("document.querySelector('.violation img').decode().then(() => true)"), true);

@@ -100,6 +100,18 @@ mod off {
             let _: (&str, _) = ($name, &$argument);
         }};
     }
+
+    // Every build without the feature proves that the macros evaluate nothing, and need no state.
+    const _: () = {
+        const fn must_not_run() -> bool {
+            panic!("a condition is evaluated without the harness")
+        }
+
+        always!(must_not_run(), "always");
+        sometimes!(must_not_run(), "sometimes");
+        let has_fired = fault_point!("fault point");
+        assert!(!has_fired);
+    };
 }
 
 #[cfg(feature = "instrument")]

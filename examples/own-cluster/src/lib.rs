@@ -1,6 +1,13 @@
 //! A box office: a typed server that sells numbered tickets, each number once.
 //!
+//! The [`Office`] forgets its sales when its node ends. The [`seller`] and the [`ledger`] together survive crashes and
+//! partitions.
+//!
 //! This is what the crate ships. It does not depend on the test harness.
+
+pub mod ledger;
+mod mistake;
+pub mod seller;
 
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use serde::{Deserialize, Serialize};

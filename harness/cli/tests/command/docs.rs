@@ -114,6 +114,25 @@ fn the_tests_and_scenarios_that_the_pages_name_exist() {
     assert!(missing.is_empty(), "SEMANTICS, SECURITY or TESTING names what does not exist: {missing:#?}");
 }
 
+#[test]
+fn the_code_in_the_guide_to_exploring_is_that_of_the_example() {
+    let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let page = read("docs/EXPLORE.md");
+
+    // Such a block begins with a comment that names its file.
+    let blocks = page.split("```").skip(1).step_by(2);
+    let quotes = blocks.filter_map(|block| {
+        block.strip_prefix("rust,ignore\n// ").or(block.strip_prefix("toml\n# "))?.split_once('\n')
+    });
+    let quotes: Vec<_> = quotes.collect();
+    assert!(!quotes.is_empty(), "no block names its file");
+
+    for (file, code) in quotes {
+        let source = read(&format!("examples/own-cluster/{file}"));
+        assert!(unindented(&source).contains(&unindented(code)), "{file} does not contain:\n{code}");
+    }
+}
+
 fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).expect("a readable file")
 }

@@ -86,10 +86,10 @@ impl Outbox {
         left
     }
 
-    /// Whether the queue is below its high-water mark, so that a message may be queued. Other signals always
-    /// may.
+    /// Whether a message need not wait: the queue is below its high-water mark, or it is closed, so that no room will
+    /// come and [`push`](Self::push) fails. Other signals never wait.
     pub(crate) fn has_room(&self) -> bool {
-        self.budget.has_room()
+        self.budget.has_room() || self.outgoing.lock().is_none()
     }
 
     /// The queue is below its low-water mark again.
@@ -106,7 +106,7 @@ impl Outbox {
             let mut room = std::pin::pin!(self.room.notified());
             room.as_mut().enable();
             // Checked again, now that no notification can be missed.
-            if self.budget.has_room() || self.outgoing.lock().is_none() {
+            if self.has_room() {
                 return;
             }
             room.await;

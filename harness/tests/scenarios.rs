@@ -5,5 +5,7 @@ use std::process::ExitCode;
 use regatta_harness::behaviour::Behaviours;
 
 fn main() -> ExitCode {
-    regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios"), Behaviours::default())
+    let mut behaviours = Behaviours::default();
+    regatta_model::install(&mut behaviours);
+    regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios"), behaviours)
 }

@@ -71,7 +71,8 @@ enum Verb {
 pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
     let line = CommandLine::new(arguments.into_iter().map(Into::into).collect());
     let arguments = &line.arguments;
-    let behaviours = Behaviours::default();
+    let mut behaviours = Behaviours::default();
+    regatta_model::install(&mut behaviours);
     if line.has_old_verb() {
         return regatta_harness::cli::main(arguments, &behaviours, "regatta", |verb: &OldVerb, terminal| {
             verb.run(terminal).unwrap_or_else(|error| output::fail(&error, terminal))

@@ -35,8 +35,10 @@ fn every_shipped_scenario_is_right() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     let files = scenario::discover([folder]).expect("there are scenarios");
     assert!(files.len() >= 14, "{files:?}");
+    let mut behaviours = regatta_harness::behaviour::Behaviours::default();
+    regatta_model::install(&mut behaviours);
     for file in files {
-        scenario::load(&file, &Vocabulary::default()).unwrap_or_else(|problems| panic!("{problems}"));
+        scenario::load(&file, &behaviours.vocabulary()).unwrap_or_else(|problems| panic!("{problems}"));
     }
 }
 

@@ -1,0 +1,143 @@
+//! The witness of a node: records its events, what it knows, and the ends of its processes.
+
+use std::time::Duration;
+
+use regatta::cluster::{EventsError, MemberStatus, NodeChange, NodeEvents};
+use regatta::{ClusterNode, Context, Pid, ProcessHandle, Received};
+use tokio::sync::{mpsc, watch};
+
+use super::stage::Stage;
+use crate::trace::{Change, Group, Owner, Record, Sight};
+
+/// How often it looks without being told of a change. Readiness also changes with time alone.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) fn start(stage: &Stage, node: &ClusterNode, mut adopted: mpsc::UnboundedReceiver<ProcessHandle>) {
+    let runtime = node.runtime();
+    runtime.spawn(|_| record_events(stage.clone(), runtime.node_pid(), node.node_events()));
+    runtime.spawn(|context| record_sights(stage.clone(), context, node.changes()));
+
+    let stage = stage.clone();
+    runtime.spawn(|context| async move {
+        while let Some(process) = adopted.recv().await {
+            let stage = stage.clone();
+            context.spawn(|_| async move {
+                let reason = process.join().await;
+                stage.record(&Record::Ended { pid: process.pid(), reason });
+            });
+        }
+    });
+}
+
+async fn record_events(stage: Stage, node: Pid, mut events: NodeEvents) {
+    loop {
+        let event = match events.next().await {
+            Ok(event) => event,
+            Err(EventsError::Ended) => return,
+            Err(error) => {
+                return stage.wrong("node events reach a subscriber that keeps up", error.to_string());
+            }
+        };
+        let change = match event.change {
+            NodeChange::Up => Change::Up,
+            NodeChange::Suspect => Change::Suspect,
+            NodeChange::Trusted => Change::Trusted,
+            NodeChange::Unreachable { .. } => Change::Unreachable,
+            NodeChange::Down { .. } => Change::Down,
+            NodeChange::Left => Change::Left,
+            _ => continue,
+        };
+        stage.record(&Record::Peer {
+            node,
+            peer: Pid::new(event.node.incarnation, 0),
+            name: event.node.name.to_string(),
+            change,
+        });
+    }
+}
+
+async fn record_sights(stage: Stage, mut context: Context, mut changes: watch::Receiver<u64>) {
+    let mut told = Vec::new();
+    for group in Group::ALL {
+        let members = context.monitor_group(group.name()).into_iter().flat_map(|(_, members)| members);
+        told.extend(members.map(|pid| (*group, pid)));
+    }
+
+    let mut before = Vec::new();
+    while let Some(node) = stage.node() {
+        told.sort_unstable();
+        let now = look(&node, &told);
+        for sight in now.iter().filter(|sight| !before.contains(*sight)) {
+            stage.record(&Record::Saw { node: node.runtime().node_pid(), sight: sight.clone() });
+        }
+        before = now;
+        drop(node);
+
+        tokio::select! {
+            biased;
+            received = context.recv_timeout(LOOK_EVERY) => {
+                if let Some(received) = received {
+                    follow(&stage, &mut told, received);
+                }
+            }
+            Ok(()) = changes.changed() => {}
+        }
+    }
+}
+
+/// Applies what a monitor of a group tells.
+fn follow(stage: &Stage, told: &mut Vec<(Group, Pid)>, received: Received) {
+    let has_joined = matches!(received, Received::GroupJoined { .. });
+    let (Received::GroupJoined { group, pids, .. } | Received::GroupLeft { group, pids, .. }) = received
+    else {
+        return;
+    };
+    let Some(group) = Group::ALL.iter().find(|known| known.name() == group.as_str()) else { return };
+
+    for pid in pids {
+        match told.iter().position(|member| *member == (*group, pid)) {
+            _ if has_joined => told.push((*group, pid)),
+            Some(at) => drop(told.remove(at)),
+            None => stage.wrong("only a member leaves a group", format!("{pid} left `{}`", group.name())),
+        }
+    }
+}
+
+fn look(node: &ClusterNode, told: &[(Group, Pid)]) -> Vec<Sight> {
+    let names = node.global_names().into_iter().filter_map(|(name, _)| {
+        let token = node.fencing_token(&name).map(|token| token.raw());
+        let pid = node.whereis_global_pid(&name)?;
+        Some((name, Owner { pid, token }))
+    });
+
+    let members_of = |group: &Group| {
+        let group = *group;
+        node.runtime().group_members(group.name()).into_iter().map(move |pid| (group, pid))
+    };
+    let mut listed: Vec<_> = Group::ALL.iter().flat_map(members_of).collect();
+    listed.sort_unstable();
+
+    let members = node.members().into_iter().filter_map(|member| {
+        let status = match member.status {
+            MemberStatus::Up => Change::Up,
+            MemberStatus::Suspect => Change::Suspect,
+            MemberStatus::Unreachable => Change::Unreachable,
+            MemberStatus::Down => Change::Down,
+            MemberStatus::Left => Change::Left,
+            _ => return None,
+        };
+        Some((Pid::new(member.id.incarnation, 0), status))
+    });
+
+    let view = node.view();
+    let mut parts: Vec<String> = view.members.iter().map(ToString::to_string).collect();
+    parts.extend(view.cuts.iter().map(|(one, other)| format!("{} is cut from {}", one.name, other.name)));
+
+    vec![
+        Sight::Names(names.collect()),
+        Sight::Groups { listed, told: told.to_vec() },
+        Sight::Members(members.collect()),
+        Sight::View(parts.join(", ")),
+        Sight::Ready(node.readiness().is_ready()),
+    ]
+}

@@ -1,0 +1,64 @@
+//! What links and monitors have in common: when a node learns of an end, and which reasons it may be given.
+
+use regatta::{ExitReason, Pid};
+
+use crate::facts::{Facts, Node, Span, Time};
+
+/// The end of a process, or of the connection to it, as one node learns of it.
+pub(super) struct News {
+    /// From the earliest time at which a link or monitor can fire to the latest.
+    pub(super) span: Span,
+    /// Whether the reason may be `Normal`, which a link ignores.
+    pub(super) may_be_normal: bool,
+}
+
+/// When a link or monitor fires that `here` has had on `target` since a time; `None` if it need not.
+pub(super) fn news_of(facts: &Facts<'_>, here: &Node<'_>, target: Pid, since: Time) -> Option<News> {
+    let process = facts.processes.get(&target)?;
+    let there = facts.node_of(target);
+    let at_once = |until| Some(News { span: Span::new(since, here.just_after(until)), may_be_normal: false });
+
+    let connection = if here.id == there.id {
+        here.life
+    } else if here.may_be_connected(there.id, Span::at(since)) {
+        here.connection_during(there.id, Span::at(since))?
+    } else {
+        return at_once(since);
+    };
+
+    let told = process.end.as_ref().and_then(|(at, _)| {
+        let asked = facts.certain_arrival(here, there, since)?;
+        facts
+            .certain_arrival(there, here, asked.max(*at))
+            .filter(|told| facts.is_steady(here, there, Span::new(since, *told)))
+    });
+    let until = told.unwrap_or(connection.until);
+    let from = here.just_before(process.life.until.min(until)).max(since);
+
+    let had_ended = process.end.as_ref().is_some_and(|(at, _)| *at < since);
+    let may_be_normal = !had_ended && process.ended_with(&ExitReason::Normal, until);
+    Some(News { span: Span::new(from, here.just_after(until)), may_be_normal })
+}
+
+/// The earliest time at which a link or monitor on `target` can have fired with a reason, if it was made at `since` and had
+/// fired by `until`; `None` if it cannot have.
+pub(super) fn cause_of(
+    facts: &Facts<'_>,
+    here: &Node<'_>,
+    target: Pid,
+    reason: &ExitReason,
+    span: Span,
+) -> Option<Time> {
+    // The body of a unique process has a name before it starts.
+    let Some(process) = facts.processes.get(&target) else { return Some(span.from) };
+    let there = facts.node_of(target);
+
+    let is_unreachable = here.id != there.id && here.connection_during(there.id, span).is_none();
+    let is_stale = here.knows_restart(there.id, span.from);
+    match reason {
+        ExitReason::NoConnection if is_unreachable && !is_stale => Some(span.from),
+        ExitReason::NoProc if process.life.until <= span.until => Some(process.life.until),
+        _ if process.end.is_none() && matches!(reason, ExitReason::NoConnection) => None,
+        _ => process.ended_with(reason, span.until).then_some(process.life.until),
+    }
+}

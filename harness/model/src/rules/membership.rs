@@ -1,0 +1,262 @@
+//! Nodes and connections: failure detection, reconnecting, leaving, the agreed view and readiness.
+
+use regatta_harness::scenario::model::NodeFault;
+
+use super::confirmed::LEASE;
+use super::{Rule, Verdict};
+use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
+use crate::trace::{Act, Change};
+
+/// Silence after which a node is suspected, and after which its connection has ended.
+const SUSPECT_AFTER: Time = 2 * SECOND;
+const LOST_AFTER: Time = 4 * SECOND;
+/// For packets that were on their way when the silence began, and for the timer of the detector.
+const GRACE: Time = 1_500 * MS;
+
+pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
+    for (here, peer) in facts.pairs() {
+        check_status(here, peer, verdict);
+        check_alarms(facts, here, peer, verdict);
+        check_silence(facts, here, peer, verdict);
+        check_left(facts, here, peer, verdict);
+        if here.is_full() && peer.is_full() {
+            check_reconnect(facts, here, peer, verdict);
+            check_view(facts, here, peer, verdict);
+        }
+    }
+    facts.nodes.iter().for_each(|node| check_readiness(node, verdict));
+}
+
+fn check_status(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    for (span, change) in here.verdicts(peer.id).during(here.life) {
+        let expected = if *change == Change::Trusted { Change::Up } else { *change };
+        for (span, members) in here.members.during(span).filter(|(span, _)| here.lasts(*span)) {
+            let status =
+                members.iter().find(|(id, _)| id.incarnation() == peer.id).map(|(_, status)| *status);
+            // A node that is gone may have been replaced in the list, and one that is down may turn out to have left.
+            let is_right = match status {
+                None => !matches!(expected, Change::Up | Change::Suspect),
+                Some(Change::Left) => matches!(expected, Change::Left | Change::Down),
+                Some(status) => status == expected,
+            };
+            if !is_right {
+                let details = format!(
+                    "at {}, {here} listed {peer} as {status:?} after the event {change:?}",
+                    shown(span.from)
+                );
+                return verdict.broken(Rule::Status, details);
+            }
+        }
+    }
+}
+
+fn check_alarms(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    for event in here.events.iter().filter(|it| it.peer == peer.id && it.change != Change::Trusted) {
+        let was_connected = here.connections_to(peer.id).any(|it| it.from < event.at && event.at <= it.until);
+        let both_run = here.just_after(event.at) < here.life.until.min(peer.life.until);
+        if was_connected
+            && both_run
+            && !facts.is_rough()
+            && facts.is_calm(here, peer, Span::before(event.at, LOST_AFTER))
+        {
+            verdict.broken(
+                Rule::NoFalseAlarm,
+                format!("at {}, {here} reported {peer} as {:?}", shown(event.at), event.change),
+            );
+        }
+    }
+}
+
+fn check_silence(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let verdicts = here.verdicts(peer.id);
+    let killed = peer.killed.map(|at| Span::new(at, NEVER));
+
+    for silence in facts.cuts(peer, here).iter().copied().chain(killed) {
+        // A node that was late itself is patient.
+        let state_after = |length: Time| {
+            let time = silence.from + length;
+            let is_judged = time < silence.until.min(here.life.until) && !here.was_paused(Span::new(0, time));
+            verdicts
+                .at(time)
+                .filter(|_| is_judged && here.connection_during(peer.id, Span::at(silence.from)).is_some())
+        };
+        let mut broken = |rule, state: &Change, length: Time| {
+            let since = shown(silence.from);
+            verdict.broken(
+                rule,
+                format!(
+                    "{peer} was silent from {since} on, and {} later {here} had it as {state:?}",
+                    shown(length)
+                ),
+            );
+        };
+
+        if let Some(state @ (Change::Up | Change::Trusted)) = state_after(SUSPECT_AFTER + GRACE) {
+            broken(Rule::SilenceIsNoticed, state, SUSPECT_AFTER + GRACE);
+        }
+        if let Some(state @ Change::Suspect) = state_after(LOST_AFTER + GRACE) {
+            broken(Rule::SilenceIsNoticed, state, LOST_AFTER + GRACE);
+        }
+
+        let long = Span::new(silence.from, silence.from + 2 * LOST_AFTER);
+        let others = || facts.nodes.iter().filter(|it| it.file.name != peer.file.name);
+        let is_unheard = Some(silence) == killed
+            || others().all(|it| facts.cuts(peer, it).iter().any(|cut| cut.covers(long)));
+        let can_agree = others().all(|one| {
+            others().all(|other| facts.is_calm(one, other, long) && !one.was_paused(Span::new(0, long.until)))
+        });
+        if let Some(state @ Change::Unreachable) = state_after(long.length())
+            && is_unheard
+            && can_agree
+            && others().count() + 1 >= facts.run.scenario.nodes.len()
+        {
+            broken(Rule::SilentIsDown, state, long.length());
+        }
+    }
+}
+
+fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let left_at = |node: &Node<'_>| {
+        node.events.iter().find(|it| it.peer == peer.id && it.change == Change::Left).map(|it| it.at)
+    };
+    let Some(leave) =
+        facts.ops.iter().find(|op| matches!(op.act, Act::Leave { .. }) && op.by.incarnation() == peer.id)
+    else {
+        if let Some(at) = left_at(here).filter(|at| *at < here.life.until) {
+            verdict.broken(
+                Rule::Left,
+                format!("at {}, {here} reported that {peer} had left, which it had not", shown(at)),
+            );
+        }
+        return;
+    };
+
+    // From the node itself, or from a member that it has told.
+    let goodbye = Span::new(leave.span.from, leave.span.until + SECOND);
+    let is_told = here.connection_during(peer.id, Span::at(goodbye.from)).is_some()
+        && facts.is_calm(here, peer, goodbye)
+        && peer.killed.is_none_or(|at| at > goodbye.until)
+        && !facts.is_rough();
+    let messengers =
+        facts.nodes.iter().filter(|it| it.is_full() && here.is_full() && peer.is_full() && it.id != here.id);
+    let passed_on =
+        messengers.filter_map(|messenger| facts.certain_arrival(messenger, here, left_at(messenger)?));
+    let Some(due) = passed_on.chain(is_told.then_some(goodbye.until)).min().map(|due| here.just_after(due))
+    else {
+        return;
+    };
+
+    let is_replaced =
+        facts.nodes.iter().any(|it| it.file.name == peer.file.name && it.id > peer.id && it.life.from < due);
+    let members = here.members.at(due).into_iter().flatten();
+    let status = members.filter(|(id, _)| id.incarnation() == peer.id).map(|(_, status)| status).next_back();
+    // A node that is still connected to it believes no other.
+    let is_wrong = |state: &&Change| {
+        **state != Change::Left && (is_told || matches!(state, Change::Down | Change::Unreachable))
+    };
+    if let Some(state) = status.filter(is_wrong).filter(|_| due < here.life.until && !is_replaced) {
+        verdict.broken(
+            Rule::Left,
+            format!(
+                "{peer} left at {}, and at {} {here} had it as {state:?}",
+                shown(leave.span.from),
+                shown(due)
+            ),
+        );
+    }
+}
+
+/// Two members are connected soon after the last fault between them, if one has lost the other or a third knows both.
+fn check_reconnect(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let both_run = here.life.within(peer.life);
+    // The others cannot know the new address of a node that has moved.
+    if facts.has_struck(|fault| *fault == NodeFault::Rebind, Some(peer), both_run.until) {
+        return;
+    }
+    // A path that has lost packets is dialled rarely.
+    let is_lossy = facts.is_rough() || facts.is_impaired(here, peer, Span::new(0, NEVER));
+    let patience = if is_lossy { 25 * SECOND } else { 4 * SECOND };
+    let due_from = |time: Time| facts.calm_for(here, peer, time.max(both_run.from), patience);
+
+    let by_name = || here.events.iter().filter(|it| it.name == peer.file.name);
+    let losses = by_name().filter(|it| matches!(it.change, Change::Down | Change::Unreachable));
+    let redials = losses.map(|loss| (Rule::Reconnect, Span::new(loss.at, due_from(loss.at))));
+    let redials =
+        redials.filter(|(_, span)| !by_name().any(|it| it.change == Change::Left && it.at < span.until));
+
+    let common = facts.nodes.iter().filter(|it| it.is_full() && it.id != here.id && it.id != peer.id);
+    let introductions = common.flat_map(|common| {
+        let shared = common
+            .connections_to(here.id)
+            .flat_map(|one| common.connections_to(peer.id).map(move |other| one.within(other)));
+        shared.filter_map(|shared| {
+            let told = facts.answer(common, here, shared.from).max(facts.answer(common, peer, shared.from));
+            let is_told = [here, peer].iter().all(|it| facts.is_steady(common, it, Span::at(told)));
+            (is_told && told < shared.until).then(|| (Rule::Mesh, Span::new(shared.from, due_from(told))))
+        })
+    });
+
+    for (rule, span) in redials.chain(introductions).filter(|(_, span)| span.until < both_run.until) {
+        if !here.connections_to(peer.id).any(|it| it.overlaps(Span::new(span.from + 1, span.until))) {
+            return verdict.broken(
+                rule,
+                format!(
+                    "{here} was not connected to {peer} from {} to {}",
+                    shown(span.from),
+                    shown(span.until)
+                ),
+            );
+        }
+    }
+}
+
+fn check_view(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let quiet = 6 * SECOND;
+    for span in (quiet..facts.end).step_by(SECOND as usize).map(|until| Span::before(until, quiet)) {
+        let views = [here, peer].map(|node| node.view.at(span.until));
+        let has_news = |node: &Node<'_>| node.events.iter().any(|event| span.covers(Span::at(event.at)));
+        if views[0] != views[1]
+            && facts.is_steady(here, peer, span)
+            && facts.is_calm(here, peer, span)
+            && facts.is_stable(span)
+            && !facts.nodes.iter().any(has_news)
+        {
+            let [one, other] = views.map(|view| view.cloned().unwrap_or_default());
+            return verdict
+                .broken(Rule::View, format!("at {}\n{here}: {one}\n{peer}: {other}", shown(span.until)));
+        }
+    }
+}
+
+fn check_readiness(node: &Node<'_>, verdict: &mut Verdict) {
+    if !node.is_full() {
+        return;
+    }
+    let needed = node.file.expect_nodes.unwrap_or(0) as usize / 2;
+    let votes_from = node.life.from + LEASE - 2 * MS;
+
+    for (span, _) in node.ready.during(node.life).filter(|(span, is_ready)| **is_ready && node.lasts(*span)) {
+        let changes = node.connections.iter().map(|it| it.span.until).chain([span.from]);
+        // The witness may look only twice a second.
+        let moments = changes
+            .map(|time| Span::new(time, node.after(time, SECOND)))
+            .filter(|moment| span.covers(*moment));
+        let peers = |moment: Span| {
+            node.connections
+                .iter()
+                .filter(|it| it.span.overlaps(moment))
+                .filter(|it| it.span.until != moment.from)
+                .count()
+        };
+
+        let early = (span.from < votes_from).then_some(span.from);
+        if let Some(time) =
+            early.or(moments.into_iter().find(|moment| peers(*moment) < needed).map(|it| it.until))
+        {
+            verdict.broken(
+                Rule::Ready,
+                format!("{node} started at {}, and was ready at {}", shown(node.life.from), shown(time)),
+            );
+        }
+    }
+}

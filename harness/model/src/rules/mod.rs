@@ -1,0 +1,71 @@
+//! The model: the promises of `docs/SEMANTICS.md` as rules over the facts of a run, one file for each part of that page.
+//!
+//! Most promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
+
+mod addresses;
+mod calls;
+mod claims;
+mod confirmed;
+mod delivery;
+mod ends;
+mod exits;
+mod groups;
+mod links;
+mod mailboxes;
+mod membership;
+mod monitors;
+mod names;
+mod order;
+mod results;
+mod rule;
+mod situations;
+mod spawns;
+mod supervisors;
+mod timers;
+mod waits;
+
+use regatta_harness::history::{FinishedRun, Violation};
+
+use crate::facts::Facts;
+use rule::Rule;
+
+/// The checker `semantics`. Rules about connections come first: if they are broken, others are likely to be broken too.
+pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
+    let facts = match Facts::of(run) {
+        Ok(facts) => facts,
+        Err(error) => return vec![Violation::new("the trace can be read", error)],
+    };
+
+    let mut verdict = Verdict(facts.wrong.clone());
+    let parts = [
+        membership::check,
+        waits::check,
+        results::check,
+        delivery::check,
+        order::check,
+        mailboxes::check,
+        timers::check,
+        calls::check,
+        monitors::check,
+        exits::check,
+        links::check,
+        names::check,
+        confirmed::check,
+        groups::check,
+        spawns::check,
+        supervisors::check,
+    ];
+    for part in parts {
+        part(&facts, &mut verdict);
+    }
+    situations::note(&facts);
+    verdict.0
+}
+
+struct Verdict(Vec<Violation>);
+
+impl Verdict {
+    fn broken(&mut self, rule: Rule, details: String) {
+        self.0.push(Violation::new(rule.text(), details));
+    }
+}

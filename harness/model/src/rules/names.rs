@@ -1,0 +1,207 @@
+//! Local and global names.
+
+use std::collections::BTreeMap;
+
+use regatta::Pid;
+use regatta_harness::scenario::model::NodeFault;
+
+use super::claims::{self, Claim};
+use super::{Rule, Verdict};
+use crate::facts::{Facts, MS, NEVER, Node, Span, Time, shown};
+use crate::trace::{Act, Change, Conflict, Entry, Failure, Kind};
+
+pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
+    check_local(facts, verdict);
+
+    let claims = claims::all(facts);
+    for node in &facts.nodes {
+        check_listed(facts, &claims, node, verdict);
+        claims.iter().for_each(|claim| check_known(facts, claim, node, verdict));
+    }
+    for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
+        check_conflicts(facts, &claims, claim, verdict);
+    }
+    check_refusals(facts, verdict);
+    check_notices(facts, &claims, verdict);
+}
+
+fn check_local(facts: &Facts<'_>, verdict: &mut Verdict) {
+    let mut owners = BTreeMap::new();
+    for op in &facts.ops {
+        let (Act::Register { name } | Act::Unregister { name }) = &op.act else { continue };
+        let key = (op.by.incarnation(), name);
+        let now = op.span.from;
+
+        let owner = owners.get(&key).map(|pid| &facts.processes[pid]);
+        let is_right = match (&op.act, op.has_succeeded()) {
+            (Act::Register { .. }, true) => owner.is_none_or(|owner| owner.life.until <= now),
+            (Act::Register { .. }, false) => {
+                owner.is_some_and(|owner| owner.end.as_ref().is_none_or(|(at, _)| *at > now))
+            }
+            (_, has_removed) => has_removed == owner.is_some_and(|owner| owner.pid == op.by),
+        };
+        if !is_right && now < facts.actor(op).life.until {
+            verdict.broken(Rule::LocalName, format!("{}, for `{name}`", facts.describe_result(op)));
+        }
+
+        if op.has_succeeded() && matches!(op.act, Act::Register { .. }) {
+            owners.insert(key, op.by);
+        } else if op.has_succeeded() {
+            owners.remove(&key);
+        }
+    }
+}
+
+/// What a node lists was registered, is not known to be withdrawn, and is not on a node that is gone.
+fn check_listed(facts: &Facts<'_>, claims: &[Claim<'_>], node: &Node<'_>, verdict: &mut Verdict) {
+    for (span, names) in node.names.during(node.life) {
+        for (name, owner) in names {
+            let (Some(process), Some(source)) =
+                (facts.processes.get(&owner.pid), facts.node(owner.pid.incarnation()))
+            else {
+                continue;
+            };
+            let withdrawn = if let Kind::Unique { .. } = process.kind {
+                process.end.as_ref().map_or(NEVER, |(at, _)| *at)
+            } else {
+                let mut its = claims
+                    .iter()
+                    .filter(|it| it.name == name && it.pid == owner.pid && it.possible.from <= span.until);
+                its.next_back().map_or(0, |claim| claim.possible.until)
+            };
+
+            let informed = facts.informed(node, source, Span::new(withdrawn, NEVER));
+            let verdicts = node.verdicts(source.id);
+            let gone =
+                verdicts.during(span).filter(|(_, change)| matches!(change, Change::Down | Change::Left));
+            let mut stale = informed.into_iter().map(|it| it.within(span)).chain(gone.map(|(span, _)| span));
+            if let Some(stale) = stale.find(|it| node.lasts(*it)) {
+                verdict.broken(
+                    Rule::NameHasOwner,
+                    format!("at {}, {node} listed `{name}` for {process}", shown(stale.from)),
+                );
+            }
+        }
+    }
+}
+
+fn check_known(facts: &Facts<'_>, claim: &Claim<'_>, node: &Node<'_>, verdict: &mut Verdict) {
+    let informed = facts.informed(node, facts.node_of(claim.pid), claim.held);
+    let mut known = informed.into_iter().flat_map(|span| node.names.during(span));
+    if let Some((span, _)) = known.find(|(span, names)| !names.contains_key(claim.name) && node.lasts(*span))
+    {
+        let made = facts.describe(claim.made_by);
+        verdict.broken(
+            Rule::NameIsKnown,
+            format!("after {made}, {node} had no owner of `{}` at {}", claim.name, shown(span.from)),
+        );
+    }
+}
+
+fn check_conflicts(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, verdict: &mut Verdict) {
+    let here = facts.node_of(claim.pid);
+    let rivals = || claims.iter().filter(|it| it.name == claim.name && it.pid != claim.pid);
+
+    for rival in rivals() {
+        let there = facts.node_of(rival.pid);
+        let both = claim.held.within(rival.held);
+        let settled =
+            facts.informed(here, there, both).into_iter().flat_map(|span| facts.informed(there, here, span));
+        if let Some(span) = settled.into_iter().find(|span| here.lasts(*span) && there.lasts(*span)) {
+            let [one, other] = [claim, rival].map(|it| facts.describe(it.made_by));
+            verdict.broken(
+                Rule::OneOwner,
+                format!("{one} and {other} both had `{}` at {}", claim.name, shown(span.from)),
+            );
+        }
+    }
+
+    let Some(winner) = claim.lost_to else { return };
+    // The node may not have heard of the winner's latest registration.
+    let mut winning =
+        rivals().filter(|it| it.pid == winner && it.possible.from < claim.possible.until).peekable();
+    let first = winning.peek().map(|it| facts.describe(it.made_by));
+    if winning.all(|it| it.conflict().is_some() && is_earlier(facts, claims, claim, it)) {
+        let winner = first.unwrap_or_else(|| facts.name(winner));
+        verdict.broken(
+            Rule::EarliestWins,
+            format!("{} lost `{}` to {winner}", facts.describe(claim.made_by), claim.name),
+        );
+    }
+}
+
+/// Whether one registration is certainly earlier than another by the hybrid logical clock: by the wall clock if all clocks
+/// are right, and otherwise if the node of the other had heard of it.
+fn is_earlier(facts: &Facts<'_>, claims: &[Claim<'_>], one: &Claim<'_>, other: &Claim<'_>) -> bool {
+    let made = other.possible.from;
+    if !facts.has_struck(|fault| matches!(fault, NodeFault::Clock { .. }), None, made.max(one.possible.from))
+    {
+        return one.held.from + 2 * MS < made;
+    }
+
+    let is_its_first = claims
+        .iter()
+        .find(|it| it.name == one.name && it.pid == one.pid)
+        .is_some_and(|it| it.held == one.held);
+    let mut heard = facts.node_of(other.pid).names.during(Span::new(0, made));
+    is_its_first && heard.any(|(_, names)| names.get(one.name).is_some_and(|owner| owner.pid == one.pid))
+}
+
+/// `register_global` fails exactly if its node knows of a process with the name.
+fn check_refusals(facts: &Facts<'_>, verdict: &mut Verdict) {
+    for op in &facts.ops {
+        let Act::Claim { name, .. } = &op.act else { continue };
+        let here = facts.node_of(op.by);
+        let around = here.around(op.span);
+        let owners: Vec<Option<Pid>> =
+            here.names.during(around).map(|(_, names)| names.get(name).map(|it| it.pid)).collect();
+
+        let is_contested = facts.ops.iter().any(|other| {
+            other.id != op.id
+                && other.span.overlaps(around)
+                && other.by.incarnation() == here.id
+                && other.act != op.act
+                || claims::has_resolver(facts, name)
+        });
+        let is_wrong = match op.failure() {
+            Some(Failure::Taken) => owners.iter().all(Option::is_none),
+            None => {
+                owners.iter().all(|owner| owner.is_some_and(|owner| owner != op.by) && *owner == owners[0])
+            }
+            Some(_) => true,
+        };
+        if is_wrong && !is_contested && around.until < facts.actor(op).life.until {
+            verdict.broken(
+                Rule::NameIsKnown,
+                format!("{}, while its node listed {owners:?}", facts.describe_result(op)),
+            );
+        }
+    }
+}
+
+fn check_notices(facts: &Facts<'_>, claims: &[Claim<'_>], verdict: &mut Verdict) {
+    for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
+        let process = &facts.processes[&claim.pid];
+        let same = || claims.iter().filter(|it| it.pid == claim.pid && it.name == claim.name);
+        let notices = |until: Time| {
+            let is_notice = |entry: &Entry| matches!(entry, Entry::NameConflict { name, kept: false } if name == claim.name);
+            process.got.iter().filter(|(at, entry)| *at <= until && is_notice(entry)).count()
+        };
+
+        let losses = same().filter(|it| it.lost_to.is_some() && it.held.from <= claim.held.from).count();
+        let is_missing = claim.lost_to.is_some()
+            && (claim.conflict() == Some(Conflict::KillLoser)
+                || process.mailbox.is_none()
+                    && process.has_read(claim.possible.until).is_some_and(|read| notices(read) < losses));
+        let has_rival = claims.iter().any(|it| it.name == claim.name && it.pid != claim.pid);
+        let is_surplus = notices(NEVER) > if has_rival { same().count() } else { 0 };
+
+        if is_missing || is_surplus {
+            let made = facts.describe(claim.made_by);
+            verdict.broken(
+                Rule::LoserIsTold,
+                format!("after {made}, {process} ran on and got {} notices of a loss", notices(NEVER)),
+            );
+        }
+    }
+}

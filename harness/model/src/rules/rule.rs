@@ -1,0 +1,87 @@
+//! The rules by name. `docs/MODEL.md` lists them beside the promises that have none.
+
+macro_rules! rules {
+    ($($name:ident = $text:literal,)+) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(super) enum Rule { $($name),+ }
+
+        impl Rule {
+            #[cfg(test)]
+            const ALL: &[Self] = &[$(Self::$name),+];
+
+            pub(super) const fn text(self) -> &'static str {
+                match self { $(Self::$name => $text),+ }
+            }
+        }
+    };
+}
+
+rules! {
+    AtMostOnce = "a message arrives at most once",
+    RightReceiver = "a message reaches only its receiver",
+    NoEffect = "an operation that was refused has no effect",
+    NotLost = "an accepted message is lost only with its connection or its receiver",
+    Acked = "an acknowledged message is in the mailbox",
+    Order = "the messages of a sender arrive in order",
+    OrderAcross = "the messages of a sender keep their order across the receivers on a node",
+    BeforeEnd = "messages arrive before the exit and the `Down` of their sender",
+    ErrorHasCause = "an error has its cause",
+    SuccessIsPossible = "a send fails if it cannot be accepted",
+    Deadline = "an operation ends at its deadline, and does not time out before it",
+    WaitEnds = "a wait ends with its connection, or when there is room",
+    Overflow = "a full mailbox follows its policy",
+    Alias = "an alias takes messages until it is removed",
+    NotEarly = "a timer does not fire early, nor after it was cancelled",
+    TimerFires = "a timer fires when it is due",
+    CallEnds = "a call ends with what its server did",
+
+    DownOnce = "a monitor fires once, and not after it was removed",
+    DownHasCause = "a `Down` has the reason of an end",
+    MonitorFires = "a monitor fires when its process or its connection ends",
+    ExitHasCause = "an exit comes from a signal or over a link",
+    EndHasCause = "a process ends only for a reason",
+    SignalWorks = "an exit signal ends its receiver, or is trapped",
+    LinkFires = "a link fires when its process or its connection ends",
+
+    Status = "`members` agrees with the events of a node",
+    NoFalseAlarm = "an undisturbed connection stays, and its node is not suspected",
+    SilenceIsNoticed = "a silent node is suspected, and loses its connection",
+    SilentIsDown = "a node that no member hears is down",
+    Left = "all members learn that a node has left",
+    Reconnect = "a lost node is dialled until it is connected",
+    Mesh = "members form a full mesh",
+    View = "nodes that hear each other have the same view",
+    Ready = "a node is ready when it votes and reaches a majority",
+
+    LocalName = "a local name belongs to one live process",
+    NameHasOwner = "a node lists a global name only while it is registered",
+    NameIsKnown = "connected nodes learn of a global name",
+    OneOwner = "of two registrations, one loses",
+    EarliestWins = "the earliest registration wins",
+    LoserIsTold = "the loser of a name is notified once, or killed",
+    OneHolder = "a confirmed name has one holder at a time",
+    TokensGrow = "fencing tokens grow",
+    MajorityGrants = "a majority confirms a free name, and renews it",
+    AlwaysOne = "a unique process runs if a candidate reaches a majority",
+    Members = "connected nodes list the members of a group, and no others",
+    GroupMonitor = "a monitor of a group tells every change",
+
+    OneChild = "a remote spawn starts one child, or none if it is refused",
+    Bound = "a late or bound child ends",
+    Placed = "a supervisor keeps one child on the nodes that it reaches",
+    Listed = "`remote_pids` lists each process once",
+    Supervisor = "a supervisor stops and restarts children as its strategy says",
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_lists_every_rule() {
+        let page = include_str!("../../../../docs/MODEL.md");
+        let missing: Vec<_> =
+            Rule::ALL.iter().map(|rule| rule.text()).filter(|text| !page.contains(text)).collect();
+        assert_eq!(missing, [""; 0]);
+    }
+}

@@ -1,0 +1,104 @@
+//! The nodes, network and roles of a file.
+
+use super::dice::Dice;
+use super::file::inline;
+use crate::trace::{Mailbox, Overflow, RoleArgs};
+
+pub(super) struct Cluster {
+    pub(super) nodes: Vec<String>,
+    pub(super) roles: Vec<Role>,
+    /// The size above which a message is refused, if it is small enough to be tried.
+    pub(super) message_bytes_max: Option<usize>,
+    /// Whether the nodes start after the first fault.
+    pub(super) starts_late: bool,
+    /// Its tables in the file.
+    pub(super) text: String,
+}
+
+pub(super) struct Role {
+    pub(super) name: String,
+    pub(super) node: usize,
+    pub(super) is_server: bool,
+}
+
+impl Cluster {
+    pub(super) fn draw(dice: &mut Dice, has_servers: bool, has_small_mailboxes: bool) -> Self {
+        // Small clusters are faster, and show most bugs.
+        let count = dice.pick(&[2, 2, 2, 3, 3, 3, 3, 3, 4, 5]);
+        let mut cluster = Self {
+            nodes: (1..=count).map(|number| format!("n{number}")).collect(),
+            roles: Vec::new(),
+            message_bytes_max: dice.happens(0.2).then(|| dice.pick(&[2_000, 70_000])),
+            starts_late: dice.happens(0.1),
+            text: String::new(),
+        };
+
+        cluster.add_nodes(dice);
+        cluster.add_network(dice);
+        cluster.add_roles(dice, has_servers, has_small_mailboxes);
+        cluster
+    }
+
+    fn add_nodes(&mut self, dice: &mut Dice) {
+        let mut limits =
+            Vec::from_iter(self.message_bytes_max.map(|bytes| format!("message_bytes_max = {bytes}")));
+        if dice.happens(0.6) {
+            limits.push(format!("queue_bytes_high = {}", dice.pick(&[2_048, 8_192, 65_536])));
+            limits.push(format!("stream_window_bytes = {}", dice.pick(&[4_096, 16_384])));
+        }
+
+        // The first node is always a full member.
+        let odd_chance = dice.pick(&[0.0, 0.0, 0.0, 0.0, 0.3, 0.8]);
+        let oddities: Vec<_> = (0..self.nodes.len())
+            .map(|index| {
+                (index > 0 && dice.happens(odd_chance))
+                    .then(|| dice.pick(&["connect_all = false", "connect_all = false", "hidden = true"]))
+            })
+            .collect();
+        let voters = oddities.iter().filter(|oddity| oddity.is_none()).count();
+
+        for (name, oddity) in self.nodes.iter().zip(oddities) {
+            let mut lines = vec![format!("[[node]]\nname = \"{name}\"\nexpect_nodes = {voters}")];
+            lines.extend(oddity.map(str::to_owned));
+            lines.extend(self.starts_late.then(|| "start = \"manual\"".to_owned()));
+            lines.extend((!limits.is_empty()).then(|| format!("limits = {{ {} }}", limits.join(", "))));
+            self.text += &format!("\n{}\n", lines.join("\n"));
+        }
+    }
+
+    fn add_network(&mut self, dice: &mut Dice) {
+        let latency_us = dice.pick(&[0, 0, 200, 2_000, 2_000, 10_000, 30_000]);
+        let mut effects = vec![format!("latency = \"{latency_us}us\"")];
+        if dice.happens(0.15) {
+            effects.push(format!("jitter = \"{}us\"", latency_us / 2 + 100));
+        }
+        if dice.happens(0.15) {
+            effects.push(format!("loss = {}", dice.pick(&[0.01, 0.05])));
+        }
+        self.text += &format!("\n[network]\ndefault = {{ {} }}\n", effects.join(", "));
+    }
+
+    fn add_roles(&mut self, dice: &mut Dice, has_servers: bool, has_small_mailboxes: bool) {
+        let nodes = self.nodes.len();
+        let more = dice.within(0..=3) as usize;
+        let servers = if has_servers { dice.within(1..=2) as usize } else { 0 };
+
+        for (index, letter) in ('a'..).take(nodes + more + servers).enumerate() {
+            let node = if index < nodes { index } else { dice.below(nodes) };
+            let is_server = index >= nodes + more;
+            let mailbox = (has_small_mailboxes && dice.happens(0.7)).then(|| Mailbox {
+                messages: dice.within(1..=4) as usize,
+                overflow: dice.pick(Overflow::ALL),
+            });
+
+            self.text += &format!(
+                "\n[[process]]\non = \"{}\"\nbehaviour = \"player\"\nlabel = \"{letter}\"\n",
+                self.nodes[node]
+            );
+            if is_server || mailbox.is_some() {
+                self.text += &format!("args = {}\n", inline(&RoleArgs { server: is_server, mailbox }));
+            }
+            self.roles.push(Role { name: letter.to_string(), node, is_server });
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Draws from a seed.
+
+use std::ops::RangeInclusive;
+
+use regatta_harness::scenario::random::Random;
+
+pub(super) struct Dice(Random);
+
+impl Dice {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(Random::apart(seed, "swarm"))
+    }
+
+    pub(super) fn happens(&mut self, chance: f64) -> bool {
+        self.0.happens(chance)
+    }
+
+    pub(super) fn below(&mut self, count: usize) -> usize {
+        self.0.below(count as u64) as usize
+    }
+
+    pub(super) fn within(&mut self, range: RangeInclusive<u64>) -> u64 {
+        range.start() + self.0.below(range.end() - range.start() + 1)
+    }
+
+    /// Like [`within`](Self::within), with each order of magnitude as likely as the others.
+    pub(super) fn spread(&mut self, range: RangeInclusive<u64>) -> u64 {
+        let low = *range.start() as f64;
+        (low * (*range.end() as f64 / low).powf(self.0.share())) as u64
+    }
+
+    pub(super) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())].clone()
+    }
+
+    /// Each with a chance, and at least one. Some are listed several times, so that they are picked more often.
+    pub(super) fn some<T: Clone>(&mut self, all: &[T], chance: f64) -> Vec<T> {
+        let mut chosen = Vec::new();
+        for one in all {
+            if self.happens(chance) {
+                let weight = self.pick(&[1, 1, 2, 4]);
+                chosen.extend(std::iter::repeat_n(one.clone(), weight));
+            }
+        }
+        if chosen.is_empty() {
+            chosen.push(self.pick(all));
+        }
+        chosen
+    }
+
+    pub(super) fn shuffle<T>(&mut self, all: &mut [T]) {
+        self.0.shuffle(all);
+    }
+}

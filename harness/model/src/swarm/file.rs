@@ -1,0 +1,156 @@
+//! Puts a file together: a cluster, and bursts of acts and faults with calm phases between them.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::acts::{Acts, Topic};
+use super::cluster::Cluster;
+use super::dice::Dice;
+use super::faults::Faults;
+use crate::trace::Act;
+
+/// After the last fault, QUIC has recovered and the nodes have met again within this time.
+const CALM_MS: u64 = 10_000;
+/// The same on a path that has lost packets.
+const CALM_AFTER_LOSS_MS: u64 = 31_000;
+
+pub(crate) fn write(seed: u64) -> String {
+    let mut dice = Dice::new(seed);
+    let acts = Acts::draw(&mut dice);
+    let cluster = Cluster::draw(&mut dice, acts.has(Topic::Calls), acts.has(Topic::Mailboxes));
+    let faults = Faults::draw(&mut dice, &cluster, acts.has(Topic::Nodes));
+
+    let order = if dice.happens(0.6) { "seeded" } else { "fifo" };
+    let text = format!(
+        "about = \"Random acts and faults, judged by the model of the runtime's semantics.\"\n\
+         worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n{}\n\
+         [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n",
+        cluster.text
+    );
+
+    let mut file = File { dice, cluster: &cluster, acts, faults, text, now_ms: 0 };
+    file.start();
+    let fault_chance = file.dice.pick(&[0.0, 0.03, 0.06, 0.06, 0.15]);
+    for _ in 0..file.dice.pick(&[1, 1, 2, 3]) {
+        file.burst(fault_chance);
+    }
+    file.finish();
+    file.text
+}
+
+struct File<'c> {
+    dice: Dice,
+    cluster: &'c Cluster,
+    acts: Acts,
+    faults: Faults,
+    text: String,
+    /// The sum of the sleeps so far. Other steps take nearly no time, and only make faults end sooner in comparison.
+    now_ms: u64,
+}
+
+impl File<'_> {
+    fn start(&mut self) {
+        let cluster = self.cluster;
+        if cluster.starts_late {
+            self.faults.before_start(&mut self.dice, cluster).iter().for_each(|fault| self.fault(fault));
+            self.step(&format!("start = {{ node = {:?} }}\nwithin = \"1min\"", cluster.nodes));
+        }
+
+        if self.acts.has(Topic::Unique) {
+            for role in &cluster.roles[..cluster.nodes.len()] {
+                if self.dice.happens(0.8) {
+                    self.act(&role.name, &Act::Stand { name: "unique".to_owned() });
+                }
+            }
+        }
+        // Without a pause, the acts meet nodes that are still connecting, and do not vote yet.
+        let pause_ms = self.dice.pick(&[0, 300, 300, 3_500]);
+        self.sleep(pause_ms);
+    }
+
+    fn burst(&mut self, fault_chance: f64) {
+        let cluster = self.cluster;
+        let sleep_chance = self.dice.pick(&[0.05, 0.2, 0.5]);
+        let sleep_ms_max = self.dice.pick(&[20, 500, 3_000]);
+
+        for _ in 0..self.dice.within(20..=70) {
+            if self.dice.happens(fault_chance) {
+                let busy = self.acts.busy_nodes(cluster);
+                self.faults
+                    .next(&mut self.dice, cluster, busy, self.now_ms)
+                    .iter()
+                    .for_each(|fault| self.fault(fault));
+                // The next acts meet the fault unnoticed, or after the nodes have noticed it.
+                let pause_ms = self.dice.pick(&[0, 0, 0, 100, 2_800, 4_200]);
+                self.sleep(pause_ms);
+            }
+
+            let (role, act) = self.acts.next(&mut self.dice, cluster);
+            self.act(&role.name, &act);
+            if self.dice.happens(sleep_chance) {
+                let pause_ms = self.dice.spread(1..=sleep_ms_max);
+                self.sleep(pause_ms);
+            }
+        }
+
+        let rest_ms = self.dice.pick(&[300, 1_500, 6_000]);
+        self.sleep(self.faults.until_ms.saturating_sub(self.now_ms) + rest_ms);
+    }
+
+    fn finish(&mut self) {
+        let cluster = self.cluster;
+        // Nodes that started behind a cut have no seeds to try again.
+        if cluster.starts_late {
+            for role in &cluster.roles[1..cluster.nodes.len()] {
+                self.act(&role.name, &Act::Connect { to: cluster.roles[0].name.clone() });
+            }
+        }
+
+        let calm_ms =
+            if self.faults.were_lossy && self.dice.happens(0.3) { CALM_AFTER_LOSS_MS } else { CALM_MS };
+        self.sleep(if self.faults.until_ms == 0 { CALM_MS / 2 } else { calm_ms });
+    }
+
+    fn act(&mut self, role: &str, act: &Act) {
+        self.step(&format!("act = \"{role}\"\nwith = {}", inline(act)));
+    }
+
+    fn fault(&mut self, fault: &str) {
+        // A fault of a node waits while that node starts and dials.
+        let waits = ["crash", "pause", "clock", "rebind"].iter().any(|kind| fault.starts_with(kind));
+        self.step(&format!("fault = {{ {fault} }}{}", if waits { "\nwithin = \"1min\"" } else { "" }));
+    }
+
+    fn sleep(&mut self, ms: u64) {
+        if ms > 0 {
+            self.now_ms += ms;
+            self.step(&format!("sleep = \"{ms}ms\""));
+        }
+    }
+
+    fn step(&mut self, step: &str) {
+        self.text += &format!("\n[[step]]\n{step}\n");
+    }
+}
+
+/// A value as an inline table of TOML, without the keys that have their defaults.
+pub(super) fn inline(value: &impl Serialize) -> String {
+    written(&serde_json::to_value(value).expect("acts and arguments are plain data"))
+}
+
+fn written(value: &Value) -> String {
+    let Value::Object(table) = value else { return value.to_string() };
+    let is_default = |key: &str, value: &Value| match key {
+        "on" | "child" => false,
+        "via" | "how" | "then" | "conflict" | "factory" => {
+            ["pid", "plain", "reply", "notify-loser", "player"].iter().any(|it| value == it)
+        }
+        _ => value.is_null() || value == false || value == 0,
+    };
+
+    let mut entries: Vec<_> = table.iter().filter(|(key, value)| !is_default(key, value)).collect();
+    entries.sort_by_key(|(key, _)| (*key != "do", *key != "to"));
+    let entries: Vec<_> =
+        entries.into_iter().map(|(key, value)| format!("{key} = {}", written(value))).collect();
+    format!("{{ {} }}", entries.join(", "))
+}

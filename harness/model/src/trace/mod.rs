@@ -1,0 +1,12 @@
+//! The language between the parts: what a file asks of a player, and what the client records.
+
+mod act;
+mod record;
+
+pub(crate) use act::{
+    Act, Conflict, Ending, Factory, Group, Handling, How, Mailbox, Overflow, Restart, RoleArgs, SLOW_MS,
+    Spawn, Strategy, Supervision, Via,
+};
+pub(crate) use record::{
+    Answer, Change, ChildEvent, ChildState, Entry, Failure, KIND, Kind, OpId, Owner, Record, Sight, Target,
+};

@@ -1,0 +1,300 @@
+//! What the client records: all that the model knows of the runtime.
+
+use std::collections::BTreeMap;
+
+use regatta::actor::AckError;
+use regatta::cluster::{SpawnError, SpawnRefusal};
+use regatta::{CallError, ExitReason, Pid, SendError};
+use serde::{Deserialize, Serialize};
+
+use super::act::{Act, Group, Mailbox};
+
+/// The kind of these events in the history of a run.
+pub(crate) const KIND: &str = "model";
+
+/// The number of an operation, which is also that of its message. Unique in a run, and growing.
+pub(crate) type OpId = u64;
+
+/// A node is its pid with the serial 0.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Record {
+    Started {
+        node: Pid,
+        name: String,
+    },
+    Peer {
+        node: Pid,
+        peer: Pid,
+        name: String,
+        change: Change,
+    },
+    Saw {
+        node: Pid,
+        sight: Sight,
+    },
+
+    Born {
+        pid: Pid,
+        role: String,
+        kind: Kind,
+        mailbox: Option<Mailbox>,
+    },
+    /// `join` has returned.
+    Ended {
+        pid: Pid,
+        reason: ExitReason,
+    },
+    Got {
+        pid: Pid,
+        entry: Entry,
+    },
+
+    Began {
+        op: OpId,
+        pid: Pid,
+        act: Act,
+        target: Option<Target>,
+    },
+    Returned {
+        op: OpId,
+        answer: Answer,
+    },
+
+    /// The client itself has met something that must not happen.
+    Wrong {
+        rule: String,
+        details: String,
+    },
+}
+
+/// How a process came to be.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Player,
+    Server,
+    /// The child of this remote spawn.
+    Spawned(OpId),
+    /// A child of the supervisor that this operation started.
+    Placed(OpId),
+    Unique {
+        name: String,
+        token: u64,
+    },
+}
+
+/// What an act turned out to be about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Target {
+    Pid(Pid),
+    Alias {
+        alias: Pid,
+        owner: Pid,
+    },
+    Name {
+        node: String,
+        name: String,
+    },
+    /// With the owner that the sender's node knew.
+    Global {
+        name: String,
+        owner: Option<Pid>,
+    },
+    Node(String),
+    Monitor(u64),
+    Timer(OpId),
+}
+
+/// What a process received.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Entry {
+    /// A message, a call or a cast. A selective receive has `picked` it.
+    Message {
+        op: OpId,
+        picked: bool,
+    },
+    Exit {
+        from: Pid,
+        reason: ExitReason,
+    },
+    Down {
+        monitor: u64,
+        pid: Pid,
+        reason: ExitReason,
+    },
+    NameConflict {
+        name: String,
+        kept: bool,
+    },
+    NameLost {
+        name: String,
+    },
+}
+
+/// The result of an operation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Answer {
+    Done,
+    Flag(bool),
+    /// `uncertain` is what `may_have_happened` says.
+    Failed {
+        failure: Failure,
+        uncertain: bool,
+    },
+    Monitor(u64),
+    Alias(Pid),
+    Child {
+        pid: Pid,
+        monitor: Option<u64>,
+    },
+    Token(u64),
+    Pids(Vec<Pid>),
+    /// Whether the supervisor did as asked, what its children did, and their states; none if it has ended.
+    Supervised {
+        done: bool,
+        events: Vec<ChildEvent>,
+        states: Option<Vec<ChildState>>,
+    },
+}
+
+/// The errors of the API, without their wrappers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Failure {
+    NoProc,
+    MailboxFull,
+    NoConnection,
+    StaleIncarnation,
+    Busy,
+    TooLarge,
+    Timeout,
+    ConnectionLost,
+    NoServer,
+    NoReply,
+    Down(ExitReason),
+    Taken,
+    NoQuorum,
+    NoFactory,
+    Panicked,
+    Other(String),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ChildEvent {
+    Started(usize),
+    Stopped(usize),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ChildState {
+    Running,
+    Stopped,
+    Removed,
+}
+
+/// A node event, or the status of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Up,
+    Suspect,
+    Trusted,
+    Unreachable,
+    Down,
+    Left,
+}
+
+/// A part of what a node knows, recorded when it changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Sight {
+    Names(BTreeMap<String, Owner>),
+    /// The members of the groups, sorted: as `group_members` lists them, and as `monitor_group` has told them.
+    Groups {
+        listed: Vec<(Group, Pid)>,
+        told: Vec<(Group, Pid)>,
+    },
+    Members(Vec<(Pid, Change)>),
+    View(String),
+    Ready(bool),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Owner {
+    pub(crate) pid: Pid,
+    pub(crate) token: Option<u64>,
+}
+
+impl Answer {
+    /// An operation that certainly had no effect.
+    pub(crate) const fn refused(failure: Failure) -> Self {
+        Self::Failed { failure, uncertain: false }
+    }
+
+    /// The answer for a result without a value.
+    pub(crate) fn of(result: Result<(), impl Into<Self>>) -> Self {
+        result.map_or_else(Into::into, |()| Self::Done)
+    }
+}
+
+impl From<SendError> for Failure {
+    fn from(error: SendError) -> Self {
+        match error {
+            SendError::NoProc => Self::NoProc,
+            SendError::MailboxFull => Self::MailboxFull,
+            SendError::NoConnection => Self::NoConnection,
+            SendError::StaleIncarnation => Self::StaleIncarnation,
+            SendError::Busy => Self::Busy,
+            SendError::TooLarge { .. } => Self::TooLarge,
+            other => Self::Other(other.to_string()),
+        }
+    }
+}
+
+impl From<SendError> for Answer {
+    fn from(error: SendError) -> Self {
+        Self::refused(error.into())
+    }
+}
+
+impl From<AckError> for Answer {
+    fn from(error: AckError) -> Self {
+        let uncertain = error.may_have_happened();
+        let failure = match error {
+            AckError::NotDelivered(error) => error.into(),
+            AckError::Timeout => Failure::Timeout,
+            AckError::ConnectionLost => Failure::ConnectionLost,
+            other => Failure::Other(other.to_string()),
+        };
+        Self::Failed { failure, uncertain }
+    }
+}
+
+impl From<CallError> for Answer {
+    fn from(error: CallError) -> Self {
+        let uncertain = error.may_have_happened();
+        let failure = match error {
+            CallError::NotDelivered(error) => error.into(),
+            CallError::Timeout => Failure::Timeout,
+            CallError::ConnectionLost => Failure::ConnectionLost,
+            // A player that calls itself calls no server.
+            CallError::NoServer | CallError::CallingSelf => Failure::NoServer,
+            CallError::NoReply => Failure::NoReply,
+            CallError::Down(reason) => Failure::Down(reason),
+            other => Failure::Other(other.to_string()),
+        };
+        Self::Failed { failure, uncertain }
+    }
+}
+
+impl From<SpawnError> for Answer {
+    fn from(error: SpawnError) -> Self {
+        let uncertain = error.may_have_happened();
+        let failure = match error {
+            SpawnError::NotSent(error) => error.into(),
+            SpawnError::Timeout => Failure::Timeout,
+            SpawnError::ConnectionLost => Failure::ConnectionLost,
+            SpawnError::Refused(SpawnRefusal::NoFactory) => Failure::NoFactory,
+            SpawnError::Refused(SpawnRefusal::Panicked(_)) => Failure::Panicked,
+            SpawnError::Refused(SpawnRefusal::NameTaken) => Failure::Taken,
+            other => Failure::Other(other.to_string()),
+        };
+        Self::Failed { failure, uncertain }
+    }
+}

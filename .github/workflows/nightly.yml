@@ -1,4 +1,4 @@
-# Each night: the gate tests itself, benchmarks and long scenarios run, and the releases are checked in full.
+# Each night: the gate tests itself, benchmarks and long scenarios run, new seeds are explored, and the releases are checked in full.
 name: nightly
 
 on:
@@ -54,6 +54,26 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - run: cargo test --release --locked -p regatta-harness --test unique -- --ignored
+
+  explore:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo build --release --locked -p regatta-cli
+      - name: the runtime, with new seeds
+        run: target/release/regatta explore --for 1h --report explored --json explored/runtime.json --junit explored/runtime.xml
+      - name: the scenarios, with added faults
+        if: ${{ !cancelled() }}
+        run: target/release/regatta explore scenarios --for 30m --report explored --json explored/scenarios.json --junit explored/scenarios.xml
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: explored
+          path: explored
+          if-no-files-found: ignore
 
   compatibility:
     runs-on: ubuntu-24.04

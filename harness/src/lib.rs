@@ -95,7 +95,7 @@
 //! ```
 //!
 //! A run that does not pass leaves a folder that explains it. `regatta replay` repeats the run, and
-//! `regatta shrink` reduces it to a minimal scenario.
+//! `regatta shrink` reduces it to a minimal scenario. `regatta explore` adds faults to the files, and looks for new failures.
 //!
 //! # Modules
 //!

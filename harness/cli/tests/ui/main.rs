@@ -170,6 +170,29 @@ fn a_violation_of_linearizability_is_shown_as_a_timeline() {
 }
 
 #[test]
+fn an_exploration_shows_its_finding_as_a_file_and_can_be_stopped() {
+    let home = project();
+    let (_server, url) = serve(home.path(), "127.0.0.1:0");
+    let browser = Browser::open(&format!("{url}explore"));
+    browser.keys("[name=scenario]", "scenarios/leader");
+    browser.keys("[name=seeds]", "8..10\u{e007}");
+    browser.sees("status", "fail");
+    browser.sees("finding-0", "Shrunk to 3 steps");
+    browser.sees("finding-0", "[[expect]]");
+    assert_eq!(browser.evaluate("document.images[0].decode().then(() => true)"), true);
+    browser.assert_sound();
+
+    let start = |form: &str| http(host(&url), "POST /explore", FORM, form).0;
+    assert_eq!(start("scenario=results/../scenarios/leader.toml&time=1s&seeds="), 400);
+    assert_eq!(start("scenario=scenarios/partition.toml&time=soon&seeds="), 400);
+    assert_eq!(start("scenario=scenarios/partition.toml&time=1h&seeds="), 204);
+    assert_eq!(start("scenario=scenarios/partition.toml&time=1h&seeds="), 400, "one at a time");
+    browser.sees("sources", "scenarios/partition");
+    browser.press("#stop");
+    browser.sees("status", "interrupted");
+}
+
+#[test]
 fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
     let home = project();
     fs::write(home.path().join("short.toml"), LOAD.replace(r#"duration = "50s""#, "messages = 200"))

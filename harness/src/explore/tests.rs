@@ -214,3 +214,40 @@ fn a_run_leaves_nothing_of_its_nodes_behind() {
     // Each run and each node has a copy of the behaviours, and each process a token.
     assert_eq!(Arc::strong_count(&token), 1);
 }
+
+#[test]
+fn situations_are_counted_and_those_that_never_held_or_never_ran_are_unreached() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add("hopeful", async |_, setup| {
+        regatta::sometimes!(setup.label == "hopeful", "explored: it starts");
+        regatta::sometimes!(setup.label == "other", "explored: it has another label");
+        if setup.label == "other" {
+            regatta::sometimes!(setup.label.is_empty(), "explored: dead code");
+        }
+    });
+    let source = generator(|_| {
+        "process = [{ on = 'n1', behaviour = 'hopeful' }]\nstep = [{ sleep = '1s' }]".to_owned()
+    });
+
+    let exploration = Bench::new(behaviours).explore(source, 0..3);
+    let unreached: Vec<_> = exploration.unreached().filter(|name| name.starts_with("explored")).collect();
+    assert_eq!(unreached, ["explored: dead code", "explored: it has another label"]);
+    assert_eq!((exploration.situations["explored: it starts"], exploration.exit_code()), (3, exit::PASS));
+}
+
+#[test]
+fn a_finding_about_recovery_keeps_the_steps_that_end_its_fault() {
+    let source = generator(|_| {
+        r#"step = [
+            { fault = { isolate = "n2" } },
+            { sleep = "6s" },
+            { heal = "all" },
+            { sleep = "5s" },
+            { await = "nodes.all(n, n.members.size() == 2 && n.nodes_down == 0)", within = "1s" },
+        ]"#
+        .to_owned()
+    });
+    let bench = Bench::new(Behaviours::default());
+    let file = bench.run_finding(&bench.explore(source, 0..1)).scenario.source.clone();
+    assert!(file.contains("heal = \"all\"\n\n[[step]]\nsleep = \"5s\""), "{file}");
+}

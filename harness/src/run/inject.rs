@@ -104,8 +104,9 @@ impl FaultInjector {
             let runs = cluster.is_running(node);
             let FaultKind::Nodes(fault, _) = record.fault.kind else { break };
             match fault {
-                NodeFault::Pause if runs => cluster.pause(node, false).await?,
-                NodeFault::Crash if !runs => cluster.start(node).await?,
+                // While these wait for their turn at the node, a step or another fault may end or start it.
+                NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
+                NodeFault::Crash if !runs => cluster.start_unless_running(node).await?,
                 NodeFault::CpuHog if runs => {
                     cluster.tell(node, NodeCommand::Hog { on: false }).await?;
                 }

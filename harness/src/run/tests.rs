@@ -672,3 +672,45 @@ fn a_repetition_that_is_interrupted_is_not_taken_for_another_run() {
     let report = job.run(&RunOptions { behaviours, stop: Some(stopped), ..RunOptions::default() });
     assert_eq!(report.outcome, Outcome::Interrupted, "{:#?}", report.findings);
 }
+
+fn simulate(steps: &[&str], top: &str) -> RunReport {
+    let steps: String = steps.iter().map(|step| format!("[[step]]\n{step}\n")).collect();
+    let cells = load_str("x.toml", &format!("{top}\n{TWO}{COUNTER}{steps}"), &Vocabulary::default());
+    let scenario = cells.unwrap_or_else(|problems| panic!("{problems}")).swap_remove(0);
+    run(Arc::new(scenario), World::Sim, &RunOptions::default())
+}
+
+#[test]
+fn a_pause_may_end_while_its_node_waits_to_be_crashed() {
+    // The restarted node dials in vain for 3 s, and the second crash and the end of the pause wait for that.
+    let strikes = "nemesis = [{ strikes = [
+        { at = '0s', isolate = 'n2' },
+        { at = '0s', pause = 'n2', hold = '1s' },
+        { at = '100ms', crash = 'n2', hold = '100ms' },
+        { at = '500ms', crash = 'n2', hold = '1s' },
+    ] }]";
+    let report = simulate(&["sleep = '10s'"], strikes);
+    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+}
+
+#[test]
+fn the_calm_phase_ends_faults_and_repeats_the_dials_that_they_defeated() {
+    let steps = ["fault = { isolate = 'n2' }", "restart = { node = ['n1', 'n2'] }"];
+    let together = "expect = [{ id = 'together', finally = 'nodes.all(n, n.members.size() == 2)' }]";
+    assert_eq!(simulate(&steps, together).outcome, Outcome::Fail);
+
+    let calm = simulate(&steps, &format!("calm = '1h'\n{together}"));
+    assert_eq!(calm.outcome, Outcome::Pass, "{:#?}", calm.findings);
+    assert!(calm.virtual_time < Some(Duration::from_secs(30)), "it ends once the cluster has settled");
+}
+
+#[test]
+fn after_a_tolerated_failure_the_end_is_judged_unless_that_step_would_have_changed_it() {
+    let top = "tolerate = 'failed-steps'\nexpect = [{ id = 'wrong', finally = 'received.k.messages == 0' }]";
+    let call = "call = { from = 'n1', to = 'k' }";
+    let waited = simulate(&["await = 'nodes.size() == 3'", call], top);
+    assert_eq!(Vec::from_iter(waited.findings.iter().map(|it| &it.what)), ["expectation `wrong`"]);
+
+    let changed = simulate(&["start = { node = 'n1' }", call], top);
+    assert!(changed.outcome == Outcome::Pass && changed.is_partly_judged, "{:#?}", changed.findings);
+}

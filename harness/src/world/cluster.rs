@@ -138,6 +138,15 @@ impl Cluster {
         self.start_all([name].into_iter()).await
     }
 
+    /// Like [`start`](Self::start), but does nothing if the node runs when it is this call's turn.
+    pub(crate) async fn start_unless_running(&self, name: &str) -> Result<(), NodeError> {
+        let lock = self.locks[name].lock().await;
+        if !self.is_running(name) {
+            self.dial_targets(self.launch(name, lock).await?).await;
+        }
+        Ok(())
+    }
+
     /// Starts several nodes in order, and then lets all dial at the same moment.
     ///
     /// # Errors
@@ -145,14 +154,17 @@ impl Cluster {
     pub(crate) async fn start_all(&self, names: impl Iterator<Item = &str>) -> Result<(), NodeError> {
         let mut started = Vec::new();
         for name in names {
-            started.push(self.launch(name).await?);
+            started.push(self.launch(name, self.locks[name].lock().await).await?);
         }
         join_all(started.into_iter().map(|started| self.dial_targets(started))).await;
         Ok(())
     }
 
-    async fn launch(&self, name: &str) -> Result<Started<'_>, NodeError> {
-        let lock = self.locks[name].lock().await;
+    async fn launch<'a>(
+        &self,
+        name: &str,
+        lock: tokio::sync::MutexGuard<'a, ()>,
+    ) -> Result<Started<'a>, NodeError> {
         if self.is_running(name) {
             return Err(wrong_state(name, "runs already"));
         }

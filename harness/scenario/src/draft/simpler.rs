@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Draft, strikes_key};
+use super::{Draft, Part, strikes_key};
 use crate::read::units::{duration, written};
-use crate::tree::{Node, Value};
+use crate::tree::{Node, Table, Value};
 
 /// A value that may be simplified.
 #[derive(Debug, Clone)]
@@ -69,6 +69,26 @@ impl Draft {
             add(format!("process.{process}.count"), Way::Smaller);
         }
         places
+    }
+
+    /// A copy in which sleeps that follow each other are one step; `None` if there are none.
+    pub fn with_sleeps_joined(&self) -> Option<Self> {
+        let mut draft = self.clone();
+        let mut kept = Vec::new();
+        let mut open: Option<(&mut Table, Duration)> = None;
+        for (index, step) in draft.tables_mut("step").enumerate() {
+            // The end of a sleep with an id is a point.
+            let sleep =
+                step.text("sleep").filter(|_| step.get("id").is_none()).and_then(|it| duration(it).ok());
+            if let (Some((first, sum)), Some(sleep)) = (&mut open, sleep) {
+                *sum += sleep;
+                first.set("sleep", Node::text(written(*sum)));
+            } else {
+                kept.push(index);
+                open = sleep.map(|sleep| (step, sleep));
+            }
+        }
+        (kept.len() < self.count(Part::Step)).then(|| draft.keep(Part::Step, &kept))
     }
 
     /// Drafts with a simpler value at this place, the simplest first.

@@ -136,3 +136,15 @@ fn words_in_quotes_are_told_from_others() {
     assert!(has_word("faults.cut.hits > 0", "faults"));
     assert!(!has_word("nodes[0].name == 'faults'", "faults"));
 }
+
+#[test]
+fn sleeps_in_a_row_become_one_unless_a_point_lies_between_them() {
+    let text = "about = 'x'\nnode = [{ name = 'n' }]\n\
+                step = [{ sleep = '1s' }, { sleep = '500ms' }, { id = 'p', sleep = '2s' }, { sleep = '3s' }]";
+    let cells = crate::load_str("x.toml", text, &crate::Vocabulary::default()).expect("it is right");
+    let joined = Draft::of(&cells[0], 1).with_sleeps_joined().expect("two follow each other");
+
+    let sleeps: Vec<_> = joined.tree.tables("step").filter_map(|step| step.text("sleep")).collect();
+    assert_eq!(sleeps, ["1500ms", "2s", "3s"]);
+    assert!(joined.with_sleeps_joined().is_none());
+}

@@ -9,7 +9,7 @@ use regatta_scenario::draft::{Chosen, Draft};
 use regatta_scenario::{Scenario, World};
 use thiserror::Error;
 
-use super::same::{Same, is_universal, recovery_steps};
+use super::same::{Same, is_despite_faults, is_universal, recovery_steps};
 use super::search::{Ended, Progress, Search, Size};
 use crate::run::{self, FaultOrigin, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
 
@@ -122,7 +122,8 @@ pub fn shrink(
     let before = Size::of(&search.best);
     let universal = is_universal(&finding, scenario);
     let expectation = finding.what.strip_prefix("expectation `").and_then(|rest| rest.strip_suffix('`'));
-    let passes_without_faults = search.all(universal, expectation.filter(|_| universal));
+    let needs_control = is_despite_faults(&finding, scenario);
+    let passes_without_faults = search.all(universal && !needs_control, expectation.filter(|_| universal));
     let after = Size::of(&search.best);
     Ok(Shrunk {
         finding,

@@ -3,7 +3,7 @@
 use regatta_scenario::Scenario;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
-use regatta_scenario::model::{Action, Rule};
+use regatta_scenario::model::{Action, Rule, Tolerance};
 
 use crate::run::STANDSTILL;
 
@@ -61,6 +61,12 @@ pub(super) fn is_universal(finding: &Finding, scenario: &Scenario) -> bool {
         },
         None => finding.what.starts_with("always on") || finding.outcome == Outcome::Internal,
     }
+}
+
+/// Whether a finding is about a condition that must hold under added faults. It may be one that a missing process breaks too.
+pub(super) fn is_despite_faults(finding: &Finding, scenario: &Scenario) -> bool {
+    scenario.tolerates(Tolerance::FailedSteps)
+        && expectation_of(finding, scenario).is_some_and(|rule| rule.condition().is_some())
 }
 
 /// The steps that end the faults of a file and let it recover, if the finding may be about that recovery. Without them, a

@@ -5,7 +5,9 @@
 
 use super::push;
 use crate::draft::{Draft, Part, words};
-use crate::model::{Action, Connect, Expectation, FaultFamily, Point, Rule, Scenario};
+use crate::model::{
+    Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Rule, Scenario,
+};
 use crate::tree::{Node, Table};
 
 /// An expectation, and the faults under which it must hold.
@@ -100,6 +102,17 @@ fn is_regained(condition: &str, scenario: &Scenario) -> bool {
 /// Whether all nodes that run find each other by themselves.
 fn is_mesh(scenario: &Scenario) -> bool {
     let by_steps = |action: &Action| matches!(action, Action::Connect(_) | Action::Revoke(_));
+    // Nodes that have moved during a partition have no address of each other, and a hostile one may do anything.
+    let does_harm =
+        |fault: &Fault| matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind | NodeFault::Hostile, _));
+    let of_steps = scenario.steps.iter().filter_map(|step| match &step.action {
+        Action::Fault(fault) => Some(fault),
+        _ => None,
+    });
+    if of_steps.chain(scenario.nemeses.iter().flat_map(Nemesis::faults)).any(does_harm) {
+        return false;
+    }
+
     let trust = &scenario.nodes[0].trust;
     let mut nodes = scenario.nodes.iter();
     nodes.all(|node| {

@@ -108,3 +108,9 @@ fn a_step_that_heals_all_leaves_the_added_faults_alone() {
     let ends: Vec<_> = scenario.nemeses.iter().map(|nemesis| nemesis.until.as_deref()).collect();
     assert_eq!(ends, [Some("explore-heal"), None]);
 }
+
+#[test]
+fn nodes_that_move_need_not_find_each_other_again() {
+    let swarm = swarm("step = [{ fault = { rebind = 'n1' } }, { await = 'nodes[0].members.size() == 3' }]");
+    assert_eq!(Vec::from_iter(swarm.judged()), ["explore-no-panic"]);
+}

@@ -146,6 +146,23 @@ async fn a_sync_does_not_cover_what_is_appended_while_it_runs() -> Result {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_last_1024_changes_of_a_file_can_be_lost() -> Result {
+    let mut sizes = BTreeSet::new();
+    for seed in 0..8 {
+        let disk = SimDisk::new(Random::new(seed));
+        let file = disk.mount().file("f").await?;
+        for _ in 0..1030 {
+            file.append("x").await?;
+        }
+
+        disk.crash();
+        sizes.insert(disk.mount().file("f").await?.size().await?);
+    }
+    assert_eq!(sizes.first(), Some(&6));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_was_opened_before_a_crash_cannot_write_after_it() -> Result {
     let disk = SimDisk::new(Random::new(1));
     let folder = disk.mount();

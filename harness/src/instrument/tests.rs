@@ -15,6 +15,9 @@ use crate::behaviour::{Behaviours, Inbox, Setup};
 use crate::run::{RunOptions, RunReport, run};
 use crate::shrink::shrink;
 
+const UNTIL_IT_RECEIVES: &str =
+    "step = [{ send = { from = 'n2', to = 'mine' } }, { await = 'received.mine.messages == 1' }]";
+
 /// Counts to `args.to`, which must stay below 4.
 async fn count(mut inbox: Inbox, setup: Setup) {
     for count in 1..=setup.number("to", 0) {
@@ -41,8 +44,7 @@ fn scenario(behaviours: &Behaviours, args: &str, rest: &str) -> Arc<Scenario> {
 fn counting_to(to: u64, world: World) -> RunReport {
     let mut behaviours = Behaviours::default();
     behaviours.add("mine", count);
-    let steps = "step = [{ send = { from = 'n2', to = 'mine' } }, { await = 'received.mine.messages == 1' }]";
-    let scenario = scenario(&behaviours, &format!("to = {to}"), steps);
+    let scenario = scenario(&behaviours, &format!("to = {to}"), UNTIL_IT_RECEIVES);
     run(scenario, world, &RunOptions { behaviours, ..RunOptions::default() })
 }
 
@@ -84,6 +86,27 @@ fn runs_on_several_threads_do_not_see_each_other() {
         reports.map(|it| (it.findings.len(), it.situations().len())),
         [(1, 2), (0, 0), (1, 2), (0, 0)]
     );
+}
+
+#[test]
+fn the_macros_work_in_tasks_and_in_real_time_in_blocking_work() {
+    let violated = |world| {
+        let mut behaviours = Behaviours::default();
+        behaviours.add("mine", move |mut inbox: Inbox, _| async move {
+            tokio::spawn(async { always!(false, "in a task") }).await.expect("it goes on");
+            if world != World::Sim {
+                tokio::task::spawn_blocking(|| always!(false, "blocking")).await.expect("it goes on");
+            }
+            while inbox.next().await.is_some() {}
+        });
+
+        let scenario = scenario(&behaviours, "", UNTIL_IT_RECEIVES);
+        let report = run(scenario, world, &RunOptions { behaviours, ..RunOptions::default() });
+        Vec::from_iter(report.findings.into_iter().map(|finding| finding.what))
+    };
+
+    assert_eq!(violated(World::Sim), ["always on: in a task"]);
+    assert_eq!(violated(World::Inproc), ["always on: in a task", "always on: blocking"]);
 }
 
 #[test]

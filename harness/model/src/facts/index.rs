@@ -137,6 +137,8 @@ impl<'a> Facts<'a> {
             let dying = process.end.as_ref().map_or(NEVER, |(at, _)| node.just_before(*at));
             process.life.until = dying.min(node.life.until);
             process.busy.clone_from(&node.pauses);
+            // A unique process has its name, and gets messages, before its body starts.
+            process.busy.push(Span::new(0, process.life.from));
 
             let is_slow = |op: OpId| {
                 self.ops

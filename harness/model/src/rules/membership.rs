@@ -75,7 +75,9 @@ fn check_silence(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &
         // A node that was late itself is patient.
         let state_after = |length: Time| {
             let time = silence.from + length;
-            let is_judged = time < silence.until.min(here.life.until) && !here.was_paused(Span::new(0, time));
+            let is_judged = time < silence.until.min(here.life.until)
+                && !here.was_paused(Span::new(0, time))
+                && !facts.is_impaired(here, peer, Span::before(time, 2 * length));
             verdicts
                 .at(time)
                 .filter(|_| is_judged && here.connection_during(peer.id, Span::at(silence.from)).is_some())
@@ -139,8 +141,12 @@ fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut
         && !facts.is_rough();
     let messengers =
         facts.nodes.iter().filter(|it| it.is_full() && here.is_full() && peer.is_full() && it.id != here.id);
-    let passed_on =
-        messengers.filter_map(|messenger| facts.certain_arrival(messenger, here, left_at(messenger)?));
+    let passed_on = messengers.filter_map(|messenger| {
+        let heard = left_at(messenger)?;
+        let arrival = facts.certain_arrival(messenger, here, heard)?;
+        // A node that is still connected to it believes no other.
+        (!here.may_be_connected(peer.id, Span::new(heard, arrival))).then_some(arrival)
+    });
     let Some(due) = passed_on.chain(is_told.then_some(goodbye.until)).min().map(|due| here.just_after(due))
     else {
         return;
@@ -150,10 +156,7 @@ fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut
         facts.nodes.iter().any(|it| it.file.name == peer.file.name && it.id > peer.id && it.life.from < due);
     let members = here.members.at(due).into_iter().flatten();
     let status = members.filter(|(id, _)| id.incarnation() == peer.id).map(|(_, status)| status).next_back();
-    // A node that is still connected to it believes no other.
-    let is_wrong = |state: &&Change| {
-        **state != Change::Left && (is_told || matches!(state, Change::Down | Change::Unreachable))
-    };
+    let is_wrong = |state: &&Change| **state != Change::Left;
     if let Some(state) = status.filter(is_wrong).filter(|_| due < here.life.until && !is_replaced) {
         verdict.broken(
             Rule::Left,

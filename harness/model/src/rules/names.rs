@@ -139,12 +139,13 @@ fn is_earlier(facts: &Facts<'_>, claims: &[Claim<'_>], one: &Claim<'_>, other: &
         return one.held.from + 2 * MS < made;
     }
 
-    let is_its_first = claims
-        .iter()
-        .find(|it| it.name == one.name && it.pid == one.pid)
-        .is_some_and(|it| it.held == one.held);
-    let mut heard = facts.node_of(other.pid).names.during(Span::new(0, made));
-    is_its_first && heard.any(|(_, names)| names.get(one.name).is_some_and(|owner| owner.pid == one.pid))
+    // A listed name may be an earlier registration by the same process, until this one has certainly arrived.
+    let there = facts.node_of(other.pid);
+    let is_its_first =
+        !claims.iter().any(|it| it.name == one.name && it.pid == one.pid && it.held.from < one.held.from);
+    let mut listed = there.names.during(Span::new(0, made));
+    is_its_first && listed.any(|(_, names)| names.get(one.name).is_some_and(|owner| owner.pid == one.pid))
+        || facts.informed(there, facts.node_of(one.pid), one.held).iter().any(|span| span.from < made)
 }
 
 /// `register_global` fails exactly if its node knows of a process with the name.

@@ -66,6 +66,10 @@ fn has_cause(facts: &Facts<'_>, op: &Op, failure: &Failure) -> bool {
         }
         Failure::TooLarge => !is_local(facts, op) && op.act.bytes() + overhead(op) > size_max(facts, op),
         Failure::NoServer => possible().any(|it| it.kind != Kind::Server) || possible().next().is_none(),
+        // A node that leaves refuses spawns.
+        Failure::Limited => facts.nodes.iter().any(|there| {
+            Some(there.file.name.as_str()) == facts.destination(op) && there.life.until < op.span.until
+        }),
         // Other rules judge these.
         Failure::Timeout
         | Failure::NoReply

@@ -1,13 +1,18 @@
 //! The acts of a file.
 
+use std::collections::VecDeque;
+
 use super::cluster::{Cluster, Role};
 use super::dice::Dice;
+use super::sequels::{self, Move};
 use crate::trace::{
     Act, Conflict, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy, Supervision, Via,
 };
 
 /// The bytes of all messages of a file. Large ones cost time, and delay what the model may expect.
 const BYTES_MAX: usize = 1_500_000;
+/// Datagrams at once. Nothing slows their sender down, so this many can be more than a connection takes.
+const FLOOD: u8 = 100;
 
 /// A part of the API.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +60,12 @@ const TOPICS: &[Topic] = &[
     Topic::Nodes,
 ];
 
+pub(super) enum Next<'c> {
+    Act(&'c Role, Act),
+    Fault,
+    Gap,
+}
+
 /// What the acts of one file are made of.
 pub(super) struct Acts {
     topics: Vec<Topic>,
@@ -69,6 +80,9 @@ pub(super) struct Acts {
     loyalty: f64,
     /// Who acts, and with whom.
     pair: (usize, usize),
+    sequel_chance: f64,
+    /// What is left of the latest sequel.
+    sequel: VecDeque<Move>,
     bytes: usize,
 }
 
@@ -85,7 +99,9 @@ impl Acts {
             conflicts: dice.some(&[Conflict::ALL, &[Conflict::NotifyLoser]].concat(), 0.3),
             names: dice.some(&["x", "y", "z"], 0.6),
             loyalty: dice.pick(&[0.3, 0.6, 0.85]),
-            pair: (0, 1),
+            pair: (0, 0),
+            sequel_chance: dice.pick(&[0.0, 0.3, 0.8, 0.8]),
+            sequel: VecDeque::new(),
             bytes: 0,
         }
     }
@@ -94,23 +110,54 @@ impl Acts {
         self.topics.contains(&topic)
     }
 
+    pub(super) fn is_between_sequels(&self) -> bool {
+        self.sequel.is_empty()
+    }
+
     /// The nodes of the two roles that the latest act was between.
     pub(super) fn busy_nodes(&self, cluster: &Cluster) -> (usize, usize) {
         (cluster.roles[self.pair.0].node, cluster.roles[self.pair.1].node)
     }
 
-    /// The next act, and the role that does it.
-    pub(super) fn next<'c>(&mut self, dice: &mut Dice, cluster: &'c Cluster) -> (&'c Role, Act) {
+    /// What comes next: a part of the latest sequel, or else a new act, which may get a sequel.
+    pub(super) fn next<'c>(&mut self, dice: &mut Dice, cluster: &'c Cluster) -> Next<'c> {
         let roles = &cluster.roles;
-        let (one, other) = self.pair;
-        self.pair = match dice.below(4) {
-            _ if !dice.happens(self.loyalty) => (dice.below(roles.len()), dice.below(roles.len())),
-            0 => (other, one),
-            1 if dice.happens(0.5) => (one, dice.below(roles.len())),
-            1 => (dice.below(roles.len()), other),
-            _ => (one, other),
+        let act = match self.sequel.pop_front() {
+            Some(Move::Fault) => return Next::Fault,
+            Some(Move::Gap) => return Next::Gap,
+            Some(Move::Act(actor, act)) => return Next::Act(&roles[actor], act),
+            Some(Move::Between(actor, other)) => {
+                self.pair = (actor, other);
+                self.act(dice, cluster)
+            }
+            None => {
+                self.pair = self.next_pair(dice, cluster);
+                let act = self.act(dice, cluster);
+                if dice.happens(self.sequel_chance) {
+                    let reason = dice.pick(&self.endings);
+                    self.sequel =
+                        sequels::draw(dice, &act, &roles[self.pair.0].name, self.pair, reason).into();
+                }
+                act
+            }
         };
+        Next::Act(&roles[self.pair.0], act)
+    }
 
+    fn next_pair(&self, dice: &mut Dice, cluster: &Cluster) -> (usize, usize) {
+        let (one, other) = self.pair;
+        match dice.below(8) {
+            _ if !dice.happens(self.loyalty) => (cluster.any_role(dice), cluster.any_role(dice)),
+            0..=1 => (other, one),
+            2 => (one, cluster.any_role(dice)),
+            3 => (cluster.any_role(dice), other),
+            _ => (one, other),
+        }
+    }
+
+    /// An act of the current pair. Only some topics suit a server, so this may change the pair.
+    fn act(&mut self, dice: &mut Dice, cluster: &Cluster) -> Act {
+        let roles = &cluster.roles;
         let topic = dice.pick(&self.topics);
         let servers: Vec<usize> = (0..roles.len()).filter(|role| roles[*role].is_server).collect();
         let suits_a_server = matches!(topic, Topic::GlobalNames | Topic::Groups | Topic::LocalNames);
@@ -122,7 +169,7 @@ impl Acts {
         }
 
         let to = roles[self.pair.1].name.clone();
-        (&roles[self.pair.0], self.about(topic, to, dice, cluster))
+        self.about(topic, to, dice, cluster)
     }
 
     fn about(&mut self, topic: Topic, to: String, dice: &mut Dice, cluster: &Cluster) -> Act {
@@ -224,8 +271,14 @@ impl Acts {
         let (to, via) = self.address(to, dice);
         let how = dice.pick(&self.hows);
         let more = dice.pick(&[0, 0, 0, 1, 2, 7]);
-        let bytes = self.bytes(usize::from(more) + 1, dice, cluster);
-        let bytes = if how == How::Datagram && dice.happens(0.9) { bytes.min(1_000) } else { bytes };
+        let (more, bytes) = match how {
+            How::Datagram if dice.happens(0.1) => (FLOOD, 1_000),
+            How::Datagram if dice.happens(0.9) => (more, self.bytes(1, dice, cluster).min(1_000)),
+            _ => match self.bytes(usize::from(more.min(2)) + 1, dice, cluster) {
+                bytes @ 10_000.. => (more.min(2), bytes),
+                bytes => (more, bytes),
+            },
+        };
         Act::Send { to, via, how, bytes, more, timeout_ms: timeout_ms.filter(|_| how == How::Acked) }
     }
 

@@ -11,6 +11,8 @@ pub(super) struct Cluster {
     pub(super) message_bytes_max: Option<usize>,
     /// Whether the nodes start after the first fault.
     pub(super) starts_late: bool,
+    /// Whether only the roles of the first node act. Within a node, the model knows the order of all that happens.
+    pub(super) is_local: bool,
     /// Its tables in the file.
     pub(super) text: String,
 }
@@ -24,12 +26,14 @@ pub(super) struct Role {
 impl Cluster {
     pub(super) fn draw(dice: &mut Dice, has_servers: bool, has_small_mailboxes: bool) -> Self {
         // Small clusters are faster, and show most bugs.
-        let count = dice.pick(&[2, 2, 2, 3, 3, 3, 3, 3, 4, 5]);
+        let is_local = dice.happens(0.15);
+        let count = if is_local { 2 } else { dice.pick(&[2, 2, 2, 3, 3, 3, 3, 3, 4, 5]) };
         let mut cluster = Self {
             nodes: (1..=count).map(|number| format!("n{number}")).collect(),
             roles: Vec::new(),
             message_bytes_max: dice.happens(0.2).then(|| dice.pick(&[2_000, 70_000])),
-            starts_late: dice.happens(0.1),
+            starts_late: !is_local && dice.happens(0.1),
+            is_local,
             text: String::new(),
         };
 
@@ -37,6 +41,12 @@ impl Cluster {
         cluster.add_network(dice);
         cluster.add_roles(dice, has_servers, has_small_mailboxes);
         cluster
+    }
+
+    /// One of the roles that act.
+    pub(super) fn any_role(&self, dice: &mut Dice) -> usize {
+        let roles = (0..self.roles.len()).filter(|role| !self.is_local || self.roles[*role].node == 0);
+        dice.pick(&roles.collect::<Vec<_>>())
     }
 
     fn add_nodes(&mut self, dice: &mut Dice) {
@@ -80,16 +90,22 @@ impl Cluster {
 
     fn add_roles(&mut self, dice: &mut Dice, has_servers: bool, has_small_mailboxes: bool) {
         let nodes = self.nodes.len();
-        let more = dice.within(0..=3) as usize;
+        let more = dice.within(u64::from(self.is_local)..=3) as usize;
         let servers = if has_servers { dice.within(1..=2) as usize } else { 0 };
+        // With `DropOldest`, a full mailbox changes what it already holds, so it is drawn more often.
+        let policies = dice.some(&[Overflow::ALL, &[Overflow::DropOldest]].concat(), 0.25);
 
         for (index, letter) in ('a'..).take(nodes + more + servers).enumerate() {
-            let node = if index < nodes { index } else { dice.below(nodes) };
+            let node = if index < nodes {
+                index
+            } else if self.is_local {
+                0
+            } else {
+                dice.below(nodes)
+            };
             let is_server = index >= nodes + more;
-            let mailbox = (has_small_mailboxes && dice.happens(0.7)).then(|| Mailbox {
-                messages: dice.within(1..=4) as usize,
-                overflow: dice.pick(Overflow::ALL),
-            });
+            let mailbox = (has_small_mailboxes && dice.happens(0.7))
+                .then(|| Mailbox { messages: dice.within(1..=4) as usize, overflow: dice.pick(&policies) });
 
             self.text += &format!(
                 "\n[[process]]\non = \"{}\"\nbehaviour = \"player\"\nlabel = \"{letter}\"\n",

@@ -34,6 +34,7 @@ const KINDS: &[Kind] = &[
     Kind::Clock,
     Kind::Loss,
     Kind::Delay,
+    Kind::Delay,
     Kind::Damage,
     Kind::Duplicates,
     Kind::Rebind,
@@ -114,18 +115,12 @@ impl Faults {
             Kind::Delay => vec![format!(
                 "{} = \"{}ms\", {path}",
                 dice.pick(&["latency", "latency", "jitter"]),
-                dice.spread(20..=900)
+                dice.spread(50..=1_200)
             )],
             Kind::Damage => vec![format!("corrupt = {}, {path}", dice.pick(&[0.2, 1.0, 1.0]))],
             Kind::Duplicates => vec![format!("{} = 0.3, {path}", dice.pick(&["duplicate", "reorder"]))],
-            // These two last. Clocks stay within the 60 s of each other that confirmed names need.
-            Kind::Clock => {
-                return vec![format!(
-                    "clock = {one:?}, offset = \"{}{}s\"",
-                    dice.pick(&["-", ""]),
-                    dice.within(1..=25)
-                )];
-            }
+            // These two last.
+            Kind::Clock => return vec![clock(dice, one)],
             Kind::Rebind => return vec![format!("rebind = {one:?}")],
         };
 
@@ -147,6 +142,11 @@ impl Faults {
         self.until_ms = dice.within(2_000..=14_000);
         cuts.into_iter().map(|cut| format!("{cut}, hold = \"{}ms\"", self.until_ms)).collect()
     }
+}
+
+/// Clocks stay within the 60 s of each other that confirmed names need.
+pub(super) fn clock(dice: &mut Dice, node: &str) -> String {
+    format!("clock = {node:?}, offset = \"{}{}s\"", dice.pick(&["-", ""]), dice.within(1..=25))
 }
 
 fn split(dice: &mut Dice, nodes: &[&str]) -> String {

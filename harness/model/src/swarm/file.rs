@@ -3,10 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::acts::{Acts, Topic};
+use super::acts::{Acts, Next, Topic};
 use super::cluster::Cluster;
 use super::dice::Dice;
-use super::faults::Faults;
+use super::faults::{self, Faults};
 use crate::trace::Act;
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.
@@ -17,7 +17,8 @@ const CALM_AFTER_LOSS_MS: u64 = 31_000;
 pub(crate) fn write(seed: u64) -> String {
     let mut dice = Dice::new(seed);
     let acts = Acts::draw(&mut dice);
-    let cluster = Cluster::draw(&mut dice, acts.has(Topic::Calls), acts.has(Topic::Mailboxes));
+    let has_small_mailboxes = acts.has(Topic::Mailboxes) || dice.happens(0.25);
+    let cluster = Cluster::draw(&mut dice, acts.has(Topic::Calls), has_small_mailboxes);
     let faults = Faults::draw(&mut dice, &cluster, acts.has(Topic::Nodes));
 
     let order = if dice.happens(0.6) { "seeded" } else { "fifo" };
@@ -30,7 +31,8 @@ pub(crate) fn write(seed: u64) -> String {
 
     let mut file = File { dice, cluster: &cluster, acts, faults, text, now_ms: 0 };
     file.start();
-    let fault_chance = file.dice.pick(&[0.0, 0.03, 0.06, 0.06, 0.15]);
+    let fault_chance =
+        if cluster.is_local { 0.0 } else { file.dice.pick(&[0.0, 0.01, 0.02, 0.03, 0.05, 0.08]) };
     for _ in 0..file.dice.pick(&[1, 1, 2, 3]) {
         file.burst(fault_chance);
     }
@@ -56,6 +58,12 @@ impl File<'_> {
             self.step(&format!("start = {{ node = {:?} }}\nwithin = \"1min\"", cluster.nodes));
         }
 
+        if self.dice.happens(0.3) {
+            for node in &cluster.nodes {
+                let fault = faults::clock(&mut self.dice, node);
+                self.fault(&fault);
+            }
+        }
         if self.acts.has(Topic::Unique) {
             for role in &cluster.roles[..cluster.nodes.len()] {
                 if self.dice.happens(0.8) {
@@ -73,28 +81,46 @@ impl File<'_> {
         let sleep_chance = self.dice.pick(&[0.05, 0.2, 0.5]);
         let sleep_ms_max = self.dice.pick(&[20, 500, 3_000]);
 
-        for _ in 0..self.dice.within(20..=70) {
+        for _ in 0..self.dice.within(15..=90) {
             if self.dice.happens(fault_chance) {
-                let busy = self.acts.busy_nodes(cluster);
-                self.faults
-                    .next(&mut self.dice, cluster, busy, self.now_ms)
-                    .iter()
-                    .for_each(|fault| self.fault(fault));
-                // The next acts meet the fault unnoticed, or after the nodes have noticed it.
-                let pause_ms = self.dice.pick(&[0, 0, 0, 100, 2_800, 4_200]);
-                self.sleep(pause_ms);
+                self.strike();
             }
 
-            let (role, act) = self.acts.next(&mut self.dice, cluster);
-            self.act(&role.name, &act);
-            if self.dice.happens(sleep_chance) {
-                let pause_ms = self.dice.spread(1..=sleep_ms_max);
-                self.sleep(pause_ms);
+            match self.acts.next(&mut self.dice, cluster) {
+                Next::Act(role, act) => self.act(&role.name, &act),
+                Next::Fault if self.dice.happens(4.0 * fault_chance) => self.strike(),
+                Next::Fault => {}
+                Next::Gap => self.sleep_up_to(200),
+            }
+            if self.acts.is_between_sequels() && self.dice.happens(sleep_chance) {
+                self.sleep_up_to(sleep_ms_max);
             }
         }
 
         let rest_ms = self.dice.pick(&[300, 1_500, 6_000]);
         self.sleep(self.faults.until_ms.saturating_sub(self.now_ms) + rest_ms);
+    }
+
+    /// A fault, and often more: one rarely comes alone.
+    fn strike(&mut self) {
+        let busy = self.acts.busy_nodes(self.cluster);
+        loop {
+            self.faults
+                .next(&mut self.dice, self.cluster, busy, self.now_ms)
+                .iter()
+                .for_each(|fault| self.fault(fault));
+            // What follows meets the fault unnoticed, or after the nodes have noticed it.
+            let is_long = self.faults.until_ms >= self.now_ms + 4_000;
+            let pause_ms = self.dice.pick(if is_long {
+                &[0, 0, 1_500, 2_800, 3_300, 3_900]
+            } else {
+                &[0, 0, 0, 0, 100, 1_500]
+            });
+            self.sleep(pause_ms);
+            if !self.dice.happens(0.25) {
+                return;
+            }
+        }
     }
 
     fn finish(&mut self) {
@@ -119,6 +145,11 @@ impl File<'_> {
         // A fault of a node waits while that node starts and dials.
         let waits = ["crash", "pause", "clock", "rebind"].iter().any(|kind| fault.starts_with(kind));
         self.step(&format!("fault = {{ {fault} }}{}", if waits { "\nwithin = \"1min\"" } else { "" }));
+    }
+
+    fn sleep_up_to(&mut self, ms_max: u64) {
+        let ms = self.dice.spread(1..=ms_max);
+        self.sleep(ms);
     }
 
     fn sleep(&mut self, ms: u64) {

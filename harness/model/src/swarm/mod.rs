@@ -9,5 +9,6 @@ mod cluster;
 mod dice;
 mod faults;
 mod file;
+mod sequels;
 
 pub(crate) use file::write;

@@ -173,6 +173,7 @@ pub(crate) enum Failure {
     Taken,
     NoQuorum,
     NoFactory,
+    Limited,
     Panicked,
     Other(String),
 }
@@ -292,6 +293,7 @@ impl From<SpawnError> for Answer {
             SpawnError::ConnectionLost => Failure::ConnectionLost,
             SpawnError::Refused(SpawnRefusal::NoFactory) => Failure::NoFactory,
             SpawnError::Refused(SpawnRefusal::Panicked(_)) => Failure::Panicked,
+            SpawnError::Refused(SpawnRefusal::Limited) => Failure::Limited,
             SpawnError::Refused(SpawnRefusal::NameTaken) => Failure::Taken,
             other => Failure::Other(other.to_string()),
         };

@@ -204,7 +204,7 @@ impl Explore {
                 match why_not(&scenario, paths.contains(&file)) {
                     None => selection.sources.push(Source::file(scenario, &self.faults)),
                     Some(reason) => {
-                        selection.deselected.push(Deselected { name: scenario.full_title(), reason })
+                        selection.deselected.push(Deselected { name: scenario.full_title(), reason });
                     }
                 }
             }

@@ -42,7 +42,7 @@ const KINDS: &[Kind] = &[
 
 /// How long faults hold, in milliseconds: too short to be noticed, until a node is suspected, until it is down, and until its
 /// names are taken over.
-const HOLDS: &[(u64, u64)] = &[(5, 500), (1_500, 3_200), (4_000, 6_000), (4_000, 6_000), (11_000, 14_000)];
+const HOLDS: &[(u64, u64)] = &[(5, 500), (1_500, 3_200), (4_000, 7_000), (4_000, 7_000), (11_000, 14_000)];
 
 /// What the faults of one file are made of, and until when they hold.
 pub(super) struct Faults {

@@ -112,7 +112,7 @@ impl File<'_> {
             // What follows meets the fault unnoticed, or after the nodes have noticed it.
             let is_long = self.faults.until_ms >= self.now_ms + 4_000;
             let pause_ms = self.dice.pick(if is_long {
-                &[0, 0, 1_500, 2_800, 3_300, 3_900]
+                &[0, 0, 1_500, 2_800, 4_200, 4_200]
             } else {
                 &[0, 0, 0, 0, 100, 1_500]
             });

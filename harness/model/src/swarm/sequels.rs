@@ -34,6 +34,10 @@ pub(super) fn draw(
     if dice.happens(0.3) {
         moves.push(Move::Fault);
     }
+    // The actor's next acts queue, and then leave its node together.
+    if dice.happens(0.3) {
+        moves.push(Move::Act(actor, Act::Wait { ms: 1 }));
+    }
 
     let racers = [
         (0.6, undoing(act).map(|act| Move::Act(actor, act))),

@@ -53,7 +53,7 @@ pub(super) const VERBS: &[Choice<Action>] = &[
     Choice::keys("act", "Hands a request to a process, and does not wait for a reply.", |f, key| {
         Action::Act {
             process: f.process(key).required(),
-            with: f.json("with", "{ do = \"send\" }").about("The body of the request.").required(),
+            with: f.json("with", "{ do = \"send\" }").about("The body of the request.").or_default(),
         }
     }),
     Choice::table("register", "Gives a process a name.", register),

@@ -298,6 +298,20 @@ impl Mailbox {
         true
     }
 
+    /// Moves the first entry that is `wanted` to the receiver's queue, wherever it is. All others go with it, unless they
+    /// have to stay where [`OverflowPolicy::DropOldest`] can drop them.
+    pub(super) fn take_at_least(
+        &mut self,
+        queue: &mut VecDeque<Envelope>,
+        wanted: impl Fn(&Envelope) -> bool,
+    ) {
+        if self.limits.policy != OverflowPolicy::DropOldest {
+            self.take(queue);
+        } else if let Some(at) = self.inbox.iter().position(wanted) {
+            queue.extend(self.inbox.remove(at));
+        }
+    }
+
     /// Returns the buffer of an empty inbox, to be dropped, if it has room for more than `kept` entries.
     pub(crate) fn shrink(&mut self, kept: usize) -> VecDeque<Envelope> {
         let large = self.inbox.is_empty() && self.inbox.capacity() > kept;

@@ -143,16 +143,18 @@ impl Receiver {
 
     /// Removes the `Down` of a monitor, if it is in the mailbox.
     pub(super) fn remove_down(&mut self, monitor: Reference) {
-        if !planted!(DownAfterDemonitor) {
-            self.cell.lock().mailbox.take(&mut self.queue);
-        }
-        let down = self.queue.iter().position(|envelope| match envelope {
+        let is_it = |envelope: &Envelope| match envelope {
             Envelope::Other(Other::Signal(signal)) => {
                 matches!(&**signal, Received::Down { reference, .. }
                     if *reference == monitor || planted!(WrongDownRemoved))
             }
             _ => false,
-        });
+        };
+        if !planted!(DownAfterDemonitor) {
+            self.cell.lock().mailbox.take_at_least(&mut self.queue, is_it);
+        }
+
+        let down = self.queue.iter().position(is_it);
         if let Some(at) = down {
             self.take_out(at);
             self.cell.own.handled.add(1, 0);

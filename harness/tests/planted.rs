@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use regatta::planted::Bug;
+use regatta_harness::behaviour::Behaviours;
 use regatta_harness::run::{self, RunOptions};
 use regatta_harness::scenario::document::Outcome;
 use regatta_harness::scenario::{self, Scenario, Vocabulary, World};
@@ -64,6 +65,37 @@ fn each_planted_bug_is_found_within_the_seeds_of_the_table_and_nothing_is_found_
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// `explore` has found each bug by itself and shrunk it to a file. That keeps the model's rules from going blind, without the
+/// minutes that finding them takes.
+#[test]
+fn the_model_sees_each_bug_in_the_file_that_explore_made_of_it() {
+    let mut behaviours = Behaviours::default();
+    regatta_model::install(&mut behaviours);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("model/planted");
+
+    let mut missed = Vec::new();
+    for (name, bug, _) in Bug::ALL {
+        let file = folder.join(format!("{name}.toml"));
+        if !file.exists() {
+            missed.push(*name);
+            continue;
+        }
+
+        let cells = scenario::load(&file, &behaviours.vocabulary());
+        let scenario = Arc::new(cells.unwrap_or_else(|wrong| panic!("{}", wrong.render(false))).remove(0));
+        let seed = scenario.seed.expect("the seed is in it");
+        let outcome = |planted| {
+            let options =
+                RunOptions { seed, planted, behaviours: behaviours.clone(), ..RunOptions::default() };
+            run::run(scenario.clone(), World::Sim, &options).outcome
+        };
+        assert_eq!([outcome(Some(*bug)), outcome(None)], [Outcome::Fail, Outcome::Pass], "{name}");
+    }
+
+    let found = Bug::ALL.len() - missed.len();
+    assert!(TABLE.contains(&format!("finds {found} of")), "there is no file for {missed:?}");
 }
 
 /// Runs that making a failure small may take here.

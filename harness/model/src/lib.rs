@@ -18,6 +18,8 @@ mod client;
 mod facts;
 mod rules;
 mod swarm;
+#[cfg(test)]
+mod tests;
 mod trace;
 
 use regatta_harness::behaviour::Behaviours;

@@ -105,11 +105,14 @@ fn events<'f>(facts: &'f Facts<'_>, process: &Process) -> Vec<(Time, Event<'f>)>
     events
 }
 
-/// When the mailbox may have had an entry whose arrival is not known.
+/// When the mailbox may have had an entry whose arrival or place is not known.
 fn unknown_arrivals(facts: &Facts<'_>, process: &Process) -> Vec<Span> {
     let here = facts.node_of(process.pid);
+    let drops_oldest = process.mailbox.is_some_and(|mailbox| mailbox.overflow == Overflow::DropOldest);
     let others = facts.ops.iter().filter(|op| !is_followed(op, process)).filter_map(|op| match op.act {
         Act::Demonitor { .. } if op.by == process.pid => Some(op.span),
+        // What it skips is no longer dropped.
+        Act::Receive { selective: true } if op.by == process.pid && drops_oldest => Some(op.span),
         Act::Timer { .. } if op.other() == Some(process.pid) => Some(Span::new(op.span.from, NEVER)),
         Act::Send { .. } | Act::Call { .. } | Act::Cast { .. } | Act::Broadcast { .. }
             if addresses::is_possible(facts, op, process) =>

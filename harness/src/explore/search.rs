@@ -105,7 +105,10 @@ pub(crate) fn search(
             work.is_over.store(true, Relaxed);
             let waited = over_since.get_or_insert_with(Instant::now).elapsed();
             let may_go_on = if options.is_stopped() { Duration::ZERO } else { GRACE };
-            stop.send_replace(waited >= may_go_on);
+            // Even sending `false` would wake the simulations, and that extra turn changes their digests.
+            if waited >= may_go_on {
+                stop.send_replace(true);
+            }
             if waited >= may_go_on + GRACE {
                 break;
             }

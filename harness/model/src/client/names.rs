@@ -25,7 +25,7 @@ pub(super) async fn perform(stage: &Stage, me: Pid, act: &Act) {
                 Ok(()) => Answer::Done,
                 Err(RegisterError::Taken { .. }) => Answer::refused(Failure::Taken),
                 Err(_) => Answer::refused(Failure::NoProc),
-            })
+            });
         }
         Act::Unregister { name } => at_once(&|| Answer::Flag(runtime.unregister(name, me))),
         Act::Claim { name, conflict } if !holds(name) => at_once(&|| claim(&node, me, name, *conflict)),

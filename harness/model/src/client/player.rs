@@ -76,7 +76,7 @@ impl Player {
         match act {
             Act::End { reason } => return Some(self.end(act, *reason)),
             Act::Send { .. } | Act::Broadcast { .. } | Act::Call { .. } | Act::Cast { .. } => {
-                self.send(act).await
+                self.send(act).await;
             }
             Act::Timer { .. } | Act::Cancel | Act::Alias { .. } | Act::Unalias => self.timer_or_alias(act),
             Act::Link { .. }

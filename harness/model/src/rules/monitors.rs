@@ -28,7 +28,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             match monitors.iter().find(|it| it.reference == *monitor && it.target == *pid) {
                 None => verdict.broken(Rule::DownOnce, format!("{got}, without such a monitor")),
                 Some(it) if it.removed < *at => {
-                    verdict.broken(Rule::DownOnce, format!("{got}, after `demonitor`"))
+                    verdict.broken(Rule::DownOnce, format!("{got}, after `demonitor`"));
                 }
                 Some(_) if fired.iter().any(|(_, earlier)| earlier == monitor) => {
                     verdict.broken(Rule::DownOnce, format!("{got}, for the second time"));

@@ -21,7 +21,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
 
         match op.failure() {
             Some(failure) if !has_cause(facts, op, failure) => {
-                verdict.broken(Rule::ErrorHasCause, facts.describe_result(op))
+                verdict.broken(Rule::ErrorHasCause, facts.describe_result(op));
             }
             None => {
                 if let Some(why) = why_impossible(facts, op) {

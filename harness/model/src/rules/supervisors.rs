@@ -70,17 +70,17 @@ impl Model<'_> {
                 match running.collect::<Vec<_>>()[..] {
                     [] => {}
                     [child] => {
-                        self.fail(child, matches!(reason, Ending::Normal | Ending::Shutdown), op.span)?
+                        self.fail(child, matches!(reason, Ending::Normal | Ending::Shutdown), op.span)?;
                     }
                     _ => return Err(Unknown),
                 }
             }
             Act::TerminateChild { child } if state(child).is_some_and(|it| it != ChildState::Removed) => {
-                self.stop(*child)
+                self.stop(*child);
             }
             Act::RestartChild { child } if state(child) == Some(ChildState::Stopped) => self.start(*child),
             Act::DeleteChild { child } if state(child) == Some(ChildState::Stopped) => {
-                self.set(*child, ChildState::Removed)
+                self.set(*child, ChildState::Removed);
             }
             _ => return Ok(false),
         }

@@ -2,10 +2,12 @@
 
 use clap::Args;
 use regatta_harness::cli::Terminal;
+use regatta_harness::world::DockerOptions;
 use regatta_perf::Error;
 use regatta_perf::bench::{Benchmark, Plan, measure, store};
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::suite::{Choice, Stop, Suite};
+use regatta_scenario::World;
 use regatta_scenario::document::{Machine, revision};
 use regatta_text::exit;
 
@@ -26,10 +28,12 @@ pub(super) struct BenchArgs {
     #[arg(long, value_name = "NAME")]
     baseline: Option<String>,
     /// Report the stored run NAME instead of measuring.
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["paths", "rounds", "save", "world", "filter", "long", "seed"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["paths", "rounds", "save", "world", "filter", "long", "seed", "hosts", "image"])]
     stored: Option<String>,
     #[command(flatten)]
     outputs: Outputs,
+    #[command(flatten)]
+    docker: DockerOptions,
     /// What `cargo bench` passes to every benchmark.
     #[arg(long = "bench", hide = true)]
     cargo: bool,
@@ -41,8 +45,14 @@ impl BenchArgs {
         let results = results::folder();
         let read = |name: &Option<String>| name.as_ref().map(|name| store::read(&results, name)).transpose();
         let (baseline, stored) = (read(&self.baseline)?, read(&self.stored)?);
+        let plan = self.plan()?;
+        let in_containers = plan.world == Some(World::Docker);
         if let Some(baseline) = &baseline {
-            let machine = stored.as_ref().map_or_else(Machine::this, |run| run.origin.machine.clone());
+            let machine = match &stored {
+                Some(run) => run.origin.machine.clone(),
+                None if in_containers => self.docker.machine(&Machine::this())?,
+                None => Machine::this(),
+            };
             check_machine(baseline, &machine)?;
         }
         let compare = |benchmark: &mut Benchmark| {
@@ -56,10 +66,14 @@ impl BenchArgs {
             return Ok(exit::PASS);
         }
         self.save.as_deref().map_or(Ok(()), |name| store::check_place(&results, name))?;
-        let suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
+        let mut suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
+        if in_containers {
+            let machine = self.docker.machine(&suite.info.machine)?;
+            suite = suite.in_containers(self.docker.arguments(), machine);
+        }
         let mut measurement = {
             let mut progress = Progress::new(terminal);
-            measure(&suite, &results, &self.plan, &mut |text| progress.show(text))?
+            measure(&suite, &results, &plan, &mut |text| progress.show(text))?
         };
         compare(&mut measurement.benchmark);
         let folder = keep(terminal, || {
@@ -80,6 +94,17 @@ impl BenchArgs {
             return Ok(exit::INTERNAL);
         }
         Ok(if benchmark.failures.is_empty() { exit::PASS } else { exit::INVALID })
+    }
+
+    /// The plan, in the world that the other options imply.
+    fn plan(&self) -> Result<Plan, Error> {
+        match self.plan.world {
+            _ if !self.docker.is_given() => Ok(self.plan.clone()),
+            None | Some(World::Docker) => Ok(Plan { world: Some(World::Docker), ..self.plan.clone() }),
+            Some(world) => {
+                Err(format!("--hosts and --image are for the world `docker`, not `{world}`").into())
+            }
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use regatta_harness::cli::Terminal;
+use regatta_harness::world::DockerOptions;
 use regatta_perf::gate::{self, GateResult, Tier};
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::self_test::SelfTest;
@@ -30,6 +31,8 @@ pub(super) struct GateArgs {
     self_test_plan: self_test::Plan,
     #[command(flatten)]
     outputs: Outputs,
+    #[command(flatten)]
+    docker: DockerOptions,
 }
 
 impl GateArgs {
@@ -38,7 +41,16 @@ impl GateArgs {
         let compares_builds = self.plan.runs(Tier::Counts) || self.plan.runs(Tier::Paired);
         let open =
             if compares_builds && self.plan.base.is_some() { Suite::open_for_base } else { Suite::open };
-        let suite = open(choice, Stop::new(terminal.interruption()))?;
+        if self.docker.is_given() && !self.plan.runs(Tier::Paired) {
+            return Err("--hosts and --image are for the tier `paired`, which needs --base REV"
+                .to_owned()
+                .into());
+        }
+        let mut suite = open(choice, Stop::new(terminal.interruption()))?;
+        if self.docker.is_given() {
+            let machine = self.docker.machine(&suite.info.machine)?;
+            suite = suite.in_containers(self.docker.arguments(), machine);
+        }
         if (self.self_test || compares_builds) && !suite.info.machine.optimised {
             let why =
                 "the figures of a build without optimisation mean nothing; use --release, or --tiers exact";

@@ -155,8 +155,11 @@ pub fn run(
         if paired {
             let (_, metrics) = paired_metrics(plan.method.paired(), &suite.info.vocabulary)?;
             let scenario = std::path::absolute(plan.method.paired())?;
-            let arm =
-                |program: &Program| Arm { program: program.clone(), scenario: scenario.clone(), world: None };
+            let arm = |program: &Program| Arm {
+                program: suite.placed(program),
+                scenario: scenario.clone(),
+                world: None,
+            };
             let pair = Pair { base: arm(&base.program), head: arm(&suite.program), metrics };
             gate.paired = Some(paired::compare(&pair, blocks, seed, progress)?);
         }

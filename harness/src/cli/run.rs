@@ -21,6 +21,7 @@ use crate::report::folder;
 use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Breakpoint, Job, Progress, RunOptions, RunReport, run_all};
+use crate::world::DockerOptions;
 
 /// The most runs of one command: all reports are kept until the end.
 const RUNS_MAX: usize = 1_000_000;
@@ -36,7 +37,7 @@ pub struct Run {
     /// Scenario files, and folders to search for *.toml.
     #[arg(value_name = "PATH", default_value = "scenarios")]
     paths: Vec<PathBuf>,
-    /// Run in `inproc`, `process` or `sim`, instead of the first world that each file names.
+    /// Run in `inproc`, `process`, `docker` or `sim`, instead of the first world that each file names.
     #[arg(long, value_name = "WORLD")]
     world: Option<World>,
     /// Run only scenarios whose name, cell or tags contain TEXT.
@@ -94,6 +95,11 @@ pub struct Run {
     #[cfg(feature = "planted")]
     #[arg(long, value_name = "BUG", help_heading = "Control")]
     plant: Option<String>,
+    /// Leave the containers running after the run, and print how to attach to their nodes.
+    #[arg(long, conflicts_with_all = ["seeds", "repeat", "twice", "in_turns"], help_heading = "Containers")]
+    keep: bool,
+    #[command(flatten)]
+    docker: DockerOptions,
 }
 
 impl Run {
@@ -108,6 +114,13 @@ impl Run {
         }
         let (accept, time_factor) = (self.accept, self.time_factor);
         let mut options = RunOptions { accept, time_factor, explain: self.explain, ..terminal.options() };
+        options.docker.clone_from(&self.docker);
+        options.docker.keep = self.keep;
+        if let Some(world) = self.world.filter(|world| self.needs_docker() && *world != World::Docker) {
+            return Err(Failure::usage(format!(
+                "--hosts, --image and --keep are for the world `docker`, not `{world}`"
+            )));
+        }
         #[cfg(feature = "planted")]
         if let Some(bug) = &self.plant {
             options.plant(bug).map_err(Failure::usage)?;
@@ -138,6 +151,12 @@ impl Run {
         if self.times().saturating_mul(selected.len()) > RUNS_MAX {
             let message = format!("at most {RUNS_MAX} runs at a time; choose fewer seeds or repeats");
             return Err(Failure::usage(message));
+        }
+        if self.keep && selected.len() > 1 {
+            let count = selected.len();
+            return Err(Failure::usage(format!(
+                "--keep keeps one run, and these are {count}; choose one with --filter"
+            )));
         }
         if self.in_turns {
             if let Some((scenario, _)) = selected.iter().find(|(_, world)| *world == World::Sim) {
@@ -194,6 +213,11 @@ impl Run {
             return Err("simulated nodes have no addresses; use --break-at for a prompt, or another --world"
                 .to_owned());
         }
+        if self.attach && self.docker.hosts.len() > 1 {
+            return Err(
+                "only containers reach an overlay network; use --break-at for a prompt, or --keep".to_owned()
+            );
+        }
         let before = run::find_step(scenario, step)?;
         Ok(Some(Breakpoint { before, lists_nodes: self.attach }))
     }
@@ -208,14 +232,20 @@ impl Run {
 
     /// The world to run a scenario in, or why it is not run.
     fn world(&self, scenario: &Scenario) -> Result<World, String> {
-        let world = self.world.unwrap_or(scenario.worlds[0]);
+        let world =
+            self.world.unwrap_or(if self.needs_docker() { World::Docker } else { scenario.worlds[0] });
         if scenario.is_long(world) && !self.long {
             Err("tagged `long`; run it with --long".to_owned())
-        } else if !scenario.worlds.contains(&world) {
+        } else if !scenario.runs_in(world) {
             Err(format!("its file does not list the `{world}` world in `worlds`"))
         } else {
             Ok(world)
         }
+    }
+
+    /// Whether an option is given that only the world `docker` has.
+    fn needs_docker(&self) -> bool {
+        self.keep || self.docker.is_given()
     }
 
     /// Whether the document goes to the standard output, for another program.

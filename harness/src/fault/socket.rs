@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -41,6 +41,8 @@ struct Inner {
     /// The socket that replaces the present one.
     next: Option<UdpSocket>,
     addr: SocketAddr,
+    /// The IP address that peers see, if the socket is bound to all.
+    known_as: Option<IpAddr>,
     capture: Option<Capture>,
     /// Wakes the node's I/O loop.
     waker: Option<Waker>,
@@ -61,6 +63,7 @@ impl Tap {
             paused: false,
             next: None,
             addr,
+            known_as: None,
             capture,
             waker: None,
         };
@@ -82,7 +85,12 @@ impl Tap {
 
     /// Replaces the rules.
     pub(crate) fn network(&self, network: Network) {
-        self.change(|inner| inner.emulator.set(network));
+        let own =
+            network.addresses.iter().rev().find(|(_, node)| *node == self.node).map(|(addr, _)| addr.ip());
+        self.change(|inner| {
+            inner.known_as = own.filter(|_| inner.addr.ip().is_unspecified());
+            inner.emulator.set(network);
+        });
     }
 
     /// Pauses or resumes the node.
@@ -123,13 +131,14 @@ impl Tap {
         datagrams: impl Iterator<Item = &'a [u8]>,
     ) -> Option<Vec<PacketFate>> {
         let mut inner = self.inner.lock();
-        let Inner { emulator, capture, addr, paused, .. } = &mut *inner;
+        let Inner { emulator, capture, addr, known_as, paused, .. } = &mut *inner;
+        let source = known_as.map_or(*addr, |ip| SocketAddr::new(ip, addr.port()));
         let (since, to) = (now - self.started, emulator.node_at(destination));
         let judge = |datagram: &[u8]| {
             let fate = to.map_or(PacketFate::Pass, |to| emulator.judge(since, self.node, to, datagram));
             if let Some(capture) = capture.as_mut() {
                 let at_ns = since.as_nanos() as u64;
-                capture.keep(at_ns, *addr, destination, datagram, fate.dropped_by());
+                capture.keep(at_ns, source, destination, datagram, fate.dropped_by());
             }
             fate
         };

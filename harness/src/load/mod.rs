@@ -14,6 +14,7 @@ mod error;
 mod flood;
 mod intervals;
 mod meter;
+mod nodes;
 mod open;
 mod operations;
 mod pacing;
@@ -31,6 +32,7 @@ mod trial;
 
 pub(crate) use cost::memory_kib;
 pub(crate) use meter::Meter;
+pub(crate) use nodes::merge_nodes;
 pub(crate) use run::run;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};

@@ -20,6 +20,7 @@ pub(super) fn load(model: LoadModel, length: Duration) -> Load {
         line: 1,
         after: None,
         from: "a".to_owned(),
+        also_from: Vec::new(),
         round: Round::One(Address::Global("echo".to_owned())),
         model,
         payload: 64,

@@ -12,7 +12,8 @@ pub(crate) fn run(report: &RunReport) -> String {
     let long = if scenario.is_long(*world) { " --long" } else { "" };
     let factor = report.time_factor.map_or(String::new(), |factor| format!(" --time-factor {factor}"));
     let (file, choice) = (argument(&scenario.file), choice(report));
-    format!("{command} run {file}{long} --world {world}{factor}{choice}")
+    let docker: String = report.docker.iter().flat_map(|word| [" ".to_owned(), quoted(word)]).collect();
+    format!("{command} run {file}{long} --world {world}{docker}{factor}{choice}")
 }
 
 /// The command that reduces a failure.

@@ -11,11 +11,18 @@ pub(crate) fn document(reports: &[RunReport], deselected: Vec<Deselected>) -> Ru
     RunDocument {
         schema: SCHEMA.to_owned(),
         revision: revision(),
-        machine: Machine::this(),
+        machine: machine(reports),
         scenarios: reports.iter().map(result).collect(),
         deselected,
         wrong: Vec::new(),
     }
+}
+
+/// This machine, with the hosts of the containers if all runs had the same ones.
+pub(super) fn machine(reports: &[RunReport]) -> Machine {
+    let mut machines = reports.iter().map(|report| report.machine.as_ref());
+    let first = machines.next().flatten().filter(|first| machines.all(|other| other == Some(first)));
+    first.cloned().unwrap_or_else(Machine::this)
 }
 
 /// The end of a run, for a live view.

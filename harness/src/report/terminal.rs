@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Deselected, Figures, Machine, Outcome};
+use regatta_scenario::document::{Deselected, Figures, Outcome};
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
-use super::{commands, log, processes, tables};
+use super::{commands, json, log, processes, tables};
 use crate::run::{Job, RunReport};
 
 /// The width of the bar that shows the progress of several runs.
@@ -161,6 +161,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
     fn show(&mut self, report: &RunReport) {
         let RunReport { scenario, outcome, .. } = report;
         self.outcome(*outcome, &scenario.full_title(), &format!("{:>7.2} s", report.duration.as_secs_f64()));
+        for host in &report.hosts {
+            writeln!(self.out, "{INDENT}  {}", self.dim(&host.to_string()));
+        }
         for (id, load) in &report.figures {
             self.load(id, load, report.world, "");
         }
@@ -186,6 +189,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         self.processes(report);
         if let Some(folder) = &report.folder {
             self.labelled("explained in", &format!("{}/", name_text(folder)));
+        }
+        for (label, command) in &report.kept_commands {
+            self.labelled(label, command);
         }
         for path in &report.accepted {
             writeln!(self.out, "{INDENT}{} {}", self.dim("accepted"), name_text(path));
@@ -302,7 +308,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         let seconds = self.started.elapsed().as_secs_f64();
         writeln!(self.out, "\n{} in {seconds:.1} s", parts.join(", "));
         if reports.iter().any(|report| report.world != World::Sim && !report.figures.is_empty()) {
-            writeln!(self.out, "{}", self.dim(&format!("measured on {}", Machine::this())));
+            writeln!(self.out, "{}", self.dim(&format!("measured on {}", json::machine(reports))));
         }
         if crashed > 0 && !self.is_verbose {
             let note = format!(

@@ -15,7 +15,7 @@ use super::faults::{FaultOrigin, FaultRecord};
 use super::session::{Session, finding};
 use crate::fault::network::{Key, Pairs, Rule};
 use crate::history::EventKind;
-use crate::world::{NodeCommand, NodeError, index_of};
+use crate::world::{ContainerChange, NodeCommand, NodeError, index_of};
 
 /// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
 const EXPIRES_AFTER: Duration = Duration::from_secs(2);
@@ -87,6 +87,14 @@ impl FaultInjector {
             NodeFault::Expire => cluster.renew(node, Some(EXPIRES_AFTER)).await,
             NodeFault::Revoke => cluster.revoke(node).await,
             NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
+            NodeFault::Disconnect => cluster.change_container(node, ContainerChange::Disconnect).await,
+            NodeFault::CpuLimit { share } => {
+                cluster.change_container(node, ContainerChange::Cpus(Some(share))).await
+            }
+            NodeFault::MemoryLimit { bytes } => {
+                cluster.change_container(node, ContainerChange::Memory(Some(bytes))).await
+            }
+            NodeFault::OutOfMemory => self.session.kill_by(node, cluster.exhaust_memory(node)).await,
         }
     }
 
@@ -106,7 +114,9 @@ impl FaultInjector {
             match fault {
                 // While these wait for their turn at the node, a step or another fault may end or start it.
                 NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
-                NodeFault::Crash if !runs => cluster.start_unless_running(node).await?,
+                NodeFault::Crash | NodeFault::OutOfMemory if !runs => {
+                    cluster.start_unless_running(node).await?;
+                }
                 NodeFault::CpuHog if runs => {
                     cluster.tell(node, NodeCommand::Hog { on: false }).await?;
                 }
@@ -115,6 +125,13 @@ impl FaultInjector {
                 }
                 NodeFault::Expire | NodeFault::Revoke => cluster.renew(node, None).await?,
                 NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await?,
+                NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await?,
+                NodeFault::CpuLimit { .. } => {
+                    cluster.restore_container(node, ContainerChange::Cpus(None)).await?
+                }
+                NodeFault::MemoryLimit { .. } => {
+                    cluster.restore_container(node, ContainerChange::Memory(None)).await?;
+                }
                 _ => {}
             }
         }
@@ -148,7 +165,7 @@ impl FaultInjector {
     async fn end_fault_points(&self) -> Result<(), NodeError> {
         let Session { scenario, shared, cluster, world, .. } = &*self.session;
         shared.instruments.end_fault_points();
-        if *world == World::Process && scenario.fault_points > 0.0 {
+        if matches!(world, World::Process | World::Docker) && scenario.fault_points > 0.0 {
             for node in cluster.nodes() {
                 cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
             }

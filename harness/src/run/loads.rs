@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use futures_util::future::join_all;
 use regatta_scenario::document::{Figures, Finding, Outcome};
 use regatta_scenario::model::{Load, Point, Tolerance};
 use tokio::sync::MutexGuard;
@@ -13,6 +14,7 @@ use super::runner::ScenarioRunner;
 use super::session::finding;
 use super::turns::take_turn;
 use crate::history::EventKind;
+use crate::load::merge_nodes;
 use crate::world::NodeCommand;
 
 impl ScenarioRunner {
@@ -56,21 +58,27 @@ impl ScenarioRunner {
     }
 
     async fn measure(&self, index: usize, load: &Load) -> Result<Figures, StepError> {
-        let from = self.session.cluster.node(&load.from)?;
-        let mut to = Vec::new();
-        for address in load.round.receivers() {
-            to.push(self.look_up(&load.from, address).await?);
+        let mut senders = Vec::new();
+        for from in std::iter::once(&load.from).chain(&load.also_from) {
+            let node = self.session.cluster.node(from)?;
+            let mut to = Vec::new();
+            for address in load.round.receivers() {
+                to.push(self.look_up(from, address).await?);
+            }
+            let label =
+                to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
+            senders.push((node, NodeCommand::Load { load: index, to, label }));
         }
-        let label = to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
+
         let mut figures = None;
         for _ in 0..load.slices.max(1) {
             let _turn = self.take_turn().await?;
-            let command = NodeCommand::Load { load: index, to: to.clone(), label: label.clone() };
-            figures = from.ask::<Option<Figures>>(command).await?;
+            let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));
+            figures = join_all(asked).await.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
         }
         // What follows up to the next load, or to the end, is a turn too.
         drop(self.take_turn().await?);
-        Ok(figures.ok_or("the node restarted between two slices")?)
+        Ok(merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?)
     }
 
     /// Waits for the run's next turn if it takes turns with others. Concurrent loads have one after the

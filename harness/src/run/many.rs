@@ -25,6 +25,8 @@ pub(crate) const DIGEST: &str = "digest";
 const HEAVY_NODES: usize = 8;
 /// How long runs may take to end after an interruption. Code that never yields does not end by itself.
 const LATE_AFTER: Duration = Duration::from_secs(5);
+/// The same if runs have containers to remove.
+const LATE_IN_DOCKER_AFTER: Duration = Duration::from_secs(60);
 
 /// A run to be made.
 #[derive(Debug, Clone)]
@@ -132,10 +134,12 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
     let (done, ended) = channel();
     let mut waiting: VecDeque<(usize, &Job)> = jobs.iter().enumerate().collect();
     let (mut free, mut running, mut go_on) = (places, BTreeSet::new(), true);
+    let has_containers = jobs.iter().any(|job| job.world == World::Docker);
+    let late_after = if has_containers { LATE_IN_DOCKER_AFTER } else { LATE_AFTER };
     if let Some(stop) = options.stop.clone() {
         let late = done.clone();
         // It ends with the process, or with the source of interruptions.
-        let wait = move || is_late(stop) && late.send(None).is_ok();
+        let wait = move || is_late(stop, late_after) && late.send(None).is_ok();
         let _ = thread::Builder::new().name("late runs".to_owned()).spawn(|| uncounted(wait));
     }
     loop {
@@ -164,18 +168,18 @@ pub fn run_all(jobs: &[Job], places: usize, options: &RunOptions, mut report: im
     for index in running {
         let Job { scenario, world, seed, .. } = &jobs[index];
         let mut result = RunReport::new(scenario.clone(), *world, *seed);
-        let message = format!("it still ran {} s after the interruption", LATE_AFTER.as_secs());
+        let message = format!("it still ran {} s after the interruption", late_after.as_secs());
         result.add(Outcome::Interrupted, "interrupted", message);
         report(Progress::Ended(index, Box::new(result)));
     }
 }
 
 /// Waits until runs that were asked to stop should have ended. `false` if they can no longer be asked.
-fn is_late(mut stop: watch::Receiver<bool>) -> bool {
+fn is_late(mut stop: watch::Receiver<bool>, after: Duration) -> bool {
     let Ok(tokio) = tokio::runtime::Builder::new_current_thread().build() else { return false };
     let stopped = tokio.block_on(async { stop.wait_for(|stop| *stop).await.is_ok() });
     if stopped {
-        thread::sleep(LATE_AFTER);
+        thread::sleep(after);
     }
     stopped
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::behaviour::Behaviours;
+use crate::world::DockerOptions;
 
 /// The choices of a run.
 ///
@@ -32,8 +33,10 @@ pub struct RunOptions {
     /// The command that runs scenarios with these behaviours, for messages that say how to run one again.
     /// Default: `regatta`.
     pub command: Option<Arc<str>>,
-    /// The program that becomes a node in the world `process`. Default: this program.
+    /// The program that becomes a node in the worlds `process` and `docker`. Default: this program.
     pub node_program: Option<PathBuf>,
+    /// The hosts and the base image of the world `docker`, and whether its nodes are kept.
+    pub docker: DockerOptions,
     /// A bug to put into the runtime, in the world `sim`.
     #[cfg(feature = "planted")]
     pub planted: Option<regatta::planted::Bug>,

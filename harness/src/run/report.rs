@@ -6,11 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_scenario::document::{Detection, Figures, Finding, Outcome, ProcessExit, ProcessWait, Timeline};
+use regatta_scenario::document::{
+    Detection, Figures, Finding, Machine, Outcome, ProcessExit, ProcessWait, Timeline,
+};
 use regatta_scenario::{Scenario, World, exit};
 
 use super::artifacts::Artifacts;
 use super::session::finding;
+use crate::world::{HostClock, KeptNode};
 
 /// The outcome of a step that failed.
 pub(crate) const FAILED: &str = "failed";
@@ -56,6 +59,16 @@ pub struct RunReport {
     pub waits: Vec<ProcessWait>,
     /// Snapshot files that were accepted.
     pub accepted: Vec<String>,
+    /// In `docker`: the options of the command line that say where it ran.
+    pub(crate) docker: Vec<String>,
+    /// In `docker`: this machine with the hosts of the containers.
+    pub(crate) machine: Option<Machine>,
+    /// In `docker`: the clock of each host that was named.
+    pub(crate) hosts: Vec<HostClock>,
+    /// The nodes that outlive the run.
+    pub(crate) kept: Vec<KeptNode>,
+    /// What to type to reach and to end them, each with a label.
+    pub(crate) kept_commands: Vec<(String, String)>,
     /// Each `sometimes!` that was evaluated, and whether it ever held.
     pub(crate) situations: BTreeMap<String, bool>,
     /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
@@ -88,6 +101,11 @@ impl RunReport {
             exits_left_out: 0,
             waits: Vec::new(),
             accepted: Vec::new(),
+            docker: Vec::new(),
+            machine: None,
+            hosts: Vec::new(),
+            kept: Vec::new(),
+            kept_commands: Vec::new(),
             situations: BTreeMap::new(),
             is_partly_judged: false,
             artifacts: None,
@@ -100,6 +118,13 @@ impl RunReport {
     #[must_use]
     pub const fn situations(&self) -> &BTreeMap<String, bool> {
         &self.situations
+    }
+
+    /// The hosts that [`DockerOptions::hosts`](crate::world::DockerOptions::hosts) names, with their clocks. One on which no
+    /// node has started is missing.
+    #[must_use]
+    pub fn hosts(&self) -> &[HostClock] {
+        &self.hosts
     }
 
     /// Whether another run is one of the same cell of the same file, in the same world.

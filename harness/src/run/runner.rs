@@ -24,7 +24,7 @@ use super::session::{Session, finding};
 use super::standstill::blame;
 use super::timeline::{self, timeline};
 use crate::history::EventKind;
-use crate::world::{NodeCommand, NodeHandle, Task};
+use crate::world::{KeptNode, NodeCommand, NodeHandle, Task};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
@@ -132,6 +132,9 @@ impl ScenarioRunner {
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
         }
         blocked.iter().for_each(|node| cluster.abandon_node(node));
+        if self.session.world == World::Docker && options.docker.keep {
+            report.kept = self.keep_nodes().await;
+        }
         self.shut_down(passed).await;
         judge_violations(&self.session);
         if report.artifacts.is_none() && self.session.has_findings() {
@@ -173,6 +176,25 @@ impl ScenarioRunner {
                 self.session.find(found);
             }
         }
+    }
+
+    /// Lets the nodes outlive the run. One that cannot is a finding.
+    async fn keep_nodes(&self) -> Vec<KeptNode> {
+        let cluster = &self.session.cluster;
+        let mut kept = Vec::new();
+        for NodeHandle { name, .. } in cluster.nodes().into_iter().filter(|node| !node.control.is_gone()) {
+            match cluster.keep(&name).await {
+                Ok(node) => kept.push(node),
+                Err(error) => {
+                    self.session.find(finding(
+                        Outcome::Internal,
+                        "keep",
+                        format!("`{name}` is not kept: {error}"),
+                    ));
+                }
+            }
+        }
+        kept
     }
 
     /// Lets each node check its waits, dials and memory.

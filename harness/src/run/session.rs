@@ -166,8 +166,17 @@ impl Session {
     /// # Errors
     /// If it does not run.
     pub(super) async fn kill(&self, node: &str) -> Result<(), NodeError> {
+        self.kill_by(node, self.cluster.kill(node)).await
+    }
+
+    /// Like [`kill`](Self::kill), with another way to end the node.
+    pub(super) async fn kill_by(
+        &self,
+        node: &str,
+        killing: impl Future<Output = Result<(), NodeError>>,
+    ) -> Result<(), NodeError> {
         let at = self.points.now();
-        self.cluster.kill(node).await?;
+        killing.await?;
         self.kills.lock().push((at, node.to_owned()));
         Ok(())
     }

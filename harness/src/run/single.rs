@@ -17,8 +17,8 @@ use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Logs, Recorder};
 use crate::world::{
-    self, Backend, CAPTURE_BYTES, Cluster, InprocBackend, ProcessBackend, Pulse, RunContext, RunSettings,
-    Sim, SimBackend, SimClock, ViewParts,
+    self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, Launcher, LocalLauncher, ProcessBackend,
+    Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, THIS_PROGRAM, ViewParts,
 };
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -44,7 +44,13 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     if missing.is_empty() {
         let played = match world {
             World::Sim => in_virtual_time(options, &mut report),
-            World::Inproc | World::Process => in_real_time(options, &mut report),
+            World::Inproc => {
+                in_real_time(options, &mut report, |context| Arc::new(InprocBackend::new(context)))
+            }
+            World::Process => in_real_time(options, &mut report, |context| {
+                in_processes(options, Arc::new(LocalLauncher::new(context.clone())), context)
+            }),
+            World::Docker => in_containers(options, &mut report),
         };
         if let Err(error) = played {
             report.add(Outcome::Internal, "harness", format!("no thread or tokio runtime: {error}"));
@@ -58,14 +64,60 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     report
 }
 
-fn in_real_time(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
+fn in_processes(
+    options: &RunOptions,
+    launcher: Arc<dyn Launcher>,
+    context: Arc<RunContext>,
+) -> Arc<dyn Backend> {
+    Arc::new(ProcessBackend::new(context, launcher, options.node_program.clone()))
+}
+
+/// The time of the run begins when its first containers are up.
+fn in_containers(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
+    let program = options.node_program.clone().unwrap_or_else(|| THIS_PROGRAM.into());
+    report.docker = options.docker.arguments();
+    let docker =
+        match DockerRun::open(&options.docker, report.scenario.clone(), std::slice::from_ref(&program)) {
+            Ok(docker) => docker,
+            Err(error) => {
+                report.add(error.outcome(), "world", error.to_string());
+                return Ok(());
+            }
+        };
+
+    let played = match docker.prepare(|_| &program, || options.is_stopped()) {
+        Ok(launcher) => in_real_time(options, report, |context| in_processes(options, launcher, context)),
+        Err(error) => {
+            report.add(error.outcome(), "world", error.to_string());
+            Ok(())
+        }
+    };
+
+    report.machine = Some(docker.machine());
+    report.hosts = docker.clocks();
+    match docker.hand_over(&report.kept) {
+        Ok(commands) => report.kept_commands = commands,
+        Err(error) => report.add(
+            Outcome::Internal,
+            "keep",
+            format!("the nodes run on, and cannot be attached to: {error}"),
+        ),
+    }
+    for problem in docker.close() {
+        report.add(Outcome::Internal, "world", problem.to_string());
+    }
+    played
+}
+
+fn in_real_time(
+    options: &RunOptions,
+    report: &mut RunReport,
+    backend: impl FnOnce(Arc<RunContext>) -> Arc<dyn Backend>,
+) -> io::Result<()> {
     let clock = Arc::new(SystemClock);
     let recorder = Recorder::new(clock.clone(), Instant::now(), report.scenario.loads.is_empty());
-    let context = context(&report.scenario, options, clock, recorder);
-    let backend: Arc<dyn Backend> = match report.world {
-        World::Process => Arc::new(ProcessBackend::new(context.clone(), options.node_program.clone())),
-        World::Inproc | World::Sim => Arc::new(InprocBackend::new(context.clone())),
-    };
+    let context = context(report, options, clock, recorder);
+    let backend = backend(context.clone());
     let cluster = Cluster::new(context.clone(), backend.clone());
     let session = Session::new(options.clone(), report.world, cluster);
     let runner = ScenarioRunner::new(session);
@@ -97,7 +149,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     let sim = Sim::new(options.seed, records.then(|| Capture::new(CAPTURE_BYTES)));
     let clock = Arc::new(SimClock(sim.clone()));
     let recorder = Recorder::simulated(clock.clone(), records);
-    let context = context(&report.scenario, options, clock, recorder);
+    let context = context(report, options, clock, recorder);
     let backend = Arc::new(SimBackend::new(sim.clone(), context.clone()));
     let cluster = Cluster::new(context.clone(), backend.clone());
     let session = Session::new(options.clone(), World::Sim, cluster);
@@ -148,11 +200,12 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
 /// What the nodes of a run are started with. A run that measures records nothing, and its datagrams take
 /// the plain path unless the scenario has faults.
 fn context(
-    scenario: &Arc<Scenario>,
+    report: &RunReport,
     options: &RunOptions,
     clock: Arc<dyn Clock>,
     recorder: Recorder,
 ) -> Arc<RunContext> {
+    let scenario = &report.scenario;
     let recorder = Arc::new(recorder);
     let records = recorder.messages;
     Arc::new(RunContext {
@@ -167,6 +220,7 @@ fn context(
             parts: if options.breakpoint.is_some() { ViewParts::ALL } else { ViewParts::of(scenario) },
             poll_every: poll_every(options),
             time_factor: options.time_factor.map_or(1, |factor| factor.get()),
+            in_containers: report.world == World::Docker,
         },
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),

@@ -38,6 +38,7 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 /// The name of a test is `area/name[cell]@world w=N`, where `N` is the number of test slots that it takes. It ends in ` long`
 /// if the file has the tag `long` or `heavy`. `.config/nextest.toml` maps both. Under `cargo test`, long tests are ignored:
 /// `-- --ignored` runs them. If files in different folders would give the same name, `area` is the whole path below `folder`.
+/// Tests in the world `docker` need an engine, so they are ignored under nextest too: `--run-ignored only` runs them.
 ///
 /// The target takes the arguments that other test targets take on stable Rust, such as several filters.
 ///
@@ -116,7 +117,7 @@ fn trials(folder: &Path, behaviours: &Behaviours, command: &Arc<str>, ignores_lo
     }
 
     for (name, (scenario, world)) in names(folder, &tests).into_iter().zip(tests) {
-        let is_ignored = ignores_long && scenario.is_long(world);
+        let is_ignored = ignores_long && scenario.is_long(world) || world == World::Docker;
         trials.push(
             trial(name, scenario, world, behaviours.clone(), command.clone()).with_ignored_flag(is_ignored),
         );

@@ -1,7 +1,8 @@
 //! What each backend implements: starting nodes, and acting on a running one.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -33,6 +34,21 @@ pub(crate) struct NodeLaunch {
     pub(crate) before: u64,
     /// Its last address. A restarted node takes it again, because its peers dial it there.
     pub(crate) addr: Option<SocketAddr>,
+}
+
+/// What can happen to the container of a node.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ContainerChange {
+    /// It leaves the network, and gives up its address.
+    Disconnect,
+    /// It returns to the network with another address, if it has left.
+    Reconnect,
+    /// It may use this many processors, or all.
+    Cpus(Option<f64>),
+    /// It may use this many bytes of memory, or all.
+    Memory(Option<u64>),
+    /// It stays after the run.
+    Keep,
 }
 
 /// A function that a backend calls for as long as it exists.
@@ -122,6 +138,21 @@ pub(crate) trait NodeControl: Send + Sync {
 
     /// Ends the node without waiting for it: the run is over.
     fn abandon(&self);
+
+    /// Changes the node's container. Returns its next IP address if that changes.
+    fn change_container(&self, _change: ContainerChange) -> Boxed<Result<Option<IpAddr>, NodeError>> {
+        Box::pin(ready(Err(NodeError::no_container())))
+    }
+
+    /// Lets the node use more memory than its container may have, and waits until the kernel has killed it.
+    fn exhaust_memory(self: Arc<Self>) -> Boxed<Result<(), NodeError>> {
+        Box::pin(ready(Err(NodeError::no_container())))
+    }
+
+    /// Lets the node's container run on after the run, with a copy of this folder. Returns the path of the copy.
+    fn outlive(self: Arc<Self>, _folder: &Path) -> Boxed<Result<PathBuf, NodeError>> {
+        Box::pin(ready(Err(NodeError::no_container())))
+    }
 }
 
 /// A running node.

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ pub(crate) struct Cluster {
     backend: Arc<dyn Backend>,
     state: Mutex<State>,
     /// For each node of the scenario; held while the node is started, stopped, paused or changed by a fault.
-    locks: BTreeMap<String, tokio::sync::Mutex<()>>,
+    pub(super) locks: BTreeMap<String, tokio::sync::Mutex<()>>,
 }
 
 struct State {
@@ -362,7 +363,15 @@ impl Cluster {
     pub(crate) async fn rebind(&self, name: &str) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
         let node = self.unpaused(name)?;
-        let addr = node.ask(NodeCommand::Rebind).await?;
+        let bound: SocketAddr = node.ask(NodeCommand::Rebind).await?;
+        // A node in a container binds all of its addresses.
+        let ip = if bound.ip().is_unspecified() { node.addr.ip() } else { bound.ip() };
+        self.moved(name, SocketAddr::new(ip, bound.port())).await;
+        Ok(())
+    }
+
+    /// Notes the new address of a node, so that the rules of the network apply to it.
+    pub(super) async fn moved(&self, name: &str, addr: SocketAddr) {
         {
             let mut state = self.state.lock();
             state.network.addresses.push((addr, index_of(&self.context.scenario, name)));
@@ -371,7 +380,6 @@ impl Cluster {
             }
         }
         self.send_network().await;
-        Ok(())
     }
 
     /// Gives a node a new certificate, with its usual validity unless `valid_for` is given.
@@ -416,10 +424,14 @@ impl Cluster {
     pub(crate) fn list_locally(&self, node: &NodeHandle) -> Result<Listing, StartError> {
         let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
         let identity = Some(folder.path().to_owned());
-        let mut state = self.state.lock();
-        state.identities.operator(&node.name)?.save(&folder)?;
-        state.identity_folders.push(folder);
+        self.operator(&node.name)?.save(&folder)?;
+        self.state.lock().identity_folders.push(folder);
         Ok(LocalNode { name: node.name.parse()?, addr: node.addr, identity }.list()?)
+    }
+
+    /// The identity of an operator that a node trusts.
+    pub(super) fn operator(&self, name: &str) -> Result<Identity, StartError> {
+        self.state.lock().identities.operator(name)
     }
 
     /// Nodes that have ended so far.
@@ -484,12 +496,12 @@ impl Cluster {
     }
 
     /// Removes a node that is about to end.
-    fn remove(&self, name: &str) -> Result<NodeHandle, NodeError> {
+    pub(super) fn remove(&self, name: &str) -> Result<NodeHandle, NodeError> {
         let node = self.state.lock().running.remove(name);
         node.map(|node| node.handle).ok_or_else(|| wrong_state(name, "does not run"))
     }
 
-    async fn keep_counts(&self, node: &NodeHandle) {
+    pub(super) async fn keep_counts(&self, node: &NodeHandle) {
         let counts = node.control.counts();
         let captured = node.control.clone().captured(CAPTURED_AT_END_WITHIN).await;
         let mut state = self.state.lock();

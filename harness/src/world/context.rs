@@ -66,6 +66,9 @@ pub(crate) struct RunSettings {
     pub(crate) poll_every: Duration,
     /// How many times longer deadlines are in real time.
     pub(crate) time_factor: u32,
+    /// Whether each node has a container, and with it the network interfaces to itself.
+    #[serde(default)]
+    pub(crate) in_containers: bool,
 }
 
 /// The secrets of connections, as lines of the NSS key log format.

@@ -40,6 +40,11 @@ impl NodeError {
         Self { cause, message: message.to_string() }
     }
 
+    /// What was asked needs a container.
+    pub(crate) fn no_container() -> Self {
+        Self::new("the node has no container; that needs the world `docker`")
+    }
+
     /// The node ended before it replied.
     pub(crate) fn gone() -> Self {
         Self::with_cause(Cause::Gone, "the node ended before it replied")

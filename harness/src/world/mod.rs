@@ -6,6 +6,7 @@
 //! |---|---|---|---|
 //! | `inproc` | a tokio runtime each, in this OS process | UDP on loopback | real |
 //! | `process` | an OS process each | UDP on loopback | real |
+//! | `docker` | a container each | UDP on a bridge, or on an overlay between hosts | real |
 //! | `sim` | all in one thread | virtual | virtual |
 //!
 //! On each node, an `agent` carries out the commands of the harness.
@@ -16,7 +17,9 @@ mod busy;
 mod clock;
 mod cluster;
 mod command;
+mod containers;
 mod context;
+mod docker;
 mod error;
 mod identities;
 mod inproc;
@@ -30,14 +33,17 @@ mod udp;
 mod view;
 mod view_parts;
 
-pub(crate) use backend::{Backend, NodeHandle};
+pub(crate) use backend::{Backend, ContainerChange, NodeHandle};
 pub(crate) use busy::Busy;
 pub(crate) use cluster::{Cluster, index_of};
 pub(crate) use command::{NodeCommand, SendCommand};
+pub(crate) use containers::KeptNode;
 pub(crate) use context::{RunContext, RunSettings};
+pub(crate) use docker::DockerRun;
+pub use docker::{DockerOptions, HostClock};
 pub(crate) use error::{Cause, NodeError};
 pub(crate) use inproc::InprocBackend;
-pub(crate) use process::{ProcessBackend, run_node_if_asked};
+pub(crate) use process::{Launcher, LocalLauncher, ProcessBackend, THIS_PROGRAM, run_node_if_asked};
 pub(crate) use pulse::Pulse;
 pub(crate) use sim::{Sim, SimBackend, SimClock};
 pub use support::unsupported;

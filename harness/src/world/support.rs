@@ -6,13 +6,24 @@ use regatta_scenario::{Capability, Scenario, World};
 #[must_use]
 pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     let missing = scenario.needs.iter().filter(|need| !supports(world, **need));
-    missing.map(|need| format!("the `{world}` world does not support {need} yet")).collect()
+    let reason = |need: &Capability| {
+        if needs_container(*need) {
+            format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
+        } else {
+            format!("the `{world}` world does not support {need} yet")
+        }
+    };
+    missing.map(reason).collect()
 }
 
 fn supports(world: World, need: Capability) -> bool {
     match (need.0, need.1) {
         // Both need real threads.
         ("fault kind", "cpu-hog") | ("model", "open") => world != World::Sim,
-        _ => true,
+        _ => world == World::Docker || !needs_container(need),
     }
+}
+
+fn needs_container(need: Capability) -> bool {
+    matches!((need.0, need.1), ("fault kind", "disconnect" | "cpu-limit" | "memory-limit" | "out-of-memory"))
 }

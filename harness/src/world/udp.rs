@@ -1,4 +1,4 @@
-//! A node on a real UDP socket, for the backends `inproc` and `process`.
+//! A node on a real UDP socket, for the worlds in real time.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -55,12 +55,14 @@ impl UdpNode {
         fresh: SocketAddr,
     ) -> Result<Self, StartError> {
         let clock = NodeClock::new(context.clock.clone());
-        let bind = |addr| bind(context, launch, identity, addr, clock.clone());
-        let (node, tap) = match launch.addr {
+        let bind = |addr: SocketAddr| {
+            bind(context, launch, identity, addr, clock.clone()).map(|bound| (addr.ip(), bound))
+        };
+        let (ip, (node, tap)) = match launch.addr {
             Some(addr) => bind(addr).or_else(|_| bind(fresh))?,
             None => bind(fresh)?,
         };
-        let addr = node.local_addr()?;
+        let addr = SocketAddr::new(ip, node.local_addr()?.port());
         let platform = UdpPlatform { tap: tap.clone(), tokio: tokio::runtime::Handle::current() };
         let agent = Agent::new(launch.index, launch.before, node, context, clock.clone(), Arc::new(platform));
         Ok(Self { agent, addr, tap })
@@ -72,7 +74,7 @@ fn bind(
     context: &RunContext,
     launch: &NodeLaunch,
     identity: &Identity,
-    addr: SocketAddr,
+    mut addr: SocketAddr,
     clock: Arc<NodeClock>,
 ) -> Result<(ClusterNode, Option<Arc<Tap>>), StartError> {
     let node = &context.scenario.nodes[launch.index];
@@ -86,6 +88,12 @@ fn bind(
     let mut limits = node.limits.applied();
     limits.leave_timeout = limits.leave_timeout.saturating_mul(context.settings.time_factor);
     builder = builder.limits(limits);
+
+    // The socket has to outlive a change of the container's address.
+    if context.settings.in_containers {
+        builder = builder.advertise(SocketAddr::new(addr.ip(), 0));
+        addr.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
 
     if !context.settings.faults {
         return Ok((builder.bind(addr)?, None));

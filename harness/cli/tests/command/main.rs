@@ -7,6 +7,7 @@ mod check;
 mod conditions;
 mod console;
 mod container;
+mod docker;
 mod docs;
 mod explore;
 mod exports;

@@ -77,7 +77,8 @@ pub fn measure(
             let (file, timeout) = &files[index];
             let name = scenario_name(results, file);
             progress(&format!("round {round} of {}: {name}", plan.rounds));
-            let arm = Arm { program: suite.program.clone(), scenario: file.clone(), world: plan.world };
+            let arm =
+                Arm { program: suite.placed(&suite.program), scenario: file.clone(), world: plan.world };
             match arm.run(plan.seed.wrapping_add(round), &options, *timeout) {
                 Ok(all) => {
                     for run in all {
@@ -133,7 +134,7 @@ impl Plan {
     fn selects(&self, cell: &Scenario) -> bool {
         let world = self.world.unwrap_or(cell.worlds[0]);
         let is_wanted = self.filter.as_ref().is_none_or(|text| cell.matches(text));
-        let can_run = cell.worlds.contains(&world) && (self.long || !cell.is_long(world));
+        let can_run = cell.runs_in(world) && (self.long || !cell.is_long(world));
         !cell.loads.is_empty() && is_wanted && can_run
     }
 }

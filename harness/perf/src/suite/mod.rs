@@ -21,7 +21,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use regatta_scenario::document::SuiteInfo;
+use regatta_scenario::document::{Machine, SuiteInfo};
 
 pub use program::{Program, Stop};
 pub use project::Choice;
@@ -42,6 +42,8 @@ pub struct Suite {
     source: Source,
     /// The Cargo profile that it was built with.
     profile: String,
+    /// The options of `run` for measurements in containers; empty for others.
+    containers: Vec<String>,
 }
 
 /// Where the program of a suite comes from.
@@ -118,7 +120,7 @@ impl Suite {
         };
         let info = Arc::new(program::info(program.command())?);
         let source = target.map_or(Source::ThisProgram, Source::Target);
-        Ok(Self { program, info, source, profile: profile.to_owned() })
+        Ok(Self { program, info, source, profile: profile.to_owned(), containers: Vec::new() })
     }
 
     /// The suite of a program that is the command `regatta`.
@@ -128,7 +130,7 @@ impl Suite {
     pub fn of_command(program: &Path) -> Result<Self, Error> {
         let program = Program::copy(program, false, Stop::default())?;
         let info = Arc::new(program::info(program.command())?);
-        Ok(Self { program, info, source: Source::Given, profile: PROFILE.to_owned() })
+        Ok(Self { program, info, source: Source::Given, profile: PROFILE.to_owned(), containers: Vec::new() })
     }
 
     /// Builds the suite as it was at another revision. Scenarios are still read with the behaviours of this one.
@@ -142,7 +144,22 @@ impl Suite {
         let mut info = SuiteInfo::clone(&self.info);
         info.machine.optimised |= self.profile == PROFILE;
         let source = Source::Commit(target, commit);
-        Ok(Self { program, info: Arc::new(info), source, profile: self.profile.clone() })
+        Ok(Self { program, info: Arc::new(info), source, ..self.clone() })
+    }
+
+    /// This suite, with the nodes of benchmarks and of the tier `paired` in containers. `options` are those of `regatta run`
+    /// that place them, and `machine` names their hosts.
+    #[must_use]
+    pub fn in_containers(self, options: Vec<String>, machine: Machine) -> Self {
+        let info = Arc::new(SuiteInfo { machine, ..SuiteInfo::clone(&self.info) });
+        Self { info, containers: options, ..self }
+    }
+
+    /// A build of this suite, with its nodes where this suite measures times.
+    pub(crate) fn placed(&self, program: &Program) -> Program {
+        let mut placed = program.clone();
+        placed.containers.clone_from(&self.containers);
+        placed
     }
 
     /// Builds the base of a gate. Returns it with this suite, which is built again if it may be from other sources.
@@ -161,7 +178,10 @@ impl Suite {
         progress("building the working tree in a folder of its own");
         let head =
             Self::of_target(Some(target.in_gate_folder(HEAD)), &self.profile, self.program.stop().clone())?;
-        Ok((head, base))
+        if self.containers.is_empty() {
+            return Ok((head, base));
+        }
+        Ok((head.in_containers(self.containers.clone(), self.info.machine.clone()), base))
     }
 
     /// Whether the program may have been built from other sources than those of the working tree.

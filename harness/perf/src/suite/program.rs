@@ -22,6 +22,8 @@ pub struct Program {
     /// A checksum of its content.
     id: String,
     stop: Stop,
+    /// The options of `run` that place its nodes in containers, if it measures there.
+    pub(crate) containers: Vec<String>,
     _folder: Arc<TempDir>,
 }
 
@@ -64,7 +66,7 @@ impl Program {
         let path = folder.path().join(program.file_name().unwrap_or_default());
         fs::copy(program, &path).map_err(failed)?;
         let id = format!("{:08x}", crc32fast::hash(&fs::read(&path)?));
-        Ok(Self { path, is_test, id, stop, _folder: Arc::new(folder) })
+        Ok(Self { path, is_test, id, stop, containers: Vec::new(), _folder: Arc::new(folder) })
     }
 
     /// The program as the command `regatta`, without arguments.

@@ -56,6 +56,7 @@ impl Arm {
         if let Some(world) = self.world {
             command.args(["--world", world.name()]);
         }
+        command.args(&self.program.containers);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

@@ -11,6 +11,9 @@ use crate::fnv;
 /// The compiler that built the harness.
 pub const RUSTC: &str = env!("REGATTA_RUSTC");
 
+/// What precedes the hosts in [`Machine::virtualisation`].
+const ON_HOSTS: &str = "docker on ";
+
 /// The commit of the working tree, or `unknown` outside a repository.
 #[must_use]
 pub fn revision() -> String {
@@ -36,7 +39,7 @@ pub struct Machine {
     pub cpus: usize,
     /// The frequency governor, or `unknown`.
     pub governor: String,
-    /// `container`, `virtual` (under a hypervisor) or `bare`.
+    /// `container`, `virtual` (under a hypervisor) or `bare`; or `docker on` and the hosts on which the nodes ran.
     pub virtualisation: String,
     /// The operating system and its kernel.
     pub kernel: String,
@@ -73,11 +76,28 @@ impl Machine {
             optimised: !cfg!(debug_assertions),
         }
     }
+
+    /// This machine when it runs the harness, and its nodes are in containers on these hosts. Figures from other hosts are not
+    /// compared with its own.
+    #[must_use]
+    pub fn with_containers_on(&self, hosts: &[String]) -> Self {
+        let virtualisation = format!("{ON_HOSTS}{}", hosts.join(", "));
+        Self { id: id(&[&self.id, &virtualisation]), virtualisation, ..self.clone() }
+    }
+
+    /// The hosts of its containers, if it has any.
+    #[must_use]
+    pub fn hosts(&self) -> Option<&str> {
+        self.virtualisation.strip_prefix(ON_HOSTS)
+    }
 }
 
 impl fmt::Display for Machine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, {} cpus, {}", self.cpu, self.cpus, self.kernel)?;
+        if let Some(hosts) = self.hosts() {
+            write!(f, ", nodes on {hosts}")?;
+        }
         if self.optimised { Ok(()) } else { f.write_str(", NOT OPTIMISED: use --release for figures") }
     }
 }

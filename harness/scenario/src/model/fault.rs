@@ -112,6 +112,20 @@ pub enum NodeFault {
     Revoke,
     /// They send their peers well-formed frames with random content.
     Hostile,
+    /// Their containers leave the network. They return with other addresses when the fault ends.
+    Disconnect,
+    /// Their containers get less processor time.
+    CpuLimit {
+        /// The share of one processor that each gets: 0.1 is 10 ms in every 100 ms.
+        share: f64,
+    },
+    /// Their containers get less memory.
+    MemoryLimit {
+        /// How much each may use.
+        bytes: u64,
+    },
+    /// They use more memory than their containers may have, and the kernel kills them. They start again when the fault ends.
+    OutOfMemory,
 }
 
 words! {
@@ -157,7 +171,12 @@ impl FaultKind {
             Self::Partition { .. }
                 | Self::Isolate(_)
                 | Self::Nodes(
-                    NodeFault::Pause | NodeFault::Expire | NodeFault::Revoke | NodeFault::Hostile,
+                    NodeFault::Pause
+                        | NodeFault::Expire
+                        | NodeFault::Revoke
+                        | NodeFault::Hostile
+                        | NodeFault::Disconnect
+                        | NodeFault::CpuLimit { .. },
                     _
                 )
         )

@@ -37,6 +37,8 @@ pub struct Load {
     pub after: Option<String>,
     /// The node that sends.
     pub from: String,
+    /// Further nodes that send the same at the same time. The figures are those of all together.
+    pub also_from: Vec<String>,
     /// What one of its messages, or round trips, is.
     pub round: Round,
     /// How the traffic is made.

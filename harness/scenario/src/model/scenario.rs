@@ -138,6 +138,12 @@ impl Scenario {
         self.full_title().contains(text) || self.tags.iter().any(|tag| tag.contains(text))
     }
 
+    /// Whether it can run in a world: its file lists that, or it is `docker` and the file lists `process`.
+    #[must_use]
+    pub fn runs_in(&self, world: World) -> bool {
+        self.worlds.contains(&world) || world == World::Docker && self.worlds.contains(&World::Process)
+    }
+
     /// Whether it is excluded from ordinary runs in this world. In `sim`, time passes quickly: a scenario that also runs
     /// in real time is long only there.
     #[must_use]
@@ -233,6 +239,8 @@ words! {
         Process = "process",
         /// All nodes in one thread, virtual network and time.
         Sim = "sim",
+        /// One container per node, UDP on a network of Docker, real time.
+        Docker = "docker",
     }
 }
 

@@ -68,6 +68,23 @@ const FAULTS: &[Choice<FaultKind>] = &[
     Choice::keys("hostile", "Makes nodes send frames with random content.", |f, key| {
         nodes(f, key, NodeFault::Hostile)
     }),
+    Choice::keys(
+        "disconnect",
+        "Takes containers off the network; they return with another address.",
+        |f, key| nodes(f, key, NodeFault::Disconnect),
+    ),
+    Choice::keys("cpu-limit", "Limits the processor time of containers.", |f, key| {
+        let share =
+            f.fraction("cpu", 0.01..=1.0).about("The share of one processor that each gets.").required();
+        nodes(f, key, NodeFault::CpuLimit { share })
+    }),
+    Choice::keys("memory-limit", "Limits the memory of containers.", |f, key| {
+        let bytes = f.memory("memory").about("How much each may use.").required();
+        nodes(f, key, NodeFault::MemoryLimit { bytes })
+    }),
+    Choice::keys("out-of-memory", "Lets the kernel kill nodes for the memory that they use.", |f, key| {
+        nodes(f, key, NodeFault::OutOfMemory)
+    }),
 ];
 
 /// The effects that `[network]` can have, in the order in which a packet meets them.

@@ -86,11 +86,20 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
     if duration.is_some() && messages.is_some() {
         f.report("messages", "a load ends by `duration` or by `messages`, not by both", None);
     }
+    let id = f.text("id", "latency").required();
+    let after = f.point("after").optional();
+    let mut senders = f.nodes("from").not_empty().required().into_iter();
+    if f.is_right() && senders.len() > 1 && !one_number && !matches!(model, LoadModel::Open { .. }) {
+        let message =
+            "only an `open` load, or a `closed` one with one number in flight, is sent from several nodes";
+        f.report("from", message, "name one node");
+    }
     let load = Load {
-        id: f.text("id", "latency").required(),
+        id,
         line: f.line(),
-        after: f.point("after").optional(),
-        from: f.node("from").required(),
+        after,
+        from: senders.next().unwrap_or_default(),
+        also_from: senders.collect(),
         round,
         model,
         payload: f.payload().or(PAYLOAD_BYTES_DEFAULT),

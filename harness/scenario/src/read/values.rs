@@ -124,6 +124,14 @@ impl Fields<'_> {
         })
     }
 
+    /// The memory of a container, in bytes. Docker accepts no lower limit.
+    pub(super) fn memory(&self, key: &'static str) -> Found<'_, u64> {
+        self.quantity(key, SIZE.name, "64MiB", |text| match SIZE.read(text)? {
+            bytes if bytes >= 6 << 20 => Ok(bytes),
+            _ => Err("a container needs at least 6MiB".to_owned()),
+        })
+    }
+
     /// A percentage, as a share of one.
     pub(super) fn percentage(&self, key: &'static str) -> Found<'_, f64> {
         self.quantity(key, "percentage", "8%", units::percentage)

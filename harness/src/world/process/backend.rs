@@ -1,25 +1,24 @@
 //! The backend `process`: starts the processes, and knows all of them.
 
 use std::collections::BTreeMap;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::Identity;
 use regatta_scenario::name_text;
-use rustix::process::Signal;
 
 use super::child::{ChildProcess, Nodes};
+use super::launcher::Launcher;
 use super::monotonic::monotonic_ns;
-use super::protocol::{NODE_VARIABLE, NodeSpec, STARTED, ToNode};
+use super::protocol::{NodeSpec, STARTED, ToNode};
 use crate::fault::network::Network;
-use crate::world::backend::{Backend, Boxed, NodeHandle, NodeLaunch};
+use crate::world::backend::{Backend, Boxed, NodeControl, NodeHandle, NodeLaunch};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
-use crate::world::udp::{address, network};
 
+/// This program. The link is valid even if the program's file is replaced while it runs.
+pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
 /// How long a process may take to start its node.
 const START_WITHIN: Duration = Duration::from_secs(20);
 
@@ -29,47 +28,52 @@ pub(crate) struct ProcessBackend {
     context: Arc<RunContext>,
     /// The program that becomes a node when the environment asks for it.
     program: PathBuf,
-    /// The third byte of the loopback addresses.
-    network: u8,
+    launcher: Arc<dyn Launcher>,
     nodes: Arc<Nodes>,
 }
 
 impl ProcessBackend {
     /// A backend that starts `program`, or else this program.
-    pub(crate) fn new(context: Arc<RunContext>, program: Option<PathBuf>) -> Self {
-        // The link is valid even if the program's file is replaced while it runs.
-        let this = || PathBuf::from("/proc/self/exe");
-        Self { context, program: program.unwrap_or_else(this), network: network(), nodes: Arc::default() }
+    pub(crate) fn new(
+        context: Arc<RunContext>,
+        launcher: Arc<dyn Launcher>,
+        program: Option<PathBuf>,
+    ) -> Self {
+        let program = program.unwrap_or_else(|| THIS_PROGRAM.into());
+        Self { context, program, launcher, nodes: Arc::default() }
     }
 
-    /// Starts a process, and waits until its node runs. The process dies with the thread that calls this, which
-    /// is that of the run.
+    /// Starts a process, and waits until its node runs.
     async fn start(&self, launch: NodeLaunch, identity: Identity) -> Result<NodeHandle, StartError> {
         let context = &self.context;
         let name = context.scenario.nodes[launch.index].name.clone();
         let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
         identity.save(folder.path())?;
-        let data = context.shared.folders.root()?;
-        let mut command = Command::new(&self.program);
-        command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let process = command.spawn()?;
+        let launched = self.launcher.start(launch, &self.program, folder.path()).await?;
         let (child, started) = {
             let mut children = self.nodes.children.lock();
             let (nodes, start) = (Arc::downgrade(&self.nodes), children.len() as u64);
-            let child = ChildProcess::new(name.clone(), process, context.clone(), nodes, start)?;
+            let child = ChildProcess::new(
+                name.clone(),
+                launched.process,
+                launched.enclosure,
+                context.clone(),
+                nodes,
+                start,
+            )?;
             let started = child.expect(STARTED);
             child.write(&NodeSpec {
                 file: name_text(&context.scenario.file),
                 source: context.scenario.source.to_string(),
                 cell: context.scenario.cell_index,
                 launch,
-                identity: folder.path().to_owned(),
-                data,
+                identity: launched.identity,
+                data: launched.data,
                 have_fault_points_ended: context.shared.instruments.have_fault_points_ended(),
-                fresh: address(self.network, launch.index),
+                fresh: launched.fresh,
                 settings: context.settings,
-                started_ns: monotonic_ns(context.shared.recorder.started),
+                started_ns: monotonic_ns(context.shared.recorder.started)
+                    .saturating_add_signed(launched.clock_ahead_ns),
                 network: self.nodes.network.lock().clone(),
             });
             child.write(&ToNode::Registry(context.shared.registry.entries(true)));
@@ -83,7 +87,7 @@ impl ProcessBackend {
                 return Err(format!("its process ended at once ({status}): {}", log.trim()).into());
             }
             Err(_) => {
-                child.signal(Signal::KILL);
+                child.abandon();
                 return Err(format!("it had not started after {} s", START_WITHIN.as_secs()).into());
             }
         };

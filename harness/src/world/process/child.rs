@@ -2,22 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
+use std::net::IpAddr;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
+use super::contained::{Files, ToContainer};
+use super::launcher::Enclosure;
 use super::protocol::{FromNode, LineWriter, Report, STOPPED, ToNode};
 use crate::behaviour::RegistryEntries;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
-use crate::world::backend::{Boxed, Capture, NodeControl};
+use crate::world::backend::{Boxed, Capture, ContainerChange, NodeControl};
 use crate::world::busy::Busy;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
@@ -34,6 +39,10 @@ const EXIT_WITHIN: Duration = Duration::from_secs(30);
 const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes of a node's log that are kept.
 const LOG_BYTES_MAX: usize = 4 << 20;
+/// The limits that are tried for a container that has to run out of memory.
+const MEMORY_LIMITS_BYTES: Range<u64> = (64 << 20)..(16 << 30);
+/// The exit code of a container whose program has got `SIGKILL`.
+const KILLED: i32 = 128 + 9;
 
 /// A reply that has yet to come. It fails if the process ends first.
 type Pending = oneshot::Receiver<NodeReply>;
@@ -57,7 +66,7 @@ impl Nodes {
 impl Drop for Nodes {
     /// Ends what is left after a run, such as a node whose start was given up.
     fn drop(&mut self) {
-        self.running().iter().for_each(|child| child.signal(Signal::KILL));
+        self.running().iter().for_each(|child| child.abandon());
     }
 }
 
@@ -68,8 +77,7 @@ pub(super) struct ChildProcess {
     nodes: Weak<Nodes>,
     /// The number of this start among all starts of nodes.
     start: u64,
-    /// The process group that it leads.
-    group: Pid,
+    enclosure: Arc<dyn Enclosure>,
     state: Mutex<State>,
     /// Its stdin; `None` once that is closed, which ends the process.
     stdin: Mutex<Option<LineWriter>>,
@@ -94,6 +102,7 @@ impl ChildProcess {
     pub(super) fn new(
         name: String,
         mut process: Child,
+        enclosure: Arc<dyn Enclosure>,
         context: Arc<RunContext>,
         nodes: Weak<Nodes>,
         start: u64,
@@ -107,7 +116,7 @@ impl ChildProcess {
             context,
             nodes,
             start,
-            group: Pid::from_child(&process),
+            enclosure,
             state: Mutex::new(State { last_number: STOPPED, ..State::default() }),
             stdin: Mutex::new(Some(LineWriter::new(stdin)?)),
             exit: watch::Sender::new(None),
@@ -213,11 +222,11 @@ impl ChildProcess {
     ) -> T {
         // The node of a paused process stays held: another thread replies.
         if self.state.lock().paused {
-            self.signal(Signal::CONT);
+            self.enclosure.signal(Signal::CONT).await;
         }
         let reply = timeout(within, self.request(line)).await.ok().and_then(Result::ok);
         if self.state.lock().paused {
-            self.signal(Signal::STOP);
+            self.enclosure.signal(Signal::STOP).await;
         }
         reply.and_then(|reply| serde_json::from_value(reply.ok()?).ok()).unwrap_or_default()
     }
@@ -238,9 +247,15 @@ impl ChildProcess {
         let _late = timeout(HOLD_WITHIN, self.request(|number| ToNode::Hold { number })).await;
     }
 
-    /// Sends a signal to the process and those that it has started.
-    pub(super) fn signal(&self, signal: Signal) {
-        let _exited = kill_process_group(self.group, signal);
+    /// Makes a folder of the harness available to the node, and returns the path by which the node knows it.
+    fn share(&self, folder: &Path) -> Result<PathBuf, NodeError> {
+        if !self.enclosure.is_container() {
+            return Ok(folder.to_owned());
+        }
+        let files = Files::read(folder).map_err(NodeError::new)?;
+        let inside = files.folder.clone();
+        self.write(&ToNode::Container(ToContainer::Files(files)));
+        Ok(inside)
     }
 
     /// Waits for the exit of the process.
@@ -256,7 +271,13 @@ impl ChildProcess {
 }
 
 impl NodeControl for ChildProcess {
-    fn ask(self: Arc<Self>, command: NodeCommand) -> Boxed<NodeReply> {
+    fn ask(self: Arc<Self>, mut command: NodeCommand) -> Boxed<NodeReply> {
+        if let NodeCommand::Identity { folder } = &mut command {
+            match self.share(folder) {
+                Ok(shared) => *folder = shared,
+                Err(error) => return Box::pin(std::future::ready(Err(error))),
+            }
+        }
         let is_load = matches!(command, NodeCommand::Load { .. });
         if let NodeCommand::Load { label, .. } = &command {
             // The receiver may be in another process. Its tally is passed on while the load runs.
@@ -264,15 +285,16 @@ impl NodeControl for ChildProcess {
             self.write(&ToNode::Tally { label: label.clone(), counts });
             self.state.lock().load = Some(label.clone());
         }
-        let reply = if let NodeCommand::Stop = command {
+        let (reply, signalled) = if let NodeCommand::Stop = command {
             // As a service manager does.
-            let stopped = self.expect(STOPPED);
-            self.signal(Signal::TERM);
-            stopped
+            (self.expect(STOPPED), Some(self.enclosure.signal(Signal::TERM)))
         } else {
-            self.request(|number| ToNode::Command { number, command })
+            (self.request(|number| ToNode::Command { number, command }), None)
         };
         Box::pin(async move {
+            if let Some(signalled) = signalled {
+                signalled.await;
+            }
             let reply = reply.await.unwrap_or_else(|_| Err(NodeError::gone()));
             if is_load {
                 self.state.lock().load = None;
@@ -306,9 +328,9 @@ impl NodeControl for ChildProcess {
             self.state.lock().paused = paused;
             if paused {
                 self.hold().await;
-                self.signal(Signal::STOP);
+                self.enclosure.signal(Signal::STOP).await;
             } else {
-                self.signal(Signal::CONT);
+                self.enclosure.signal(Signal::CONT).await;
                 self.write(&ToNode::Continue);
             }
         })
@@ -322,13 +344,12 @@ impl NodeControl for ChildProcess {
                 Ok(status) if status.success() => {}
                 Ok(status) => left.push(format!("a process that ended with {status}")),
                 Err(_) => {
-                    self.signal(Signal::KILL);
+                    self.enclosure.signal(Signal::KILL).await;
                     self.exited().await;
                     left.push("a process that had to be killed".to_owned());
                 }
             }
-            if test_kill_process_group(self.group).is_ok() {
-                self.signal(Signal::KILL);
+            if self.enclosure.abandon() {
                 left.push("processes that it had started".to_owned());
             }
             left
@@ -341,12 +362,49 @@ impl NodeControl for ChildProcess {
             if !is_paused {
                 self.hold().await;
             }
-            self.signal(Signal::KILL);
+            self.enclosure.signal(Signal::KILL).await;
             self.exited().await;
         })
     }
 
     fn abandon(&self) {
-        self.signal(Signal::KILL);
+        self.enclosure.abandon();
+        self.close_stdin();
+    }
+
+    fn change_container(&self, change: ContainerChange) -> Boxed<Result<Option<IpAddr>, NodeError>> {
+        self.enclosure.change(change)
+    }
+
+    fn exhaust_memory(self: Arc<Self>) -> Boxed<Result<(), NodeError>> {
+        Box::pin(async move {
+            self.hold().await;
+            // An engine may refuse a limit below what the container uses.
+            let mut limit_bytes = MEMORY_LIMITS_BYTES.start;
+            while let Err(error) = self.enclosure.change(ContainerChange::Memory(Some(limit_bytes))).await {
+                limit_bytes *= 2;
+                if limit_bytes >= MEMORY_LIMITS_BYTES.end {
+                    return Err(error);
+                }
+            }
+
+            self.write(&ToNode::Container(ToContainer::Exhaust { bytes_max: 2 * limit_bytes }));
+            let status = self.exited().await;
+            if status.code() == Some(KILLED) {
+                return Ok(());
+            }
+            Err(NodeError::new(format!("it was not killed ({status}): its engine does not limit memory")))
+        })
+    }
+
+    fn outlive(self: Arc<Self>, folder: &Path) -> Boxed<Result<PathBuf, NodeError>> {
+        let shared = self.share(folder);
+        Box::pin(async move {
+            let shared = shared?;
+            let outlives = self.request(|number| ToNode::Container(ToContainer::Outlive { number }));
+            let replied = timeout(HOLD_WITHIN, outlives).await.map_err(NodeError::new)?;
+            replied.map_err(|_| NodeError::gone())??;
+            self.enclosure.change(ContainerChange::Keep).await.map(|_| shared)
+        })
     }
 }

@@ -1,5 +1,5 @@
 //! The backend `process`: each node is an OS process that runs this same program, controlled over stdin and
-//! stdout.
+//! stdout. A [`Launcher`] starts the program: `local` as a child process, and that of the world `docker` in a container.
 //!
 //! # Why no process is left
 //! - A node's process exits when its stdin closes, which it does when the harness ends.
@@ -10,9 +10,17 @@
 
 mod backend;
 mod child;
+mod contained;
+mod launcher;
+mod local;
 mod monotonic;
 mod node;
 mod protocol;
 
-pub(crate) use backend::ProcessBackend;
+pub(crate) use backend::{ProcessBackend, THIS_PROGRAM};
+pub(super) use contained::{Clocks, Files, IN_CONTAINER, TEMPORARY, ToContainer};
+pub(crate) use launcher::Launcher;
+pub(super) use launcher::{Enclosure, Launched};
+pub(crate) use local::LocalLauncher;
 pub(crate) use node::run_node_if_asked;
+pub(super) use protocol::NODE_VARIABLE;

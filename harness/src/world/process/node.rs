@@ -18,6 +18,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use super::contained::{self, IN_CONTAINER, ToContainer};
 use super::monotonic::instant_at;
 use super::protocol::{
     FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode,
@@ -44,18 +45,28 @@ const COLLECT_FOR: Duration = Duration::from_millis(1);
 /// Runs a node if the environment asks for one, and returns after its end. Call this first in `main`.
 pub(crate) fn run_node_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
     let parent = std::env::var(NODE_VARIABLE).ok()?;
-    Some(if run_node(&parent, behaviours).is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let has_harness = if parent == IN_CONTAINER {
+        if let Some(ended) = contained::attach_if_asked() {
+            return Some(ended);
+        }
+        contained::wait_for_start().is_some()
+    } else {
+        bind_to(&parent)
+    };
+    Some(if has_harness && run_node(behaviours).is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// `None` if the harness is gone or cannot be talked to.
-fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
+/// Returns whether the parent process is still there.
+fn bind_to(parent: &str) -> bool {
     // On Linux, the node dies with the thread that started it, even while it is stopped. Elsewhere, the end
     // of its stdin ends it.
     let bound = set_parent_process_death_signal(Some(Signal::KILL));
     let orphan = getppid().is_none_or(|pid| pid.as_raw_nonzero().get().to_string() != parent);
-    if bound.is_ok() && orphan {
-        return None;
-    }
+    bound.is_err() || !orphan
+}
+
+/// `None` if the harness is gone or cannot be talked to.
+fn run_node(behaviours: &Behaviours) -> Option<()> {
     let output = LineWriter::new(take_stdout()?).ok()?;
     let mut stdin = BufReader::new(std::io::stdin());
     let mut first = String::new();
@@ -66,6 +77,7 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
     let probe = Arc::new(Mutex::new(None::<Probe>));
     let shared_probe = probe.clone();
     let read = move || {
+        let mut outlives = false;
         for line in stdin.lines().map_while(Result::ok) {
             match serde_json::from_str::<ToNode>(&line) {
                 // A node that holds reads no other lines.
@@ -76,12 +88,21 @@ fn run_node(parent: &str, behaviours: &Behaviours) -> Option<()> {
                 Ok(ToNode::Captured { number }) => {
                     shared_probe.lock().iter().for_each(|probe| probe.captured(number));
                 }
+                Ok(ToNode::Container(ToContainer::Files(files))) => files.write(),
+                Ok(ToNode::Container(ToContainer::Exhaust { bytes_max })) => contained::exhaust(bytes_max),
+                Ok(ToNode::Container(ToContainer::Outlive { number })) => {
+                    outlives = true;
+                    let done = FromNode::Reply { number, reply: reply(()) };
+                    shared_probe.lock().iter().for_each(|probe| probe.output.write(&done));
+                }
                 Ok(line) => drop(lines.send(line)),
                 Err(error) => tracing::error!(%error, line, "the harness wrote an unknown line"),
             }
         }
         // The harness is gone or has ended the node.
-        std::process::exit(0);
+        if !outlives {
+            std::process::exit(0);
+        }
     };
     thread::Builder::new().name("stdin".to_owned()).spawn(read).ok()?;
     if let Err(error) = start(behaviours, spec, received, &resumed, &output, &probe) {
@@ -214,7 +235,7 @@ async fn serve(
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();
                 }
-                ToNode::Continue | ToNode::Busy { .. } | ToNode::Captured { .. } => {}
+                ToNode::Continue | ToNode::Busy { .. } | ToNode::Captured { .. } | ToNode::Container(_) => {}
             },
             Some((number, reply)) = replied.recv() => reporter.reply(number, reply),
             _ = changes.changed() => {

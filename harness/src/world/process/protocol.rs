@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 
 use serde::{Deserialize, Serialize};
 
+use super::contained::ToContainer;
 use crate::behaviour::{RegistryEntries, StateUpdate, TallyCounts};
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
@@ -19,7 +20,7 @@ use crate::world::context::RunSettings;
 use crate::world::view::NodeView;
 
 /// The environment variable that makes this program a node. Its value is the id of the parent process.
-pub(super) const NODE_VARIABLE: &str = "REGATTA_NODE";
+pub(crate) const NODE_VARIABLE: &str = "REGATTA_NODE";
 
 /// The number of the first reply, an `(Pid, SocketAddr)`: the node has started.
 pub(super) const STARTED: u64 = 0;
@@ -67,6 +68,8 @@ pub(super) enum ToNode {
     Hold { number: u64 },
     /// End a [`Hold`](Self::Hold).
     Continue,
+    /// Only to a node in a container.
+    Container(ToContainer),
 }
 
 /// A line from a node.

@@ -1,0 +1,58 @@
+//! How the program of a node is started, and reached other than through its pipes. The worlds `process` and `docker` differ
+//! only in this.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::Child;
+use std::sync::Arc;
+
+use futures_util::future::ready;
+use rustix::process::Signal;
+
+use crate::world::backend::{Boxed, ContainerChange, NodeLaunch};
+use crate::world::error::{NodeError, StartError};
+
+/// Starts the programs of nodes.
+pub(crate) trait Launcher: Send + Sync {
+    /// Starts `program` for one start of a node, whose identity is in the folder `identity`.
+    fn start(
+        &self,
+        launch: NodeLaunch,
+        program: &Path,
+        identity: &Path,
+    ) -> Boxed<Result<Launched, StartError>>;
+}
+
+/// A program that runs, and waits to be told which node it is. Paths and addresses are those that it sees.
+pub(crate) struct Launched {
+    /// The process whose three standard streams are piped to the program, and that ends when the program does.
+    pub(crate) process: Child,
+    pub(crate) enclosure: Arc<dyn Enclosure>,
+    /// The folder with the node's identity.
+    pub(crate) identity: PathBuf,
+    /// The folder that holds the data folders of nodes.
+    pub(crate) data: PathBuf,
+    /// The address of the node, if it had none before.
+    pub(crate) fresh: SocketAddr,
+    /// How far the program's monotonic clock is ahead of the harness's, in nanoseconds.
+    pub(crate) clock_ahead_ns: i64,
+}
+
+/// What holds a node's program and the processes that it starts: a process group, or a container.
+pub(crate) trait Enclosure: Send + Sync {
+    /// Sends `TERM`, `KILL`, `STOP` or `CONT`. It has arrived when the future ends, unless the program has ended before.
+    fn signal(&self, signal: Signal) -> Boxed<()>;
+
+    /// Ends everything in it without waiting. Returns whether there was something to end.
+    fn abandon(&self) -> bool;
+
+    /// Whether it is a container, which sees no file of the harness.
+    fn is_container(&self) -> bool {
+        false
+    }
+
+    /// Changes the container. Returns its next IP address if that changes.
+    fn change(&self, _change: ContainerChange) -> Boxed<Result<Option<IpAddr>, NodeError>> {
+        Box::pin(ready(Err(NodeError::no_container())))
+    }
+}

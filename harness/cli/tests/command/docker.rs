@@ -156,10 +156,10 @@ fn a_run_has_one_plain_container_for_each_node_and_leaves_nothing_after_ctrl_c()
     until("no container is frozen", || containers("paused", id).len() == 1);
 
     assert_eq!(listed(&["ps", "--all"], id).len(), 3);
-    let format = "--format={{with .HostConfig}}{{.Privileged}} {{len .PortBindings}} {{len .Binds}} {{.CpuQuota}} {{.Memory}}{{end}}";
+    let format = "--format={{with .HostConfig}}{{.Privileged}} {{len .PortBindings}} {{json .Binds}} {{.CpuQuota}} {{.Memory}}{{end}}";
     assert_eq!(
         docker(&["inspect", format, &containers("paused", id)[0]]).trim(),
-        "false 0 0 50000 104857600"
+        "false 0 null 50000 104857600"
     );
     // A run beside it removes nothing of a living owner.
     pass(&[]);

@@ -26,7 +26,7 @@ fn main() -> ExitCode {
     if std::env::var_os(AS_SUITE).is_some() {
         return regatta_harness::suite("scenarios", behaviours());
     }
-    let trials = trials![
+    let mut trials = trials![
         a_suite_takes_the_arguments_that_libtest_takes,
         a_verb_that_suites_no_longer_have_works_or_says_what_to_use,
         files_that_would_give_the_same_name_are_named_by_their_paths,
@@ -37,6 +37,8 @@ fn main() -> ExitCode {
         a_node_in_another_os_process_keeps_its_data_and_reports_its_macros,
         an_operation_that_ends_with_its_node_counts_in_every_world,
     ];
+    let with_engine = trials![a_node_in_a_container_keeps_its_data_and_reports_its_macros];
+    trials.extend(with_engine.into_iter().map(|trial| trial.with_ignored_flag(true)));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
@@ -221,6 +223,14 @@ fn a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder() {
 }
 
 fn a_node_in_another_os_process_keeps_its_data_and_reports_its_macros() {
+    keeps_its_data_and_reports_its_macros("regatta run");
+}
+
+fn a_node_in_a_container_keeps_its_data_and_reports_its_macros() {
+    keeps_its_data_and_reports_its_macros("regatta run --world docker --time-factor 4");
+}
+
+fn keeps_its_data_and_reports_its_macros(command: &str) {
     let project = Project::with(&[("a/notes", "")]);
     let [call, restart] = ["{ call = { from = 'n', to = 'diarist' } }", "{ restart = { node = 'n' } }"];
     let text = format!(
@@ -230,7 +240,7 @@ fn a_node_in_another_os_process_keeps_its_data_and_reports_its_macros() {
     );
     fs::write(project.0.path().join("scenarios/a/notes.toml"), text).expect("the file is written");
 
-    let text = project.suite("regatta run", 1);
+    let text = project.suite(command, 1);
     assert!(text.contains("always on: the diary is short") && text.contains(file!()), "{text}");
     assert!(text.contains("first on `n`") && text.contains("it reads FF--"), "{text}");
 }

@@ -283,6 +283,25 @@ mod hosts {
 
     #[test]
     #[ignore = "needs scripts/hosts"]
+    fn events_on_hosts_with_another_clock_get_the_time_of_the_harness() {
+        let steps = "[[step]]\nspawn = { from = \"n1\", on = \"n2\", factory = \"echo\", label = \"e\" }\n\
+                     [[step]]\nexit = { from = \"n1\", process = \"e\", reason = \"broken\" }\n[[step]]\nsleep = \"3s\"\n\
+                     [[step]]\nsleep = \"1ms\"\n";
+        let folder = scenario(steps);
+        // In a time namespace, the monotonic clock of the harness is a minute behind those of the hosts.
+        let mut command = Command::new("unshare");
+        command.args(["--time", "--monotonic=-60", REGATTA, "run", "s.toml", ON_HOSTS, "--json=run.json"]);
+        checked(&command.current_dir(&folder).output().expect("it runs"), Some(0));
+
+        let text = fs::read_to_string(folder.path().join("run.json")).expect("a result");
+        let result: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        // The step is derived from the time that the node has recorded. Without the correction it would be the last one.
+        let step = result["scenarios"][0]["exits"][0]["step"].as_u64();
+        assert!(matches!(step, Some(3 | 4)), "{text}");
+    }
+
+    #[test]
+    #[ignore = "needs scripts/hosts"]
     fn a_benchmark_with_senders_on_both_hosts_names_them_and_counts_all_times() {
         let folder = scenario("");
         let mut command = Command::new(REGATTA);

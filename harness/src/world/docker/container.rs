@@ -145,7 +145,6 @@ impl Container {
                 state.is_frozen = freezes;
                 self.docker(&[if freezes { "pause" } else { "unpause" }])
             }
-            Signal::TERM => self.docker(&["kill", "--signal=TERM"]),
             _ => self.docker(&["kill"]),
         };
 

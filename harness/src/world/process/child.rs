@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::IpAddr;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::sync::{Arc, Weak};
@@ -16,7 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
-use super::contained::{Files, ToContainer};
+use super::contained::ToContainer;
 use super::launcher::Enclosure;
 use super::protocol::{FromNode, LineWriter, Report, STOPPED, ToNode};
 use crate::behaviour::RegistryEntries;
@@ -31,7 +30,7 @@ use crate::world::view::NodeView;
 
 /// How long a node may take to hold before it is stopped or killed anyway. It takes a turn of its loop,
 /// unless a process blocks its only thread.
-const HOLD_WITHIN: Duration = Duration::from_secs(5);
+pub(super) const HOLD_WITHIN: Duration = Duration::from_secs(5);
 /// How long a process may take to exit after its node has stopped. A process that hangs never does; one on a machine with
 /// many times more work than cores has taken more than 5 s.
 const EXIT_WITHIN: Duration = Duration::from_secs(30);
@@ -39,10 +38,6 @@ const EXIT_WITHIN: Duration = Duration::from_secs(30);
 const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes of a node's log that are kept.
 const LOG_BYTES_MAX: usize = 4 << 20;
-/// The limits that are tried for a container that has to run out of memory.
-const MEMORY_LIMITS_BYTES: Range<u64> = (64 << 20)..(16 << 30);
-/// The exit code of a container whose program has got `SIGKILL`.
-const KILLED: i32 = 128 + 9;
 
 /// A reply that has yet to come. It fails if the process ends first.
 type Pending = oneshot::Receiver<NodeReply>;
@@ -77,7 +72,7 @@ pub(super) struct ChildProcess {
     nodes: Weak<Nodes>,
     /// The number of this start among all starts of nodes.
     start: u64,
-    enclosure: Arc<dyn Enclosure>,
+    pub(super) enclosure: Arc<dyn Enclosure>,
     state: Mutex<State>,
     /// Its stdin; `None` once that is closed, which ends the process.
     stdin: Mutex<Option<LineWriter>>,
@@ -203,7 +198,7 @@ impl ChildProcess {
     }
 
     /// Writes a line that gets a reply.
-    fn request(&self, line: impl FnOnce(u64) -> ToNode) -> Pending {
+    pub(super) fn request(&self, line: impl FnOnce(u64) -> ToNode) -> Pending {
         let number = {
             let mut state = self.state.lock();
             state.last_number += 1;
@@ -243,19 +238,17 @@ impl ChildProcess {
 
     /// Lets the node report everything and then do nothing, so that what other nodes see of it is known to
     /// the harness before it is stopped or killed.
-    async fn hold(&self) {
+    pub(super) async fn hold(&self) {
         let _late = timeout(HOLD_WITHIN, self.request(|number| ToNode::Hold { number })).await;
     }
 
-    /// Makes a folder of the harness available to the node, and returns the path by which the node knows it.
-    fn share(&self, folder: &Path) -> Result<PathBuf, NodeError> {
-        if !self.enclosure.is_container() {
-            return Ok(folder.to_owned());
+    /// Sends `SIGTERM`. Through an engine that would take longer than the node needs to leave.
+    fn terminate(&self) {
+        if self.enclosure.is_container() {
+            self.write(&ToNode::Container(ToContainer::Terminate));
+        } else {
+            drop(self.enclosure.signal(Signal::TERM));
         }
-        let files = Files::read(folder).map_err(NodeError::new)?;
-        let inside = files.folder.clone();
-        self.write(&ToNode::Container(ToContainer::Files(files)));
-        Ok(inside)
     }
 
     /// Waits for the exit of the process.
@@ -285,16 +278,15 @@ impl NodeControl for ChildProcess {
             self.write(&ToNode::Tally { label: label.clone(), counts });
             self.state.lock().load = Some(label.clone());
         }
-        let (reply, signalled) = if let NodeCommand::Stop = command {
+        let reply = if let NodeCommand::Stop = command {
             // As a service manager does.
-            (self.expect(STOPPED), Some(self.enclosure.signal(Signal::TERM)))
+            let stopped = self.expect(STOPPED);
+            self.terminate();
+            stopped
         } else {
-            (self.request(|number| ToNode::Command { number, command }), None)
+            self.request(|number| ToNode::Command { number, command })
         };
         Box::pin(async move {
-            if let Some(signalled) = signalled {
-                signalled.await;
-            }
             let reply = reply.await.unwrap_or_else(|_| Err(NodeError::gone()));
             if is_load {
                 self.state.lock().load = None;
@@ -377,34 +369,11 @@ impl NodeControl for ChildProcess {
     }
 
     fn exhaust_memory(self: Arc<Self>) -> Boxed<Result<(), NodeError>> {
-        Box::pin(async move {
-            self.hold().await;
-            // An engine may refuse a limit below what the container uses.
-            let mut limit_bytes = MEMORY_LIMITS_BYTES.start;
-            while let Err(error) = self.enclosure.change(ContainerChange::Memory(Some(limit_bytes))).await {
-                limit_bytes *= 2;
-                if limit_bytes >= MEMORY_LIMITS_BYTES.end {
-                    return Err(error);
-                }
-            }
-
-            self.write(&ToNode::Container(ToContainer::Exhaust { bytes_max: 2 * limit_bytes }));
-            let status = self.exited().await;
-            if status.code() == Some(KILLED) {
-                return Ok(());
-            }
-            Err(NodeError::new(format!("it was not killed ({status}): its engine does not limit memory")))
-        })
+        Box::pin(async move { self.run_out_of_memory().await })
     }
 
     fn outlive(self: Arc<Self>, folder: &Path) -> Boxed<Result<PathBuf, NodeError>> {
         let shared = self.share(folder);
-        Box::pin(async move {
-            let shared = shared?;
-            let outlives = self.request(|number| ToNode::Container(ToContainer::Outlive { number }));
-            let replied = timeout(HOLD_WITHIN, outlives).await.map_err(NodeError::new)?;
-            replied.map_err(|_| NodeError::gone())??;
-            self.enclosure.change(ContainerChange::Keep).await.map(|_| shared)
-        })
+        Box::pin(async move { self.detach().await.and(shared) })
     }
 }

@@ -34,6 +34,8 @@ pub(crate) enum ToContainer {
     Files(Files),
     /// The lines that follow are those of the protocol.
     Start,
+    /// Send `SIGTERM` to the program itself.
+    Terminate,
     /// Use memory until the kernel kills the program, but at most this much.
     Exhaust { bytes_max: u64 },
     /// Go on when the stdin ends, and reply `null` with this number.
@@ -101,7 +103,9 @@ pub(super) fn wait_for_start() -> Option<()> {
             }
             ToContainer::Files(files) => files.write(),
             ToContainer::Start => return Some(()),
-            ToContainer::Exhaust { .. } | ToContainer::Outlive { .. } => return None,
+            ToContainer::Terminate | ToContainer::Exhaust { .. } | ToContainer::Outlive { .. } => {
+                return None;
+            }
         }
     }
 }

@@ -40,7 +40,8 @@ pub(crate) struct Launched {
 
 /// What holds a node's program and the processes that it starts: a process group, or a container.
 pub(crate) trait Enclosure: Send + Sync {
-    /// Sends `TERM`, `KILL`, `STOP` or `CONT`. It has arrived when the future ends, unless the program has ended before.
+    /// Sends `KILL`, `STOP` or `CONT` at once; to a process group also `TERM`. It has arrived when the future ends, unless the
+    /// program has ended before.
     fn signal(&self, signal: Signal) -> Boxed<()>;
 
     /// Ends everything in it without waiting. Returns whether there was something to end.

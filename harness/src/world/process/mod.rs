@@ -10,6 +10,7 @@
 
 mod backend;
 mod child;
+mod child_container;
 mod contained;
 mod launcher;
 mod local;

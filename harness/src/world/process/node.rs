@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::{Identity, Runtime, SystemClock};
 use regatta_scenario::load_stored;
-use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use rustix::process::{Signal, getpid, getppid, kill_process, set_parent_process_death_signal};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -89,6 +89,9 @@ fn run_node(behaviours: &Behaviours) -> Option<()> {
                     shared_probe.lock().iter().for_each(|probe| probe.captured(number));
                 }
                 Ok(ToNode::Container(ToContainer::Files(files))) => files.write(),
+                Ok(ToNode::Container(ToContainer::Terminate)) => {
+                    kill_process(getpid(), Signal::TERM).expect("a process may signal itself");
+                }
                 Ok(ToNode::Container(ToContainer::Exhaust { bytes_max })) => contained::exhaust(bytes_max),
                 Ok(ToNode::Container(ToContainer::Outlive { number })) => {
                     outlives = true;

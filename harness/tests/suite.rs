@@ -23,7 +23,8 @@ macro_rules! trials {
 }
 
 fn main() -> ExitCode {
-    if std::env::var_os(AS_SUITE).is_some() {
+    // A container does not get the variables of its harness.
+    if [AS_SUITE, "REGATTA_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return regatta_harness::suite("scenarios", behaviours());
     }
     let mut trials = trials![

@@ -11,9 +11,15 @@ use tokio::time::sleep;
 use crate::ledger::{Ledger, Replaced, Request, Sale};
 use crate::mistake::Mistake;
 
-/// Makes this node one of those that can run the seller.
+/// Makes this node one of those that can run the seller. The ledger is on the node `store`.
 pub fn stand_by(node: &ClusterNode) {
-    node.run_unique_server::<Seller>(SELLER, Quorum::default(), |token| token).expect("the name is valid");
+    stand_by_with(node, ServerRef::on("store", "ledger").expect("the names are valid"));
+}
+
+/// As [`stand_by`], for a ledger in another place.
+pub fn stand_by_with(node: &ClusterNode, ledger: ServerRef<Ledger>) {
+    let args = move |token| (token, ledger.clone());
+    node.run_unique_server::<Seller>(SELLER, Quorum::default(), args).expect("the name is valid");
 }
 
 /// Buys a ticket and returns its number. It tries until it succeeds, so `order` must be unique to this purchase.
@@ -37,14 +43,13 @@ struct Seller {
 }
 
 impl Server for Seller {
-    type Args = FencingToken;
+    type Args = (FencingToken, ServerRef<Ledger>);
     type Call = u64;
     type Reply = u64;
     type Cast = ();
 
-    async fn init(token: FencingToken, context: &mut Context) -> Result<Self, ExitReason> {
+    async fn init((token, ledger): Self::Args, context: &mut Context) -> Result<Self, ExitReason> {
         let token = token.raw();
-        let ledger = ServerRef::<Ledger>::on("store", "ledger").expect("the names are valid");
         let sales = loop {
             match context.call(&ledger, Request::TakeOver { token }).await {
                 Ok(Ok(sales)) => break sales,

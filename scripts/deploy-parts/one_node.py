@@ -55,8 +55,10 @@ def start_node():
     """Needs the image `base` in the host's engine: each pod's sandbox runs it."""
     step("start a kubelet")
     config = os.environ["KUBECONFIG"]
-    for program in ["kube-controller-manager", "kube-scheduler"]:
-        start(program, program, f"--kubeconfig={config}", "--leader-elect=false", "--secure-port=0")
+    options = [f"--kubeconfig={config}", "--leader-elect=false", "--secure-port=0"]
+    start("kube-scheduler", "kube-scheduler", *options)
+    start("kube-controller-manager", "kube-controller-manager", *options, f"--flex-volume-plugin-dir={path('plugins')}")
+
     corefile = f".:53 {{\n bind {ADDRESS}\n kubernetes cluster.local {{\n kubeconfig {config} test\n }}\n}}\n"
     start("coredns", "coredns", "-conf", write("Corefile", corefile))
 

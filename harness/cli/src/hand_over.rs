@@ -7,6 +7,7 @@ use std::process::Command;
 use regatta_harness::cli::Terminal;
 use regatta_perf::Error;
 use regatta_perf::suite::{self, Choice, Stop};
+use regatta_text::name_text;
 use regatta_text::shell::quoted;
 
 /// The options of [`Choice`], which the suite does not have.
@@ -22,6 +23,32 @@ pub(super) fn to_suite(
         Some(suite) => Err(to(suite, choice, arguments)),
         None => Ok(()),
     }
+}
+
+/// Builds the suite, and the same one at `revision` as its previous build. Then the suite carries out the command line:
+/// that of the project, or else this program, whose exit code is returned.
+pub(super) fn with_previous(
+    revision: &str,
+    choice: &Choice,
+    arguments: &[OsString],
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Error> {
+    let stop = Stop::new(terminal.interruption());
+    let suite = suite::of_project_unless(choice, || stop.clone())?;
+    writeln!(terminal.err, "building {} as the previous build", name_text(revision));
+    let previous = suite::build_previous(choice, revision, &stop)?;
+
+    let built: [OsString; 4] =
+        ["--built-program".into(), previous.program.into(), "--built-commit".into(), previous.commit.into()];
+    let mut arguments = arguments.to_vec();
+    let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
+    arguments.splice(end..end, built);
+
+    if let Some(suite) = suite {
+        return Err(to(suite, choice, &arguments));
+    }
+    let line = arguments.iter().take(1).cloned().chain(without_options(&arguments));
+    Ok(regatta_harness::cli::suite(line, terminal.behaviours, &terminal.command))
 }
 
 /// Replaces this process by the suite, with the same arguments. Returns only if that fails.

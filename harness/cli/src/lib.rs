@@ -84,9 +84,10 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             writeln!(terminal.err, "warning: {warning}");
         }
         let result = match &cli.verb {
-            Verb::Suite(verb) => {
-                hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal))
-            }
+            Verb::Suite(verb) => match verb.revision_to_build() {
+                Some(revision) => hand_over::with_previous(&revision, &cli.choice, arguments, terminal),
+                None => hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal)),
+            },
             Verb::Explore(verb) => {
                 hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal))
             }

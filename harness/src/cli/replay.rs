@@ -8,6 +8,7 @@ use regatta_scenario::World;
 use regatta_scenario::document::revision;
 use regatta_text::name_text;
 
+use super::previous::PreviousArgs;
 use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::kept::{self, Kept};
@@ -23,7 +24,7 @@ const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat;
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Scenario, cell, world and seed come from the folder of the run, even if the scenario file has changed since. In `sim`, \
+Scenario, cell, world, seed and previous build come from the folder of the run, even if the scenario file has changed since. In `sim`, \
 equal digests prove that every datagram was the same. The exit code is that of the run.")]
 pub struct Replay {
     /// The folder of the run, its name in results/runs or target/regatta, its scenario file, or `last`.
@@ -32,9 +33,15 @@ pub struct Replay {
     /// Write a folder that explains the run into FOLDER, even if it passes.
     #[arg(long, value_name = "FOLDER")]
     report: Option<PathBuf>,
+    #[command(flatten)]
+    previous: PreviousArgs,
 }
 
 impl Replay {
+    pub(super) fn revision_to_build(&self) -> Option<String> {
+        self.previous.revision_to_build(kept::manifest(&self.run)?.previous.as_ref())
+    }
+
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         if let Some(root) = &self.report {
             Failure::unless_writable(&root.join(folder::MANIFEST))?;
@@ -53,6 +60,7 @@ impl Replay {
             options.plant(bug).map_err(Failure::usage)?;
             with = format!(", with the planted bug `{bug}`");
         }
+        options.previous = self.previous.open(manifest.previous.as_ref())?;
         let (file, seed) = (&then.file, then.seed);
         let finding = then.findings.first().map_or("nothing", |finding| &finding.what);
         writeln!(

@@ -15,13 +15,14 @@ use regatta_scenario::{Scenario, World};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural};
 
+use super::previous::PreviousArgs;
 use super::stdout;
 use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
 use crate::run::{self, Breakpoint, Job, Progress, RunOptions, RunReport, run_all};
-use crate::world::DockerOptions;
+use crate::world::{DockerOptions, runs_programs};
 
 /// The most runs of one command: all reports are kept until the end.
 const RUNS_MAX: usize = 1_000_000;
@@ -40,6 +41,8 @@ pub struct Run {
     /// Run in `inproc`, `process`, `docker` or `sim`, instead of the first world that each file names.
     #[arg(long, value_name = "WORLD")]
     world: Option<World>,
+    #[command(flatten)]
+    pub(super) previous: PreviousArgs,
     /// Run only scenarios whose name, cell or tags contain TEXT.
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
@@ -167,6 +170,13 @@ impl Run {
             let output = stdout::duplicate().map_err(|error| Failure::new(exit::INTERNAL, error))?;
             options.turns = Some(Arc::new(output));
         }
+        options.previous = self.previous.open(None)?;
+        let is_used = selected.iter().any(|(scenario, _)| scenario.uses_previous_build());
+        if options.previous.is_some() && !is_used && wrong.is_empty() {
+            return Err(Failure::usage(
+                "--previous has no effect: no scenario has a node with `build = \"previous\"`",
+            ));
+        }
         options.breakpoint = self.breakpoint(&selected).map_err(Failure::usage)?;
         let jobs = self.jobs(&selected);
         let live = self
@@ -232,8 +242,10 @@ impl Run {
 
     /// The world to run a scenario in, or why it is not run.
     fn world(&self, scenario: &Scenario) -> Result<World, String> {
-        let world =
-            self.world.unwrap_or(if self.needs_docker() { World::Docker } else { scenario.worlds[0] });
+        let has_two_builds = self.previous.is_given() && scenario.uses_previous_build();
+        let fitting = scenario.worlds.iter().find(|world| !has_two_builds || runs_programs(**world));
+        let first = *fitting.unwrap_or(&scenario.worlds[0]);
+        let world = self.world.unwrap_or(if self.needs_docker() { World::Docker } else { first });
         if scenario.is_long(world) && !self.long {
             Err("tagged `long`; run it with --long".to_owned())
         } else if !scenario.runs_in(world) {

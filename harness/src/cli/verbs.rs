@@ -42,6 +42,17 @@ pub enum Verb {
 }
 
 impl Verb {
+    /// The Git revision whose suite the verb needs as its previous build, and cannot build itself. Build it, and add
+    /// `--built-program FILE` and `--built-commit COMMIT` to the command line.
+    #[must_use]
+    pub fn revision_to_build(&self) -> Option<String> {
+        match self {
+            Self::Run(run) => run.previous.revision_to_build(None),
+            Self::Replay(replay) => replay.revision_to_build(),
+            Self::Check(_) | Self::Shrink(_) | Self::Describe => None,
+        }
+    }
+
     /// Carries out the verb, and returns the exit code.
     pub fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
         let ended = match self {

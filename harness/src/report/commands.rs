@@ -13,7 +13,10 @@ pub(crate) fn run(report: &RunReport) -> String {
     let factor = report.time_factor.map_or(String::new(), |factor| format!(" --time-factor {factor}"));
     let (file, choice) = (argument(&scenario.file), choice(report));
     let docker: String = report.docker.iter().flat_map(|word| [" ".to_owned(), quoted(word)]).collect();
-    format!("{command} run {file}{long} --world {world}{docker}{factor}{choice}")
+    let previous = report.previous.as_ref().map_or(String::new(), |previous| {
+        format!(" --previous {}", previous.commit().map_or_else(|| quoted(previous.program()), quoted))
+    });
+    format!("{command} run {file}{long} --world {world}{docker}{previous}{factor}{choice}")
 }
 
 /// The command that reduces a failure.

@@ -32,13 +32,14 @@ pub(crate) fn root() -> PathBuf {
     if results.is_dir() { results.join("runs") } else { project.join("target/regatta") }
 }
 
-/// The folder of a run, named after its title and seed. The name contains a hash if it could otherwise be that of another
+/// The folder of a run, named after its title, seed and previous build. The name contains a hash if it could otherwise be that of another
 /// run: the title is cut, the cell has letters that are changed or capital, or the folder is not that of a run of this file.
 fn place(root: &Path, report: &RunReport) -> PathBuf {
     let scenario = &report.scenario;
     let (title, cell) = (scenario.full_title(), scenario.cell.to_string());
     let name = title.replace(['/', '\\'], "-");
-    let run = format!("@{}-{}", report.world, report.seed);
+    let from = report.previous.as_ref().map(|previous| format!("-from-{}", previous.short_name()));
+    let run = format!("@{}-{}{}", report.world, report.seed, from.unwrap_or_default());
     let folder = root.join(format!("{name}{run}"));
     let is_own = name.len() <= TITLE_BYTES_MAX
         && !cell.contains(|char: char| "/\\".contains(char) || char.is_uppercase());

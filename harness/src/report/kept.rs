@@ -96,6 +96,11 @@ pub(crate) fn read(name: &Path, vocabulary: &Vocabulary) -> Result<Kept, KeptErr
     Ok(Kept { folder, manifest, scenario, warnings: loaded.warnings, changed })
 }
 
+/// The manifest of the run that [`read`] would read, if there is one.
+pub(crate) fn manifest(name: &Path) -> Option<Manifest> {
+    Manifest::read(&find(name).ok()?).ok()
+}
+
 /// The places where folders are looked for.
 fn roots() -> Vec<PathBuf> {
     let (asked, project) = (root(), files::project());

@@ -43,6 +43,9 @@ pub(crate) struct Manifest {
     /// How many times longer the time limits were, if not once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time_factor: Option<NonZeroU32>,
+    /// The previous build, if some nodes ran one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) previous: Option<Previous>,
     /// The path of the scenario's file, if the text in the result is not that path: it has a control character, or is not
     /// UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,6 +55,16 @@ pub(crate) struct Manifest {
     scenario_folder: Option<String>,
     /// The result.
     pub(crate) run: ScenarioResult,
+}
+
+/// The previous build of a run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Previous {
+    /// Where its program was.
+    pub(crate) program: String,
+    /// The commit that it was built from, if the command has built it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) commit: Option<String>,
 }
 
 impl Manifest {
@@ -66,6 +79,10 @@ impl Manifest {
             cell_index: report.scenario.cell_index,
             planted: report.planted.map(str::to_owned),
             time_factor: report.time_factor,
+            previous: report.previous.as_ref().map(|previous| Previous {
+                program: previous.program().to_string_lossy().into_owned(),
+                commit: previous.commit().map(str::to_owned),
+            }),
             path: (*file.as_os_str() != *run.file).then(|| file.clone().into()),
             scenario_folder: scenario_folder(folder, file),
             run,

@@ -164,6 +164,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         for host in &report.hosts {
             writeln!(self.out, "{INDENT}  {}", self.dim(&host.to_string()));
         }
+        self.previous_build(report);
         for (id, load) in &report.figures {
             self.load(id, load, report.world, "");
         }
@@ -195,6 +196,15 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
         for path in &report.accepted {
             writeln!(self.out, "{INDENT}{} {}", self.dim("accepted"), name_text(path));
+        }
+    }
+
+    /// Writes what the previous build was, if the scenario uses one.
+    fn previous_build(&mut self, report: &RunReport) {
+        if report.scenario.uses_previous_build() {
+            let none = || "none without --previous: every node ran the current one".to_owned();
+            let name = report.previous.as_ref().map_or_else(none, ToString::to_string);
+            writeln!(self.out, "{INDENT}  {}  {name}", self.dim("previous build"));
         }
     }
 
@@ -238,6 +248,7 @@ impl<'a, 'o> Reporter<'a, 'o> {
         let outcome = failed.first().map_or(Outcome::Pass, |run| run.outcome);
         let passed = format!("{} of {}", runs.len() - failed.len(), runs.len());
         self.outcome(outcome, &runs[0].scenario.title_in(runs[0].world), &passed);
+        self.previous_build(&runs[0]);
         for load in &runs[0].scenario.loads {
             let figures = runs.iter().flat_map(|run| &run.figures).filter(|(id, _)| *id == load.id);
             let mut figures: Vec<&Figures> = figures.map(|(_, figures)| figures).collect();

@@ -41,6 +41,9 @@ mod tests;
 mod timeline;
 mod traffic;
 mod turns;
+mod upgrade;
+#[cfg(test)]
+mod upgrade_tests;
 mod waits;
 mod watchdog;
 

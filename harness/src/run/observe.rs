@@ -10,7 +10,7 @@ use regatta::Pid;
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Value;
 use regatta_scenario::condition::value::{list, map, number, record, text, texts};
-use regatta_scenario::model::{Node, View};
+use regatta_scenario::model::{Build, Node, View};
 
 use crate::world::{NodeView, ProcessView};
 
@@ -34,6 +34,7 @@ struct Made {
     view: Option<Arc<NodeView>>,
     /// Of the members of its groups. A label comes from the member's node, and may arrive after the view.
     labels: Vec<String>,
+    build: Build,
     value: Value,
 }
 
@@ -42,19 +43,27 @@ impl Observer {
         Self { scenario, uses_names, made: BTreeMap::new(), nodes: list([]), names: list([]) }
     }
 
-    /// The variables `nodes` and `names`. `label` gives the label of a process.
-    pub(super) fn cluster(&mut self, views: &Views, label: impl Fn(Pid) -> String) -> (Value, Value) {
+    /// The variables `nodes` and `names`. `label` gives the label of a process, and `build` the build of a node.
+    pub(super) fn cluster(
+        &mut self,
+        views: &Views,
+        label: impl Fn(Pid) -> String,
+        build: impl Fn(&str) -> Build,
+    ) -> (Value, Value) {
         let mut changed = self.made.is_empty();
         for described in &self.scenario.nodes {
             let view = views.get(&described.name);
             let groups = view.into_iter().flat_map(|view| &view.counted.groups);
             let labels: Vec<String> = groups.flat_map(|(_, members)| members).copied().map(&label).collect();
+            let build = build(&described.name);
             let is_same = |made: &Made| {
-                made.view.as_ref().map(Arc::as_ptr) == view.map(Arc::as_ptr) && made.labels == labels
+                made.view.as_ref().map(Arc::as_ptr) == view.map(Arc::as_ptr)
+                    && made.labels == labels
+                    && made.build == build
             };
             if !self.made.get(&described.name).is_some_and(is_same) {
-                let value = node(described, view.map(|view| &**view), &label);
-                self.made.insert(described.name.clone(), Made { view: view.cloned(), labels, value });
+                let value = node(described, build, view.map(|view| &**view), &label);
+                self.made.insert(described.name.clone(), Made { view: view.cloned(), labels, build, value });
                 changed = true;
             }
         }
@@ -68,7 +77,7 @@ impl Observer {
     }
 }
 
-fn node(described: &Node, view: Option<&NodeView>, label: impl Fn(Pid) -> String) -> Value {
+fn node(described: &Node, build: Build, view: Option<&NodeView>, label: impl Fn(Pid) -> String) -> Value {
     let not_running = NodeView::default();
     let shown = view.unwrap_or(&not_running);
     let counted = &shown.counted;
@@ -83,6 +92,7 @@ fn node(described: &Node, view: Option<&NodeView>, label: impl Fn(Pid) -> String
     record([
         ("name", text(&described.name)),
         ("trust", text(&described.trust)),
+        ("build", text(build.name())),
         ("running", Value::Bool(view.is_some())),
         ("ready", Value::Bool(counted.is_ready)),
         ("members", texts(&shown.members)),
@@ -182,7 +192,9 @@ mod tests {
     fn a_node_has_the_fields_that_conditions_are_checked_against() {
         let file = "about = 'x'\nnode = [{ name = 'a' }]\nstep = [{ await = 'nodes.size() == 1' }]";
         let scenario = load_str("x.toml", file, &Vocabulary::default()).expect("it is valid").remove(0);
-        let Value::Map(made) = node(&scenario.nodes[0], None, |_| String::new()) else { panic!("a record") };
+        let Value::Map(made) = node(&scenario.nodes[0], Build::Current, None, |_| String::new()) else {
+            panic!("a record")
+        };
         let checked = BTreeSet::from_iter(regatta_scenario::condition::fields("nodes"));
         assert_eq!(made.iter().map(|(name, _)| &**name).collect::<BTreeSet<_>>(), checked);
     }
@@ -195,7 +207,7 @@ mod tests {
         view.counted.groups.push(("g".to_owned(), vec!["<1.1>".parse().expect("a pid")]));
         let views = Views::from([("a".to_owned(), Arc::new(view))]);
         for label in ["<1.1>", "worker"] {
-            let (nodes, _) = observer.cluster(&views, |_| label.to_owned());
+            let (nodes, _) = observer.cluster(&views, |_| label.to_owned(), |_| Build::Current);
             assert!(format!("{nodes:?}").contains(label), "{nodes:?}");
         }
     }

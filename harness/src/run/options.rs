@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::behaviour::Behaviours;
-use crate::world::DockerOptions;
+use crate::world::{DockerOptions, PreviousBuild};
 
 /// The choices of a run.
 ///
@@ -37,6 +37,8 @@ pub struct RunOptions {
     pub node_program: Option<PathBuf>,
     /// The hosts and the base image of the world `docker`, and whether its nodes are kept.
     pub docker: DockerOptions,
+    /// The program of nodes on the previous build. Default: that of all other nodes.
+    pub previous: Option<PreviousBuild>,
     /// A bug to put into the runtime, in the world `sim`.
     #[cfg(feature = "planted")]
     pub planted: Option<regatta::planted::Bug>,

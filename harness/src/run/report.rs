@@ -13,7 +13,7 @@ use regatta_scenario::{Scenario, World, exit};
 
 use super::artifacts::Artifacts;
 use super::session::finding;
-use crate::world::{HostClock, KeptNode};
+use crate::world::{HostClock, KeptNode, PreviousBuild};
 
 /// The outcome of a step that failed.
 pub(crate) const FAILED: &str = "failed";
@@ -33,6 +33,8 @@ pub struct RunReport {
     pub planted: Option<&'static str>,
     /// How many times longer the time limits were, if not once.
     pub time_factor: Option<NonZeroU32>,
+    /// The previous build, if the run had one and its scenario uses it.
+    pub previous: Option<PreviousBuild>,
     /// The command that runs this scenario.
     pub command: Arc<str>,
     /// That of the worst finding, in the order of the exit codes.
@@ -88,6 +90,7 @@ impl RunReport {
             seed,
             planted: None,
             time_factor: None,
+            previous: None,
             command: COMMAND.into(),
             outcome: Outcome::Pass,
             duration: Duration::ZERO,

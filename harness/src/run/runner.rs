@@ -23,6 +23,7 @@ use super::report::{FAILED, RunReport};
 use super::session::{Session, finding};
 use super::standstill::blame;
 use super::timeline::{self, timeline};
+use super::upgrade::judge_builds;
 use crate::history::EventKind;
 use crate::world::{KeptNode, NodeCommand, NodeHandle, Task};
 
@@ -119,6 +120,7 @@ impl ScenarioRunner {
         *self.stage.lock() = Stage::Verdict;
         judge_expectations(&self.session, &self.monitor, until);
         judge_violations(&self.session);
+        judge_builds(&self.session);
         judge_always(&self.session);
 
         *self.stage.lock() = Stage::Shutdown;

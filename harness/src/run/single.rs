@@ -17,8 +17,8 @@ use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Logs, Recorder};
 use crate::world::{
-    self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, Launcher, LocalLauncher, ProcessBackend,
-    Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, THIS_PROGRAM, ViewParts,
+    self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
+    ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
 };
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
@@ -40,17 +40,26 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     if let Some(command) = &options.command {
         report.command = command.clone();
     }
-    let missing = world::unsupported(&scenario, world);
+    report.previous = options.previous.clone().filter(|_| scenario.uses_previous_build());
+    let mut missing = world::unsupported(&scenario, world);
+    if report.previous.is_some() && !world::runs_programs(world) {
+        missing.push(format!(
+            "all nodes of the `{world}` world are one program; two builds need `process` or `docker`"
+        ));
+    }
     if missing.is_empty() {
+        let previous = report.previous.as_ref().map(PreviousBuild::program);
+        let programs = Programs::new(options.node_program.as_deref(), previous);
         let played = match world {
             World::Sim => in_virtual_time(options, &mut report),
             World::Inproc => {
                 in_real_time(options, &mut report, |context| Arc::new(InprocBackend::new(context)))
             }
             World::Process => in_real_time(options, &mut report, |context| {
-                in_processes(options, Arc::new(LocalLauncher::new(context.clone())), context)
+                let launcher = Arc::new(LocalLauncher::new(context.clone()));
+                Arc::new(ProcessBackend::new(context, launcher, programs))
             }),
-            World::Docker => in_containers(options, &mut report),
+            World::Docker => in_containers(options, programs, &mut report),
         };
         if let Err(error) = played {
             report.add(Outcome::Internal, "harness", format!("no thread or tokio runtime: {error}"));
@@ -64,29 +73,22 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     report
 }
 
-fn in_processes(
-    options: &RunOptions,
-    launcher: Arc<dyn Launcher>,
-    context: Arc<RunContext>,
-) -> Arc<dyn Backend> {
-    Arc::new(ProcessBackend::new(context, launcher, options.node_program.clone()))
-}
-
 /// The time of the run begins when its first containers are up.
-fn in_containers(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
-    let program = options.node_program.clone().unwrap_or_else(|| THIS_PROGRAM.into());
+fn in_containers(options: &RunOptions, programs: Programs, report: &mut RunReport) -> io::Result<()> {
     report.docker = options.docker.arguments();
-    let docker =
-        match DockerRun::open(&options.docker, report.scenario.clone(), std::slice::from_ref(&program)) {
-            Ok(docker) => docker,
-            Err(error) => {
-                report.add(error.outcome(), "world", error.to_string());
-                return Ok(());
-            }
-        };
+    let docker = match DockerRun::open(&options.docker, report.scenario.clone(), &programs.all()) {
+        Ok(docker) => docker,
+        Err(error) => {
+            report.add(error.outcome(), "world", error.to_string());
+            return Ok(());
+        }
+    };
 
-    let played = match docker.prepare(|_| &program, || options.is_stopped()) {
-        Ok(launcher) => in_real_time(options, report, |context| in_processes(options, launcher, context)),
+    let program_of = |index: usize| programs.of(report.scenario.nodes[index].build);
+    let played = match docker.prepare(program_of, || options.is_stopped()) {
+        Ok(launcher) => in_real_time(options, report, |context| {
+            Arc::new(ProcessBackend::new(context, launcher, programs))
+        }),
         Err(error) => {
             report.add(error.outcome(), "world", error.to_string());
             Ok(())

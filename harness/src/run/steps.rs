@@ -19,6 +19,7 @@ use super::faults::FaultOrigin;
 use super::monitor::Unmet;
 use super::runner::ScenarioRunner;
 use super::session::Session;
+use super::upgrade::upgrade;
 use crate::world::{Cause, NodeCommand, NodeError, NodeHandle};
 
 /// A step that is done: its outcome and its reply.
@@ -37,6 +38,9 @@ impl ScenarioRunner {
             // These have no deadline, or their own.
             Action::Sleep(duration) => sleep(*duration).await,
             Action::Load(loads) => self.run_loads(loads).await?,
+            Action::Upgrade { nodes, to } => {
+                return Ok(("ok", json!(upgrade(&self.session, nodes, *to, step.within).await?)));
+            }
             Action::Await { condition, hold } => {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;
                 holds.map_err(|unmet| {
@@ -161,6 +165,7 @@ impl ScenarioRunner {
             }
             Action::Sleep(_)
             | Action::Load(_)
+            | Action::Upgrade { .. }
             | Action::Await { .. }
             | Action::Snapshot(_)
             | Action::Attach { .. } => {

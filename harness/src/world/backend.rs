@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use regatta::{Identity, Pid, Runtime};
+use regatta_scenario::model::Build;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,8 @@ pub(crate) struct NodeLaunch {
     pub(crate) index: NodeIndex,
     /// How often it was started before.
     pub(crate) before: u64,
+    /// The build that it runs.
+    pub(crate) build: Build,
     /// Its last address. A restarted node takes it again, because its peers dial it there.
     pub(crate) addr: Option<SocketAddr>,
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use regatta::attach::{Listing, LocalNode};
 use regatta::{Identity, Pid};
 use regatta_scenario::Scenario;
-use regatta_scenario::model::Connect;
+use regatta_scenario::model::{Build, Connect};
 
 use super::backend::{Backend, Capture, Hook, NodeHandle, NodeLaunch};
 use super::busy::{self, Busy};
@@ -29,6 +29,9 @@ use crate::fault::network::{Key, Network, NodeIndex, OWN, Rule, own_rules};
 const CAPTURED_WITHIN: Duration = Duration::from_secs(60);
 /// The same when it is stopped or killed, which a step waits for.
 const CAPTURED_AT_END_WITHIN: Duration = Duration::from_secs(2);
+
+/// How many requests and replies of servers each node has refused on each build.
+type Refused = BTreeMap<(String, Build), u64>;
 
 /// The nodes of a run.
 pub(crate) struct Cluster {
@@ -52,10 +55,13 @@ struct State {
     missed_dials: BTreeMap<String, Vec<String>>,
     /// How often each node was started.
     launches: BTreeMap<NodeIndex, u64>,
+    /// The build that each node runs, or gets at its next start.
+    builds: BTreeMap<String, Build>,
     network: Network,
     /// What was counted and captured at nodes that have ended.
     past_counts: BTreeMap<Key, Counts>,
     past_captured: Vec<Capture>,
+    past_refused: Refused,
 }
 
 #[derive(Clone)]
@@ -87,9 +93,11 @@ impl Cluster {
             started: Vec::new(),
             missed_dials: BTreeMap::new(),
             launches: BTreeMap::new(),
+            builds: scenario.nodes.iter().map(|node| (node.name.clone(), node.build)).collect(),
             network: Network { addresses: Vec::new(), rules },
             past_counts: BTreeMap::new(),
             past_captured: Vec::new(),
+            past_refused: Refused::new(),
         };
         Self { locks: locks.collect(), state: Mutex::new(state), context, backend }
     }
@@ -205,7 +213,8 @@ impl Cluster {
         let launches = state.launches.entry(index).or_default();
         let before = std::mem::replace(launches, *launches + 1);
         let last = state.network.addresses.iter().rev().find(|(_, node)| *node == index);
-        Ok((NodeLaunch { index, before, addr: last.map(|(addr, _)| *addr) }, identity))
+        let build = state.builds[&node.name];
+        Ok((NodeLaunch { index, before, build, addr: last.map(|(addr, _)| *addr) }, identity))
     }
 
     async fn dial_targets(&self, started: Started<'_>) {
@@ -247,12 +256,44 @@ impl Cluster {
     /// If it does not run, or something of it is left.
     pub(crate) async fn stop(&self, name: &str) -> Result<(), NodeError> {
         let _lock = self.locks[name].lock().await;
+        self.shut_down(name, None).await
+    }
+
+    /// Gives a node a build. One that runs is drained for up to `drain`, stopped and started. Returns whether it ran.
+    ///
+    /// # Errors
+    /// Like [`stop`](Self::stop) and [`start`](Self::start).
+    pub(crate) async fn replace(&self, name: &str, build: Build, drain: Duration) -> Result<bool, NodeError> {
+        let lock = self.locks[name].lock().await;
+        let has_run = self.is_running(name);
+        if has_run {
+            self.shut_down(name, Some(drain)).await?;
+        }
+
+        self.state.lock().builds.insert(name.to_owned(), build);
+        if has_run {
+            self.dial_targets(self.launch(name, lock).await?).await;
+        }
+        Ok(has_run)
+    }
+
+    /// The build that a node runs, or gets at its next start.
+    pub(crate) fn build(&self, name: &str) -> Build {
+        self.state.lock().builds[name]
+    }
+
+    /// Stops a node whose lock is held. With `drain`, it hands its work over first.
+    async fn shut_down(&self, name: &str, drain: Option<Duration>) -> Result<(), NodeError> {
         let Running { handle: node, paused } = self.running(name)?;
         if paused {
             node.control.clone().pause(false).await;
         }
         self.remove(name)?;
         self.state.lock().stopping.insert(name.to_owned(), node.clone());
+        if let Some(deadline) = drain {
+            // If the node has ended, stopping it reports that.
+            let _ended = node.ask::<()>(NodeCommand::Drain { deadline }).await;
+        }
         let mut left = node.ask::<Vec<String>>(NodeCommand::Stop).await.unwrap_or_else(|error| {
             vec![format!("an unknown state, because it ended before it was stopped: {error}")]
         });
@@ -484,6 +525,22 @@ impl Cluster {
         (all, dropped)
     }
 
+    /// What the nodes have refused so far, without those that have refused nothing.
+    pub(crate) fn refused(&self) -> Refused {
+        let mut all = self.state.lock().past_refused.clone();
+        for (node, view) in self.views() {
+            let build = self.build(&node);
+            *all.entry((node, build)).or_default() += view.counted.refused_typed;
+        }
+        all.retain(|_, count| *count > 0);
+        all
+    }
+
+    /// See [`Backend::logs`].
+    pub(crate) fn logs(&self) -> BTreeMap<String, String> {
+        self.backend.logs()
+    }
+
     /// The views of the running nodes.
     pub(crate) fn views(&self) -> impl Iterator<Item = (String, Arc<NodeView>)> {
         let running = self.nodes().into_iter().filter(|node| !node.control.is_gone());
@@ -504,7 +561,11 @@ impl Cluster {
     pub(super) async fn keep_counts(&self, node: &NodeHandle) {
         let counts = node.control.counts();
         let captured = node.control.clone().captured(CAPTURED_AT_END_WITHIN).await;
+        // Taking the whole view would affect a simulation, which has only one build and does without this count.
+        let refused = node.control.membership().counted.refused_typed;
         let mut state = self.state.lock();
+        let build = state.builds[&node.name];
+        *state.past_refused.entry((node.name.clone(), build)).or_default() += refused;
         add_counts(&mut state.past_counts, counts);
         state.past_captured.push(captured);
     }

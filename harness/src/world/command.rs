@@ -76,6 +76,10 @@ pub(crate) enum NodeCommand {
     Identity { folder: PathBuf },
     /// Set the wall clock off.
     Clock { offset_ms: i64, drift: f64 },
+    /// Replies why the node is not ready, an `Option<String>`.
+    Readiness,
+    /// Hand the node's work over and leave the cluster. [`Stop`](Self::Stop) has to follow.
+    Drain { deadline: Duration },
     /// Shut down gracefully. Replies what was left, a `Vec<String>`.
     Stop,
 }

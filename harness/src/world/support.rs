@@ -16,6 +16,11 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     missing.map(reason).collect()
 }
 
+/// Whether each node is a program of its own, so that nodes can run different builds.
+pub(crate) const fn runs_programs(world: World) -> bool {
+    !matches!(world, World::Inproc | World::Sim)
+}
+
 fn supports(world: World, need: Capability) -> bool {
     match (need.0, need.1) {
         // Both need real threads.

@@ -57,6 +57,8 @@ pub(crate) struct Counted {
     pub(crate) requests_denied: u64,
     /// Messages that it dropped.
     pub(crate) messages_dropped: u64,
+    /// Requests and replies of servers that it could not read or write.
+    pub(crate) refused_typed: u64,
     /// Groups and their members, sorted by name. A process is listed as often as it has joined.
     pub(crate) groups: Vec<(String, Vec<Pid>)>,
     /// The scenario's processes, in the order of their start.
@@ -174,6 +176,7 @@ impl Counted {
                 + runtime.refused_full
                 + runtime.refused_no_proc
                 + runtime.dropped_overflow,
+            refused_typed: runtime.refused_typed,
             groups: if parts.groups { groups(node) } else { Vec::new() },
             processes: if parts.processes { processes(node) } else { Vec::new() },
             memory_kib: if parts.memory {

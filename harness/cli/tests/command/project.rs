@@ -206,6 +206,60 @@ fn a_verb_is_carried_out_by_the_suite_of_the_project() {
     assert!(text(&output).contains("its test targets: suite"), "{}", text(&output));
 }
 
+/// Notes the work of its revision each time that it starts as a node, and then is the real command.
+const FORWARDING_SUITE: &str = r#"
+use std::io::Write;
+use std::os::unix::process::CommandExt;
+use std::{env, fs, process};
+
+fn main() {
+    let outside = env::var("OUTSIDE").unwrap();
+    if env::var("REGATTA_NODE").is_ok_and(|value| value != "version") {
+        let file = fs::File::options().append(true).create(true).open(format!("{outside}/starts"));
+        writeln!(file.unwrap(), "{}", inside::WORK).unwrap();
+    }
+    // In the project, the command would hand over to this suite again.
+    panic!("{}", process::Command::new(env::var("REAL").unwrap()).args(env::args().skip(2)).current_dir(outside).exec());
+}
+"#;
+
+#[test]
+fn a_run_builds_its_previous_revision_and_so_does_its_replay() {
+    let project = Project::new();
+    project.write("repo/service/tests/suite.rs", FORWARDING_SUITE);
+    project.commit();
+    project.git(&["tag", "released"]);
+    project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 80;\n");
+    project.commit();
+    let commit = fs::read_to_string(project.path("repo/.git/refs/tags/released")).expect("a tag");
+    let commit = &commit[..12];
+
+    let fails = "about = 'x'\nworlds = ['process']\nnode = [{ name = 'old', build = 'previous' }, { name = 'new' }]\n\
+                 expect = [{ id = 'no', finally = 'nodes.exists(n, !n.running)' }]";
+    project.write("outside/f.toml", fails);
+    let regatta = |arguments: &[&str]| {
+        let mut command = project.regatta(arguments);
+        command.env("REAL", env!("CARGO_BIN_EXE_regatta")).env("OUTSIDE", project.folder.path());
+        command.env("REGATTA_RESULTS", project.path("runs"));
+        command
+    };
+
+    let again = format!("--world process --previous {commit} --seed 1");
+    ends(&mut regatta(&["run", "--previous", "released", "--", "outside/f.toml"]), 1, &again);
+    assert!(project.path(&format!("runs/outside-f@process-1-from-{commit}")).is_dir());
+    fs::remove_dir_all(project.path("repo/service/target/gate/previous"))
+        .expect("the program was kept there");
+    ends(&mut regatta(&["replay"]), 1, &again);
+    // One node in each run, and not of the working tree.
+    assert_eq!(fs::read_to_string(project.path("starts")).expect("a node has started"), "50\n50\n");
+
+    ends(
+        &mut regatta(&["run", "outside/f.toml", "--previous", "unknown"]),
+        64,
+        "there is no revision `unknown`",
+    );
+}
+
 #[test]
 fn a_gate_compares_the_suite_with_the_same_target_at_each_base() {
     let project = Project::new();

@@ -5,6 +5,7 @@
 //! | `project` | finds the suite of a Cargo project |
 //! | `build` | builds it with Cargo |
 //! | `revision` | builds it as it was at another revision |
+//! | `previous` | keeps such a build for a run with two builds |
 //! | `outside` | path dependencies that lead out of the repository |
 //! | `child` | ends the programs that it has started when it is interrupted |
 //! | `program` | a copy of the built program, which no later build changes |
@@ -12,6 +13,7 @@
 mod build;
 pub(crate) mod child;
 mod outside;
+mod previous;
 mod program;
 mod project;
 mod revision;
@@ -23,6 +25,7 @@ use std::sync::Arc;
 
 use regatta_scenario::document::{Machine, SuiteInfo};
 
+pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
 pub use project::Choice;
 use project::{Sharing, Target};
@@ -139,7 +142,7 @@ impl Suite {
     /// There is no such revision, or it does not build.
     pub fn at_revision(&self, revision: &str) -> Result<Self, Error> {
         let target = self.target()?;
-        let Base { commit, program, .. } = target.at(revision, &self.profile, self.program.stop())?;
+        let Base { commit, program, .. } = target.at(revision, Some(&self.profile), self.program.stop())?;
 
         let mut info = SuiteInfo::clone(&self.info);
         info.machine.optimised |= self.profile == PROFILE;
@@ -170,7 +173,7 @@ impl Suite {
     ) -> Result<(Self, Base), Error> {
         let target = self.target()?;
         progress(&format!("building {revision}"));
-        let base = target.at(revision, &self.profile, self.program.stop())?;
+        let base = target.at(revision, Some(&self.profile), self.program.stop())?;
         if !self.may_be_stale(&target, &base) {
             return Ok((self.clone(), base));
         }
@@ -201,7 +204,7 @@ impl Suite {
     fn target(&self) -> Result<Target, Error> {
         match &self.source {
             Source::Target(target) | Source::Commit(target, _) => Ok(target.clone()),
-            Source::ThisProgram | Source::Given => Target::command(),
+            Source::ThisProgram | Source::Given => Target::command("--base"),
         }
     }
 

@@ -108,15 +108,16 @@ impl Target {
         }
     }
 
-    /// The command `regatta` as a target of this project.
-    pub(super) fn command() -> Result<Self, Error> {
+    /// The command `regatta` as a target of this project. `option` is the one that needs it.
+    pub(super) fn command(option: &str) -> Result<Self, Error> {
         let metadata = Metadata::read(&std::env::current_dir()?)?;
         let command = metadata.as_ref().and_then(|metadata| {
             let package = metadata.packages.iter().find(|package| package.has(COMMAND, "bin"))?;
             Some(metadata.target(package, COMMAND, false))
         });
-        let why = "--base builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
-        command.ok_or_else(|| why.to_owned().into())
+        let why =
+            "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
+        command.ok_or_else(|| format!("{option} {why}").into())
     }
 
     /// The same target, built in the gate's folder of this name.

@@ -24,9 +24,12 @@ pub(crate) struct Base {
 impl Target {
     /// Builds this target at `revision`. All revisions use one working tree and one build folder, so that Cargo builds only
     /// what differs between them. A lock keeps other gates out until the program is copied.
-    pub(super) fn at(&self, revision: &str, profile: &str, stop: &Stop) -> Result<Base, Error> {
+    pub(super) fn at(&self, revision: &str, profile: Option<&str>, stop: &Stop) -> Result<Base, Error> {
         let commit = format!("{revision}^{{commit}}");
-        let commit = git(&self.package, &["rev-parse", "--verify", "--end-of-options", &commit])?;
+        let commit =
+            git(&self.package, &["rev-parse", "--verify", "--end-of-options", &commit]).map_err(|error| {
+                Error::Usage(format!("there is no revision `{}`: {error}", name_text(revision)))
+            })?;
         let root = PathBuf::from(git(&self.package, &["rev-parse", "--show-toplevel"])?);
         let gate = &self.gate_folder;
         fs::create_dir_all(gate)?;
@@ -63,7 +66,7 @@ impl Target {
             return Err(failed(format!("it has no package in `{}`", name_text(&self.package))));
         }
         let base = Self { package, workspace, ..self.in_gate_folder("build") };
-        let built = base.build(Some(profile), stop).map_err(|error| match error {
+        let built = base.build(profile, stop).map_err(|error| match error {
             Error::Trial(TrialError::Interrupted) => error,
             _ => failed(error.to_string()),
         })?;
@@ -73,7 +76,7 @@ impl Target {
             package.starts_with(&root) && changed.iter().any(|file| file.starts_with(package))
         }) {
             return Err(failed(format!(
-                "it was built with the changed package `{}` of this working tree, so the change cannot be measured; \
+                "it was built with the changed package `{}` of this working tree, so the two cannot be compared; \
                  depend on that by a relative path within the repository",
                 name_text(package)
             )));

@@ -41,6 +41,7 @@ fn node() -> Shape {
     let fields = [
         ("name", declared(Named::Node)),
         ("trust", declared(Named::Trust)),
+        ("build", words(&BUILDS)),
         ("running", Shape::Bool),
         ("ready", Shape::Bool),
         ("members", texts()),
@@ -143,6 +144,8 @@ static VARIABLES: LazyLock<[(&str, Shape); 7]> = LazyLock::new(|| {
         ("loads", Shape::map(declared(Named::Load), load())),
     ]
 });
+
+const BUILDS: Words = Words { what: "a `build`", all: &["current", "previous"] };
 
 pub(super) const STATUSES: Words =
     Words { what: "an entry of `statuses`", all: &["discovered", "suspect", "unreachable", "down", "left"] };

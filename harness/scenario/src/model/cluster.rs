@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use regatta_proto::access::Acl;
 use regatta_proto::limits::Limits;
+use serde::{Deserialize, Serialize};
 
 use crate::words::words;
 
@@ -38,6 +39,8 @@ pub struct Node {
     pub acl: Option<Acl>,
     /// When it starts.
     pub start: StartMode,
+    /// The build that it runs until an `upgrade` step gives it the other one.
+    pub build: Build,
     /// The nodes that it dials when it starts.
     pub connect: Connect,
     /// Whether its threads stay on one core, where time is real. The core is chosen by its place among the nodes.
@@ -147,5 +150,16 @@ words! {
         Auto = "auto",
         /// By a `start` step.
         Manual = "manual",
+    }
+}
+
+words! {
+    /// Which build of the suite a node runs.
+    #[derive(Serialize, Deserialize)]
+    pub enum Build {
+        /// The one that runs the scenario.
+        Current = "current",
+        /// The one that `--previous` names. In a run without one, it is the current build too.
+        Previous = "previous",
     }
 }

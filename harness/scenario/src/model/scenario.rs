@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    Action, Cell, Expectation, Gate, Load, Nemesis, NetworkShape, Node, Process, Snapshot, Step, Trust,
+    Action, Build, Cell, Expectation, Gate, Load, Nemesis, NetworkShape, Node, Process, Snapshot, Step, Trust,
 };
 use crate::diagnostic::suggestion;
 use crate::name_text;
@@ -196,6 +196,13 @@ impl Scenario {
         self.network.is_shaped() || !self.nemeses.is_empty() || self.steps.iter().any(by_step)
     }
 
+    /// Whether a node starts on the previous build, or a step moves one to it.
+    #[must_use]
+    pub fn uses_previous_build(&self) -> bool {
+        let rolls_back = |step: &Step| matches!(step.action, Action::Upgrade { to: Build::Previous, .. });
+        self.nodes.iter().any(|node| node.build == Build::Previous) || self.steps.iter().any(rolls_back)
+    }
+
     /// The behaviour and the arguments of every process that starts with its node, or that a step spawns.
     pub(crate) fn started(&self) -> impl Iterator<Item = (&str, Option<&serde_json::Value>)> {
         let listed = self.processes.iter().map(|process| (process.behaviour.as_str(), process.args.as_ref()));
@@ -227,6 +234,8 @@ words! {
         IdleFaults = "idle-faults",
         /// A step or a load fails, or the steps take longer than the `timeout`. The run goes on.
         FailedSteps = "failed-steps",
+        /// In a run with two builds, a node refuses a request or reply that it cannot read.
+        RefusedMessages = "refused-messages",
     }
 }
 

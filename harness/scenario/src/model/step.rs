@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::cluster::Build;
 use super::expect::View;
 use super::fault::{Fault, Target};
 use crate::condition::Condition;
@@ -87,6 +88,15 @@ pub enum Action {
     },
     /// Starts nodes again, with the same name and a new incarnation; kills those that still run. Done as `Start`.
     Restart(Target),
+    /// Moves nodes to a build, one at a time and in an order from the seed: a node hands its work over, shuts down and
+    /// starts on that build. Its turn ends when it is ready and has its peers again, and `within` bounds each turn. A node
+    /// that does not run gets the build at its next start. The order becomes `steps.<id>.reply`.
+    Upgrade {
+        /// Which of the nodes on the other build. The step fails if this stands for none.
+        nodes: Target,
+        /// The build that they get: the previous one for a rollback.
+        to: Build,
+    },
     /// Spawns a process from a factory of a node. Done when the pid is known, the link or monitor stands if one was
     /// asked for, and the names are registered on the new process's node; other nodes learn them later.
     Spawn(Spawn),
@@ -258,6 +268,7 @@ impl Action {
                 | Self::Pause(_)
                 | Self::Resume(_)
                 | Self::Restart(_)
+                | Self::Upgrade { .. }
                 | Self::Connect(_)
                 | Self::Rotate(_)
                 | Self::Revoke(_)

@@ -69,6 +69,10 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         trust: f.trust("trust").or("member".to_owned()),
         acl: acl(f),
         start: f.word("start").or_default(),
+        build: f
+            .word("build")
+            .about("The build that it starts on; `--previous` names the previous one.")
+            .or_default(),
         connect: f.nodes_or("connect", "nodes", &words, Connect::To).or(Connect::First),
         pin: f.flag("pin").or(false),
         spin: f.duration("spin").optional(),

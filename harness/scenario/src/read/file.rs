@@ -117,4 +117,5 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
     points::check(f, scenario);
     totals::check(f, scenario);
     verdicts::check(f, scenario);
+    verdicts::check_upgrades(f, scenario);
 }

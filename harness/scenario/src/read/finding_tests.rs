@@ -372,3 +372,11 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
         assert!(matches!(&warnings[..], [only] if only.starts_with(begin)), "{warnings:?} for {more}");
     }
 }
+
+#[test]
+fn an_upgrade_needs_a_node_on_the_other_build() {
+    let upgrade = "[[step]]\nupgrade = { node = 'all' }\n";
+    assert_flaw(upgrade, "this step moves no node: all are on the current build");
+    right(&format!("{upgrade}[[node]]\nname = 'old'\nbuild = 'previous'\n"));
+    right(&format!("[[step]]\nupgrade = {{ node = 'one', to = 'previous' }}\n{upgrade}"));
+}

@@ -28,6 +28,12 @@ pub(super) const VERBS: &[Choice<Action>] = &[
         "Starts nodes again, with a new incarnation; kills them first if they run.",
         |f| Action::Restart(f.target("node").required()),
     ),
+    Choice::table("upgrade", "Moves nodes to the other build, each when the one before is ready.", |f| {
+        Action::Upgrade {
+            nodes: f.target("node").required(),
+            to: f.word("to").about("The build that they get; `previous` rolls back.").or_default(),
+        }
+    }),
     Choice::table("spawn", "Spawns a process from a factory of a node.", |f| Action::Spawn(spawn(f))),
     Choice::table("send", "Sends messages with sequence numbers and checksums.", |f| {
         let from = f.actor("from").required();

@@ -1,9 +1,9 @@
-//! Gates and checkers that have nothing to judge, and would pass whatever happens.
+//! Gates and checkers that have nothing to judge, and would pass whatever happens; upgrades that have nothing to move.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::Fields;
-use crate::model::{GateRule, INSTRUCTIONS, Load, LoadModel, Rule, SYSCALLS, Scenario};
+use crate::model::{Action, Build, GateRule, INSTRUCTIONS, Load, LoadModel, Rule, SYSCALLS, Scenario};
 
 /// Reports gates on figures that their load does not have, and a checker whose events no process records.
 pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
@@ -33,6 +33,23 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
                 "this expectation cannot fail: `linearizable` judges what `client`s do, and there is none";
             f.nth("expect", index).flaw("history", message, "add a process with `behaviour = \"client\"`");
         }
+    }
+}
+
+/// Reports an `upgrade` step before which no node can be on the other build.
+pub(super) fn check_upgrades(f: &Fields<'_>, scenario: &Scenario) {
+    let mut builds: BTreeSet<Build> = scenario.nodes.iter().map(|node| node.build).collect();
+    for (index, step) in scenario.steps.iter().enumerate() {
+        let Action::Upgrade { to, .. } = step.action else { continue };
+        if builds.iter().all(|build| *build == to) {
+            let message = format!("this step moves no node: all are on the {} build", to.name());
+            let help = match to {
+                Build::Current => "give a [[node]] `build = \"previous\"`",
+                Build::Previous => "a rollback follows an upgrade; leave `to` out for that",
+            };
+            f.nth("step", index).flaw("upgrade", message, help);
+        }
+        builds.insert(to);
     }
 }
 

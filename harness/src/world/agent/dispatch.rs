@@ -206,6 +206,14 @@ impl Agent {
                 self.clock.set(offset_ms, drift);
                 reply(())
             }
+            NodeCommand::Readiness => {
+                let readiness = self.node.readiness();
+                reply((!readiness.is_ready()).then(|| readiness.to_string()))
+            }
+            NodeCommand::Drain { deadline } => {
+                self.node.leave(deadline).await;
+                reply(())
+            }
             NodeCommand::Stop => reply(self.stop().await),
         }
     }

@@ -1,11 +1,12 @@
 //! The backend `process`: starts the processes, and knows all of them.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::Identity;
+use regatta_scenario::model::Build;
 use regatta_scenario::name_text;
 
 use super::child::{ChildProcess, Nodes};
@@ -18,29 +19,48 @@ use crate::world::context::RunContext;
 use crate::world::error::StartError;
 
 /// This program. The link is valid even if the program's file is replaced while it runs.
-pub(crate) const THIS_PROGRAM: &str = "/proc/self/exe";
+const THIS_PROGRAM: &str = "/proc/self/exe";
 /// How long a process may take to start its node.
 const START_WITHIN: Duration = Duration::from_secs(20);
+
+/// The programs that become a node when the environment asks for it.
+#[derive(Debug, Clone)]
+pub(crate) struct Programs {
+    current: PathBuf,
+    previous: Option<PathBuf>,
+}
+
+impl Programs {
+    /// Without `current`, that is this program. Without `previous`, there is one program for both builds.
+    pub(crate) fn new(current: Option<&Path>, previous: Option<&Path>) -> Self {
+        Self {
+            current: current.unwrap_or(Path::new(THIS_PROGRAM)).into(),
+            previous: previous.map(PathBuf::from),
+        }
+    }
+
+    pub(crate) fn of(&self, build: Build) -> &Path {
+        self.previous.as_ref().filter(|_| build == Build::Previous).unwrap_or(&self.current)
+    }
+
+    /// The current one comes first.
+    pub(crate) fn all(&self) -> Vec<PathBuf> {
+        [&self.current].into_iter().chain(&self.previous).cloned().collect()
+    }
+}
 
 /// Starts an OS process for each node.
 #[derive(Clone)]
 pub(crate) struct ProcessBackend {
     context: Arc<RunContext>,
-    /// The program that becomes a node when the environment asks for it.
-    program: PathBuf,
+    programs: Programs,
     launcher: Arc<dyn Launcher>,
     nodes: Arc<Nodes>,
 }
 
 impl ProcessBackend {
-    /// A backend that starts `program`, or else this program.
-    pub(crate) fn new(
-        context: Arc<RunContext>,
-        launcher: Arc<dyn Launcher>,
-        program: Option<PathBuf>,
-    ) -> Self {
-        let program = program.unwrap_or_else(|| THIS_PROGRAM.into());
-        Self { context, program, launcher, nodes: Arc::default() }
+    pub(crate) fn new(context: Arc<RunContext>, launcher: Arc<dyn Launcher>, programs: Programs) -> Self {
+        Self { context, programs, launcher, nodes: Arc::default() }
     }
 
     /// Starts a process, and waits until its node runs.
@@ -49,7 +69,7 @@ impl ProcessBackend {
         let name = context.scenario.nodes[launch.index].name.clone();
         let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
         identity.save(folder.path())?;
-        let launched = self.launcher.start(launch, &self.program, folder.path()).await?;
+        let launched = self.launcher.start(launch, self.programs.of(launch.build), folder.path()).await?;
         let (child, started) = {
             let mut children = self.nodes.children.lock();
             let (nodes, start) = (Arc::downgrade(&self.nodes), children.len() as u64);
@@ -65,6 +85,7 @@ impl ProcessBackend {
             child.write(&NodeSpec {
                 file: name_text(&context.scenario.file),
                 source: context.scenario.source.to_string(),
+                vocabulary: context.behaviours.vocabulary(),
                 cell: context.scenario.cell_index,
                 launch,
                 identity: launched.identity,

@@ -18,10 +18,10 @@ mod monotonic;
 mod node;
 mod protocol;
 
-pub(crate) use backend::{ProcessBackend, THIS_PROGRAM};
+pub(crate) use backend::{ProcessBackend, Programs};
 pub(super) use contained::{Clocks, Files, IN_CONTAINER, TEMPORARY, ToContainer};
 pub(crate) use launcher::Launcher;
 pub(super) use launcher::{Enclosure, Launched};
 pub(crate) use local::LocalLauncher;
 pub(crate) use node::run_node_if_asked;
-pub(super) use protocol::NODE_VARIABLE;
+pub(super) use protocol::{ASK_VERSION, NODE_VARIABLE, VERSION, Version};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write as _};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -21,7 +21,8 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 use super::contained::{self, IN_CONTAINER, ToContainer};
 use super::monotonic::instant_at;
 use super::protocol::{
-    FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode,
+    ASK_VERSION, FromNode, LineWriter, Lines, NODE_VARIABLE, NodeSpec, Report, STARTED, STOPPED, ToNode,
+    VERSION, Version, unknown_command,
 };
 use crate::behaviour::{Behaviours, SharedState, StateUpdate};
 use crate::fault::emulator::Counts;
@@ -45,6 +46,11 @@ const COLLECT_FOR: Duration = Duration::from_millis(1);
 /// Runs a node if the environment asks for one, and returns after its end. Call this first in `main`.
 pub(crate) fn run_node_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
     let parent = std::env::var(NODE_VARIABLE).ok()?;
+    if parent == ASK_VERSION {
+        let written = serde_json::to_writer(std::io::stdout(), &Version { regatta_control: VERSION });
+        return Some(if written.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+    }
+
     let has_harness = if parent == IN_CONTAINER {
         if let Some(ended) = contained::attach_if_asked() {
             return Some(ended);
@@ -71,7 +77,9 @@ fn run_node(behaviours: &Behaviours) -> Option<()> {
     let mut stdin = BufReader::new(std::io::stdin());
     let mut first = String::new();
     stdin.read_line(&mut first).ok()?;
-    let spec: NodeSpec = serde_json::from_str(&first).ok()?;
+    let spec = serde_json::from_str::<NodeSpec>(&first);
+    let spec =
+        spec.map_err(|error| writeln!(std::io::stderr(), "the harness is not understood: {error}")).ok()?;
     let (lines, received) = unbounded_channel();
     let (resume, resumed) = channel();
     let probe = Arc::new(Mutex::new(None::<Probe>));
@@ -99,7 +107,12 @@ fn run_node(behaviours: &Behaviours) -> Option<()> {
                     shared_probe.lock().iter().for_each(|probe| probe.output.write(&done));
                 }
                 Ok(line) => drop(lines.send(line)),
-                Err(error) => tracing::error!(%error, line, "the harness wrote an unknown line"),
+                Err(error) => match unknown_command(&line, &error) {
+                    Some(refusal) => {
+                        shared_probe.lock().iter().for_each(|probe| probe.output.write(&refusal))
+                    }
+                    None => tracing::error!(%error, line, "the harness wrote an unknown line"),
+                },
             }
         }
         // The harness is gone or has ended the node.
@@ -151,8 +164,8 @@ fn start(
     output: &LineWriter,
     probe: &Mutex<Option<Probe>>,
 ) -> Result<(), StartError> {
-    let loaded = load_stored(&spec.file, &spec.source, &behaviours.vocabulary());
-    let cells = loaded.map_err(|problems| format!("the scenario cannot be read again: {problems}"))?.cells;
+    let loaded = load_stored(&spec.file, &spec.source, &spec.vocabulary);
+    let cells = loaded.map_err(|problems| format!("its build cannot read the scenario: {problems}"))?.cells;
     let scenario = cells.into_iter().nth(spec.cell).ok_or("the scenario has fewer cells than before")?;
     if scenario.nodes[spec.launch.index].pin {
         let pinned = pin::to_core_of(spec.launch.index);

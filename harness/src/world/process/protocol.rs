@@ -1,4 +1,16 @@
 //! What the harness and a node's process write to each other: JSON, one value a line.
+//!
+//! # Versions
+//! A node can be a [previous build](crate::world::PreviousBuild), so the two ends need not be the same code. Both must have the
+//! same [`VERSION`], which covers every type that these lines contain, and the replies to commands.
+//!
+//! | Change | Version |
+//! |---|---|
+//! | a new field with `#[serde(default)]`, which an older node may ignore | stays |
+//! | a new command: an older node replies that it does not know it | stays |
+//! | anything else: a new required field, another name, type or meaning | is raised |
+//!
+//! `conversation.jsonl` has lines that were written in this version. A test checks that they still fit.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -7,6 +19,7 @@ use std::path::PathBuf;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, JoinHandle};
 
+use regatta_scenario::Vocabulary;
 use serde::{Deserialize, Serialize};
 
 use super::contained::ToContainer;
@@ -17,15 +30,28 @@ use crate::history::Event;
 use crate::world::backend::NodeLaunch;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunSettings;
+use crate::world::error::NodeError;
 use crate::world::view::NodeView;
 
 /// The environment variable that makes this program a node. Its value is the id of the parent process.
-pub(crate) const NODE_VARIABLE: &str = "REGATTA_NODE";
+pub(in crate::world) const NODE_VARIABLE: &str = "REGATTA_NODE";
+/// With this value instead, the program writes its [`Version`] and ends. A build from before there were versions takes it for
+/// a parent that is gone, and ends without a word.
+pub(in crate::world) const ASK_VERSION: &str = "version";
+
+/// The version of this protocol.
+pub(in crate::world) const VERSION: u32 = 1;
 
 /// The number of the first reply, an `(Pid, SocketAddr)`: the node has started.
 pub(super) const STARTED: u64 = 0;
 /// The number of the reply to a `SIGTERM`, a `Vec<String>`: the node has shut down, and left this.
 pub(super) const STOPPED: u64 = 1;
+
+/// The answer to [`ASK_VERSION`]. Its shape is the same in every version.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::world) struct Version {
+    pub(in crate::world) regatta_control: u32,
+}
 
 /// The first line to a node: what to run.
 #[derive(Debug, Serialize, Deserialize)]
@@ -34,6 +60,8 @@ pub(super) struct NodeSpec {
     pub(super) file: String,
     /// The scenario's text.
     pub(super) source: String,
+    /// What the suite of the harness adds to the format. A previous build may lack some of it, and need none of that.
+    pub(super) vocabulary: Vocabulary,
     /// The index of its matrix cell.
     pub(super) cell: usize,
     pub(super) launch: NodeLaunch,
@@ -70,6 +98,14 @@ pub(super) enum ToNode {
     Continue,
     /// Only to a node in a container.
     Container(ToContainer),
+}
+
+/// The reply to a line that is no [`ToNode`] for this reason, if it is a command of a later build.
+pub(super) fn unknown_command(line: &str, reason: &serde_json::Error) -> Option<FromNode> {
+    let number = serde_json::from_str::<serde_json::Value>(line).ok()?["Command"]["number"].as_u64()?;
+    let error =
+        NodeError::new(format!("the node's build does not know this command of the harness: {reason}"));
+    Some(FromNode::Reply { number, reply: Err(error) })
 }
 
 /// A line from a node.
@@ -140,5 +176,54 @@ impl LineWriter {
     pub(super) fn finish(self) {
         drop(self.lines);
         let _panicked = self.thread.join();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde_json::Value;
+
+    use super::*;
+
+    /// A value as this build writes it again, if it can read it.
+    fn rewritten<T: Serialize + DeserializeOwned>(value: &Value) -> serde_json::Result<Value> {
+        serde_json::to_value(serde_json::from_str::<T>(&value.to_string())?)
+    }
+
+    /// Whether `now` has all that `then` had.
+    fn covers(now: &Value, then: &Value) -> bool {
+        match (now, then) {
+            (Value::Object(now), Value::Object(then)) => {
+                then.iter().all(|(key, then)| now.get(key).is_some_and(|now| covers(now, then)))
+            }
+            (Value::Array(now), Value::Array(then)) => {
+                now.len() == then.len() && now.iter().zip(then).all(|(now, then)| covers(now, then))
+            }
+            _ => now == then,
+        }
+    }
+
+    /// Both directions are checked for each line, because either end can be the older one.
+    #[test]
+    fn the_recorded_lines_of_this_version_are_still_read_and_written() {
+        let advice = "keep the protocol as it was, or raise `VERSION` and edit conversation.jsonl";
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/process/conversation.jsonl");
+        let text = std::fs::read_to_string(file).expect("the file is there");
+        let mut lines =
+            text.lines().map(|line| serde_json::from_str::<(String, Value)>(line).expect("a pair"));
+
+        let (_, version) = lines.next().expect("the version comes first");
+        assert_eq!(version, serde_json::json!(Version { regatta_control: VERSION }), "{advice}");
+        for (kind, then) in lines {
+            let now = match &*kind {
+                "spec" => rewritten::<NodeSpec>(&then),
+                "to" => rewritten::<ToNode>(&then),
+                "from" => rewritten::<FromNode>(&then),
+                other => panic!("`{other}` is no kind of line"),
+            };
+            let now = now.unwrap_or_else(|error| panic!("{error} in {then}\n{advice}"));
+            assert!(covers(&now, &then), "{then}\nis written as\n{now}\n{advice}");
+        }
     }
 }

@@ -68,4 +68,8 @@ impl Server for Desk {
         payload::record(&self.0, context.pid(), received, false);
         Next::Continue
     }
+
+    async fn terminate(&mut self, reason: &ExitReason, context: &mut Context) {
+        self.0.got(context.pid(), Entry::Terminate { reason: reason.clone() });
+    }
 }

@@ -4,12 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::supervisor::{self, ChildSpec, Supervisor, SupervisorSpec};
-use regatta::{Pid, Runtime, ServerRef};
+use regatta::supervisor::{self, ChildSpec, Shutdown, Supervisor, SupervisorSpec};
+use regatta::{Context, ExitReason, Pid, Received, Runtime, ServerRef};
 use tokio::time::sleep;
 
 use super::player::Player;
 use crate::trace::{Act, Answer, ChildEvent, ChildState, Ending, OpId, Restart, Strategy, Supervision};
+
+/// How long a child may take to stop.
+const KILLED_AFTER: Duration = Duration::from_millis(10);
 
 pub(super) struct Supervised {
     supervisor: ServerRef<Supervisor>,
@@ -40,7 +43,7 @@ impl Player {
         let op = self.stage.begin(self.context.pid(), act, None);
 
         if let Act::Supervise(supervision) = act {
-            self.supervised = Supervised::start(&runtime, supervision).await;
+            self.supervised = Supervised::start(&runtime, self.context.pid(), supervision).await;
         }
         let answer = match &self.supervised {
             Some(supervised) => supervised.perform(&runtime, op, act).await,
@@ -51,7 +54,7 @@ impl Player {
 }
 
 impl Supervised {
-    async fn start(runtime: &Runtime, supervision: &Supervision) -> Option<Self> {
+    async fn start(runtime: &Runtime, player: Pid, supervision: &Supervision) -> Option<Self> {
         let strategy = match supervision.strategy {
             Strategy::OneForOne => supervisor::Strategy::OneForOne,
             Strategy::OneForAll => supervisor::Strategy::OneForAll,
@@ -63,13 +66,12 @@ impl Supervised {
         let log = Arc::<Mutex<Log>>::default();
         for (child, restart) in supervision.children.iter().enumerate() {
             let log = log.clone();
+            let lingers = supervision.lingers;
             let process = ChildSpec::process(child.to_string(), move |context| {
-                let life = Life::begin(log.clone(), child, context.pid());
-                async move {
-                    let _alive = (life, context);
-                    std::future::pending::<()>().await;
-                }
+                context.trap_exit(lingers);
+                Life::begin(log.clone(), child, context.pid()).live(context, player)
             });
+            let process = process.shutdown(Shutdown::Timeout(KILLED_AFTER));
             spec = spec.child(process.restart(match restart {
                 Restart::Permanent => supervisor::Restart::Permanent,
                 Restart::Transient => supervisor::Restart::Transient,
@@ -119,6 +121,23 @@ impl Life {
         log.lock().events.push(ChildEvent::Started(child));
         log.lock().running.push((child, pid));
         Self { log, child, pid }
+    }
+
+    /// The body. Only a child that lingers traps exits, and so receives anything. It fails at once if the player says so.
+    async fn live(self, mut context: Context, player: Pid) -> ExitReason {
+        loop {
+            let Received::Exit { from, reason } = context.recv().await else { continue };
+            if from != player {
+                let is_stubborn = self.child == 1;
+                sleep(if is_stubborn {
+                    Duration::from_secs(60)
+                } else {
+                    Duration::from_millis(self.child as u64)
+                })
+                .await;
+            }
+            return reason;
+        }
     }
 }
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use regatta::cluster::{EventsError, MemberStatus, NodeChange, NodeEvents};
-use regatta::{ClusterNode, Context, Pid, ProcessHandle, Received};
+use regatta::{ClusterNode, Context, NodeId, Pid, ProcessHandle, Received};
 use tokio::sync::{mpsc, watch};
 
 use super::stage::Stage;
-use crate::trace::{Change, Group, Owner, Record, Sight};
+use crate::trace::{Change, Group, Owner, Record, Sight, View};
 
 /// How often it looks without being told of a change. Readiness also changes with time alone.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -130,14 +130,15 @@ fn look(node: &ClusterNode, told: &[(Group, Pid)]) -> Vec<Sight> {
     });
 
     let view = node.view();
-    let mut parts: Vec<String> = view.members.iter().map(ToString::to_string).collect();
-    parts.extend(view.cuts.iter().map(|(one, other)| format!("{} is cut from {}", one.name, other.name)));
+    let pid = |node: &NodeId| Pid::new(node.incarnation, 0);
+    let cuts = view.cuts.iter().map(|(one, other)| (pid(one).min(pid(other)), pid(one).max(pid(other))));
+    let view = View { members: view.members.iter().map(pid).collect(), cuts: cuts.collect() };
 
     vec![
         Sight::Names(names.collect()),
         Sight::Groups { listed, told: told.to_vec() },
         Sight::Members(members.collect()),
-        Sight::View(parts.join(", ")),
+        Sight::View(view),
         Sight::Ready(node.readiness().is_ready()),
     ]
 }

@@ -11,7 +11,7 @@ use super::node::{Node, PeerEvent};
 use super::operation::Op;
 use super::process::Process;
 use super::time::{MS, NEVER, Span, TIMER_SLACK, Time, Timeline, shown};
-use crate::trace::{Act, Answer, Entry, Handling, KIND, OpId, Record, SLOW_MS, Target};
+use crate::trace::{Act, Answer, Entry, Failure, Handling, KIND, OpId, Record, SLOW_MS, Target};
 
 pub(crate) struct Facts<'a> {
     pub(crate) run: &'a FinishedRun<'a>,
@@ -213,6 +213,11 @@ impl<'a> Facts<'a> {
         self.ops.iter().filter(move |op| op.by == pid)
     }
 
+    /// The operation with which a node has begun to leave.
+    pub(crate) fn leave_of(&self, node: &Node<'_>) -> Option<&Op> {
+        self.ops.iter().find(|op| matches!(op.act, Act::Leave { .. }) && op.by.incarnation() == node.id)
+    }
+
     /// The process that did an operation.
     pub(crate) fn actor(&self, op: &Op) -> &Process {
         &self.processes[&op.by]
@@ -280,6 +285,9 @@ impl<'a> Facts<'a> {
     pub(crate) fn describe_result(&self, op: &Op) -> String {
         let result = match &op.answer {
             None => return format!("{} never returned", self.describe(op)),
+            Some(Answer::Failed { failure: Failure::Down(reason), .. }) => {
+                format!("failed with Down({reason})")
+            }
             Some(Answer::Failed { failure, .. }) => format!("failed with {failure:?}"),
             Some(Answer::Flag(flag)) => format!("returned {flag}"),
             Some(_) => "succeeded".to_owned(),

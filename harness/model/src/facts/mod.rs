@@ -4,6 +4,7 @@
 //! bounds: by when a signal has certainly arrived, by when a process has certainly read its mailbox. Each bound errs on the
 //! side of the runtime: a rule that uses it can miss a bug, but does not invent one.
 
+mod bounds;
 mod index;
 mod network;
 mod node;

@@ -1,11 +1,10 @@
-//! What the faults and the network of the file allow: when a path was disturbed, and by when a signal has arrived.
+//! The network of the file, and when each path was disturbed by a fault.
 
 use regatta_harness::history::{AppliedFault, FinishedRun};
 use regatta_harness::scenario::model::{Effect, FaultKind, NodeFault};
 
-use super::index::Facts;
 use super::node::Node;
-use super::time::{MS, NEVER, SECOND, Span, Time, clear_after};
+use super::time::{MS, NEVER, SECOND, Span, Time};
 
 /// How long QUIC may take to resend what a fault has held back, on a connection that has survived it.
 const RECOVERY: Time = 5 * SECOND;
@@ -15,22 +14,22 @@ pub(super) struct Network {
     /// By `from * nodes + to`.
     paths: Vec<Path>,
     /// The longest round trip without faults.
-    round_trip: Time,
+    pub(super) round_trip: Time,
     /// Whether packets are lost or overtaken without any fault.
-    is_rough: bool,
+    pub(super) is_rough: bool,
 }
 
 /// One direction between two nodes of the file.
 #[derive(Default, Clone)]
-struct Path {
+pub(super) struct Path {
     /// When no packet got through.
-    cuts: Vec<Span>,
+    pub(super) cuts: Vec<Span>,
     /// When some packets were lost or late.
-    impaired: Vec<Span>,
+    pub(super) impaired: Vec<Span>,
     /// Every fault that concerns the two nodes, in either direction, with the time to recover from it.
-    disturbed: Vec<Span>,
+    pub(super) disturbed: Vec<Span>,
     /// The bytes of all messages between the two nodes.
-    bytes: u64,
+    pub(super) bytes: u64,
 }
 
 impl Network {
@@ -84,90 +83,11 @@ impl Network {
         self.paths[other * self.nodes + one].bytes += bytes as u64;
     }
 
-    fn path(&self, from: &Node<'_>, to: &Node<'_>) -> &Path {
+    pub(super) fn path(&self, from: &Node<'_>, to: &Node<'_>) -> &Path {
         &self.paths[from.index * self.nodes + to.index]
     }
 }
 
 pub(super) fn span_of(fault: &AppliedFault) -> Span {
     Span::new(fault.started.as_nanos() as Time, fault.ended.map_or(NEVER, |ended| ended.as_nanos() as Time))
-}
-
-impl<'a> Facts<'a> {
-    /// By when a signal that was accepted at `time` has arrived, if the connection lasts that long.
-    pub(crate) fn arrival(&self, from: &Node<'_>, to: &Node<'_>, time: Time) -> Time {
-        if from.id == to.id {
-            return time;
-        }
-        let Network { round_trip, is_rough, .. } = self.network;
-        let path = self.network.path(from, to);
-
-        // It may queue behind all other messages of the run, with the smallest window that a connection has then.
-        let window = if is_rough || !path.disturbed.is_empty() { 2_000 } else { 4_000 };
-        let resending = if is_rough { 3 * SECOND } else { 0 };
-        let transit = 100 * MS + resending + round_trip * (8 + path.bytes / window);
-        clear_after(&path.disturbed, time, transit)
-    }
-
-    /// By when the answer to such a signal is back.
-    pub(crate) fn answer(&self, from: &Node<'_>, to: &Node<'_>, time: Time) -> Time {
-        self.arrival(to, from, self.arrival(from, to, time))
-    }
-
-    /// The same as [`arrival`](Self::arrival); `None` unless the connection lasted that long.
-    pub(crate) fn certain_arrival(&self, from: &Node<'_>, to: &Node<'_>, time: Time) -> Option<Time> {
-        Some(self.arrival(from, to, time))
-            .filter(|arrival| self.is_steady(from, to, Span::new(time, *arrival)))
-    }
-
-    /// Whether two nodes ran and had the same connection throughout a span.
-    pub(crate) fn is_steady(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
-        if one.id == other.id {
-            return span.until < one.life.until;
-        }
-        one.connection_during(other.id, span).is_some() && other.connection_during(one.id, span).is_some()
-    }
-
-    /// Whether no fault concerned two nodes in a span, or shortly before it.
-    pub(crate) fn is_calm(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
-        !self.network.path(one, other).disturbed.iter().any(|fault| fault.overlaps(span))
-    }
-
-    /// The end of the first such span from `time` on that has this length.
-    pub(crate) fn calm_for(&self, one: &Node<'_>, other: &Node<'_>, time: Time, length: Time) -> Time {
-        clear_after(&self.network.path(one, other).disturbed, time, length)
-    }
-
-    pub(crate) fn cuts(&self, from: &Node<'_>, to: &Node<'_>) -> &[Span] {
-        &self.network.path(from, to).cuts
-    }
-
-    /// Whether some but not all packets between two nodes were lost or late in a span.
-    pub(crate) fn is_impaired(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
-        let paths = [self.network.path(one, other), self.network.path(other, one)];
-        paths.iter().flat_map(|path| &path.impaired).any(|fault| fault.overlaps(span))
-    }
-
-    /// Whether the network of the file loses or reorders packets by itself.
-    pub(crate) const fn is_rough(&self) -> bool {
-        self.network.is_rough
-    }
-
-    /// The parts of a span in which `observer` certainly knows of a state that `source` has throughout the span.
-    pub(crate) fn informed(&self, observer: &Node<'a>, source: &Node<'a>, span: Span) -> Vec<Span> {
-        let span = Span::new(span.from, span.until.min(source.life.until));
-        if observer.id == source.id {
-            return vec![span];
-        }
-
-        let both = observer.connections_to(source.id).flat_map(|here| {
-            source.connections_to(observer.id).map(move |there| here.within(there).within(span))
-        });
-        let informed = both.map(|shared| {
-            // A node that has missed changes asks for them first.
-            let known = self.arrival(source, observer, self.answer(source, observer, shared.from));
-            Span::new(known, source.just_before(shared.until))
-        });
-        informed.filter(|part| part.length() > 0).collect()
-    }
 }

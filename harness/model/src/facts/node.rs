@@ -7,7 +7,7 @@ use regatta::{Incarnation, Pid};
 use regatta_harness::scenario::model;
 
 use super::time::{MOMENT, NEVER, Span, Time, Timeline, clear_after, clear_before};
-use crate::trace::{Change, Group, Owner, Sight};
+use crate::trace::{Change, Group, Owner, Sight, View};
 
 pub(crate) struct Node<'a> {
     pub(crate) id: Incarnation,
@@ -25,7 +25,7 @@ pub(crate) struct Node<'a> {
     pub(crate) names: Timeline<BTreeMap<String, Owner>>,
     pub(crate) groups: Timeline<Groups>,
     pub(crate) members: Timeline<Vec<(Pid, Change)>>,
-    pub(crate) view: Timeline<String>,
+    pub(crate) view: Timeline<View>,
     pub(crate) ready: Timeline<bool>,
 }
 
@@ -87,6 +87,11 @@ impl<'a> Node<'a> {
             Sight::View(view) => self.view.set(at, view),
             Sight::Ready(is_ready) => self.ready.set(at, is_ready),
         }
+    }
+
+    /// How the trace names it.
+    pub(crate) const fn pid(&self) -> Pid {
+        Pid::new(self.id, 0)
     }
 
     /// Whether it is a full member: it votes, and keeps a connection to every other one.

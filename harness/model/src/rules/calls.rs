@@ -2,9 +2,13 @@
 
 use super::{Rule, Verdict, addresses};
 use crate::facts::{Facts, MS, Op, Process, Span, TIMER_SLACK, Time, shown};
-use crate::trace::{Act, Failure, Handling, Kind, SLOW_MS};
+use crate::trace::{Act, Ending, Entry, Failure, Handling, Kind, SLOW_MS};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
+    for server in facts.processes.values().filter(|it| it.kind == Kind::Server) {
+        check_terminate(facts, server, verdict);
+    }
+
     for op in &facts.ops {
         let Act::Call { then, .. } = op.act else { continue };
         let here = facts.node_of(op.by);
@@ -24,6 +28,23 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
                 format!("{}; it had to end by {}", facts.describe_result(op), shown(due)),
             );
         }
+    }
+}
+
+fn check_terminate(facts: &Facts<'_>, server: &Process, verdict: &mut Verdict) {
+    let Some((at, reason)) = server.end.as_ref().filter(|(at, _)| *at < facts.node_of(server.pid).life.until)
+    else {
+        return;
+    };
+    let mut handled = server.messages().filter_map(|(_, op)| facts.op(op));
+    let stop = handled.find(|op| matches!(op.act, Act::Call { then: Handling::Stop, .. }));
+    let calls = server.got.iter().filter(|(_, entry)| matches!(entry, Entry::Terminate { .. })).count();
+
+    // A signal may end it between the call and `terminate`.
+    let has_stopped = stop.is_some_and(|op| Ending::Error.reason(op.id) == *reason);
+    if calls < usize::from(has_stopped) || calls > usize::from(stop.is_some()) {
+        let ended = format!("{server} ended at {} with `{reason}`", shown(*at));
+        verdict.broken(Rule::Terminate, format!("{ended}, after {calls} calls of `terminate`"));
     }
 }
 

@@ -13,8 +13,12 @@ pub(super) struct Claim<'f> {
     pub(super) held: Span,
     /// While its own node may have had it.
     pub(super) possible: Span,
+    /// When its process gave it up, or ended.
+    pub(super) wanted_until: Time,
     /// The process that its node listed instead, while its own process lived on.
     pub(super) lost_to: Option<Pid>,
+    /// When its node stopped listing it, although its process lived on and had not given it up.
+    pub(super) lost: Option<Time>,
 }
 
 impl Claim<'_> {
@@ -64,21 +68,26 @@ fn claim<'f>(
     // A resolver may give the name back.
     let may_return = has_resolver(facts, name);
     let ended = process.end.as_ref().map_or(NEVER, |(at, _)| *at).min(released);
+    let lost = Some(unlisted).filter(|_| here.just_after(unlisted) < given_up);
     Claim {
         name,
         pid,
         made_by,
         held: Span::new(making.until, held_until.min(given_up)),
         possible: Span::new(making.from, if may_return { ended } else { ended.min(unlisted) }),
-        lost_to: successor.filter(|_| here.just_after(unlisted) < given_up && !may_return),
+        wanted_until: given_up,
+        lost_to: successor.filter(|_| lost.is_some() && !may_return),
+        lost,
     }
 }
 
+/// Whether a resolver may be called for a name, which takes two registrations with one.
 pub(super) fn has_resolver(facts: &Facts<'_>, name: &str) -> bool {
-    facts
-        .ops
-        .iter()
-        .any(|op| matches!(&op.act, Act::Claim { name: its, conflict: Conflict::KeepLater } if its == name))
+    let resolves = |op: &&Op| {
+        matches!(&op.act, Act::Claim { name: its, conflict: Conflict::KeepLater } if its == name)
+            && !op.was_refused()
+    };
+    facts.ops.iter().filter(resolves).count() > 1
 }
 
 /// Whether a process may have lost a name by `time` that it had registered with `KillLoser`.

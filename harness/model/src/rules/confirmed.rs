@@ -2,8 +2,9 @@
 
 use regatta_harness::scenario::model::NodeFault;
 
-use super::{Rule, Verdict, claims};
-use crate::facts::{Facts, MS, Node, Op, Process, SECOND, Span, Time, shown};
+use super::claims::{self, Claim};
+use super::{Rule, Verdict};
+use crate::facts::{Facts, MS, NEVER, Node, Op, Process, SECOND, Span, Time, shown};
 use crate::trace::{Act, Kind};
 
 /// A lease, and the sixteenth by which a voter counts longer.
@@ -33,7 +34,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for op in &facts.ops {
         match &op.act {
             Act::Stand { name } => check_take_over(facts, &holders, op, name, verdict),
-            Act::Confirm { name, .. } => check_confirmation(facts, &holders, op, name, verdict),
+            Act::Confirm { name, .. } => check_confirmation(facts, op, name, verdict),
             _ => {}
         }
     }
@@ -104,29 +105,33 @@ fn check_take_over(facts: &Facts<'_>, holders: &[Holder<'_>], stand: &Op, name: 
     }
 }
 
-fn check_confirmation(facts: &Facts<'_>, holders: &[Holder<'_>], op: &Op, name: &str, verdict: &mut Verdict) {
+fn check_confirmation(facts: &Facts<'_>, op: &Op, name: &str, verdict: &mut Verdict) {
     let here = facts.node_of(op.by);
-    let lately = Span::new(op.span.from.saturating_sub(2 * LEASE), op.span.until);
-    let asks =
-        |other: &Op| other.id != op.id && matches!(&other.act, Act::Confirm { name: its, .. } if its == name);
-    let is_free = !facts.ops.iter().any(|other| {
-        asks(other) && other.span.from < lately.until && (other.span.overlaps(lately) || !other.was_refused())
+    let claims = claims::all(facts);
+    let rivals = facts.ops.iter().filter(|other| {
+        other.id != op.id
+            && other.span.from < op.span.until
+            && matches!(&other.act, Act::Confirm { name: its, .. } if its == name)
     });
+    let free_from = rivals.map(|rival| free_after(facts, &claims, rival)).max().unwrap_or(0);
 
-    let had_time = op.act.timeout_ms().is_some_and(|ms| ms >= 2_000);
-    let is_refused = op.was_refused() && op.span.until < facts.actor(op).life.until;
-    let was_mine = holders.iter().any(|it| it.name == name && it.held.from < op.span.from);
-    if is_refused
-        && is_free
-        && !was_mine
+    let asked = Span::new(op.span.from.saturating_sub(SECOND), op.span.until);
+    let deadline = op.span.from + op.act.timeout_ms().unwrap_or(0).min(NEVER / MS) * MS;
+    let mut answers = facts
+        .nodes
+        .iter()
+        .filter(|voter| facts.is_steady(here, voter, asked) && facts.is_calm(here, voter, asked));
+    let had_time = answers.all(|voter| facts.answer(here, voter, op.span.from) < deadline);
+    if op.was_refused()
+        && op.span.until < facts.actor(op).life.until
+        && free_from < op.span.from
         && had_time
         && !facts.is_rough()
-        && has_majority(facts, here, lately)
+        && has_majority(facts, here, asked)
     {
         verdict.broken(Rule::MajorityGrants, facts.describe_result(op));
     }
 
-    let claims = claims::all(facts);
     let Some(claim) = claims.iter().find(|it| it.made_by.id == op.id && op.has_succeeded()) else { return };
     let lost = claim.held.until;
     let noticed = Span::new(lost, here.just_after(here.just_after(lost)));
@@ -138,6 +143,27 @@ fn check_confirmation(facts: &Facts<'_>, holders: &[Holder<'_>], op: &Op, name: 
             format!("after {}, it lost `{name}` at {}", facts.describe(op), shown(lost)),
         );
     }
+}
+
+/// By when no node has a vote or a claim left from a request.
+fn free_after(facts: &Facts<'_>, claims: &[Claim<'_>], request: &Op) -> Time {
+    let here = facts.node_of(request.by);
+    let ended = facts.actor(request).end.as_ref().map_or(NEVER, |(at, _)| *at);
+    let given_up = match claims.iter().find(|claim| claim.made_by.id == request.id) {
+        Some(claim) => claim.possible.until,
+        None => request.span.until.min(ended),
+    };
+    let given_up = here.just_after(given_up.min(here.killed.unwrap_or(NEVER)));
+
+    let heard =
+        facts.nodes.iter().filter(|other| other.life.until > given_up && other.life.from < given_up).map(
+            |other| {
+                let arrival = facts.answer(here, other, given_up);
+                let is_told = facts.is_steady(here, other, Span::new(request.span.from, arrival));
+                if is_told { arrival } else { facts.calm_for(here, other, given_up, 2 * LEASE) }
+            },
+        );
+    heard.max().unwrap_or(NEVER).max(given_up)
 }
 
 /// Whether a node may have failed to renew a lease at `time`.

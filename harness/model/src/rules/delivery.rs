@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Rule, Verdict, addresses};
-use crate::facts::{Facts, Op, Process, Span, Time, shown};
+use super::{Rule, Verdict, addresses, mailboxes};
+use crate::facts::{Facts, Op, Process, SECOND, Span, Time, shown};
 use crate::trace::{Act, How, Kind, OpId, Overflow, Target};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -25,12 +25,19 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
 
     for op in facts.ops.iter().filter(|op| op.has_succeeded()) {
         match op.act {
-            Act::Send { how: How::Datagram, .. } => {}
+            Act::Send { how: How::Datagram, .. } if may_lose_datagram(facts, op) => {}
             Act::Send { how: How::Acked, .. } => check_acknowledged(facts, op, verdict),
             Act::Send { .. } | Act::Cast { .. } | Act::Broadcast { .. } => check_arrival(facts, op, verdict),
             _ => {}
         }
     }
+}
+
+fn may_lose_datagram(facts: &Facts<'_>, op: &Op) -> bool {
+    let here = facts.node_of(op.by);
+    let mut possible =
+        facts.nodes.iter().filter(|there| Some(there.file.name.as_str()) == facts.destination(op));
+    possible.any(|there| there.id != here.id && !facts.is_unhindered(here, there, op.span.until + SECOND))
 }
 
 /// `others` have received the same message before.
@@ -80,7 +87,7 @@ fn check_arrival(facts: &Facts<'_>, op: &Op, verdict: &mut Verdict) {
         let process = addressee.process;
         let there = facts.node_of(process.pid);
         let takes_it = process.kind == Kind::Server || !matches!(op.act, Act::Cast { .. });
-        if process.mailbox.is_some() || !takes_it || !facts.is_steady(here, there, op.span) {
+        if !takes_it || !facts.is_steady(here, there, op.span) {
             continue;
         }
 
@@ -99,7 +106,9 @@ fn check_arrival(facts: &Facts<'_>, op: &Op, verdict: &mut Verdict) {
         let due = arrival
             .filter(|arrival| *arrival < addressee.until)
             .and_then(|arrival| process.has_read(arrival));
-        if let Some(due) = due.filter(|due| process.got_message(op.id).is_none_or(|at| at > *due)) {
+        if let Some(due) = due.filter(|due| process.got_message(op.id).is_none_or(|at| at > *due))
+            && !mailboxes::may_be_full(facts, process, op, Span::new(op.span.from, due))
+        {
             let sent = facts.describe_result(op);
             verdict.broken(Rule::NotLost, format!("{sent}; {process} had not received it at {}", shown(due)));
         }

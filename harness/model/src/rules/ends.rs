@@ -1,8 +1,10 @@
-//! What links and monitors have in common: when a node learns of an end, and which reasons it may be given.
+//! What links and monitors have in common: when a node learns of an end, which reasons it may be given, and what
+//! an exit must do.
 
 use regatta::{ExitReason, Pid};
 
-use crate::facts::{Facts, Node, Span, Time};
+use crate::facts::{Facts, Node, Process, Span, Time, shown};
+use crate::trace::Entry;
 
 /// The end of a process, or of the connection to it, as one node learns of it.
 pub(super) struct News {
@@ -61,4 +63,31 @@ pub(super) fn cause_of(
         _ if process.end.is_none() && matches!(reason, ExitReason::NoConnection) => None,
         _ => process.ended_with(reason, span.until).then_some(process.life.until),
     }
+}
+
+/// What is missing, if an exit of `from` has reached a process within a span and had no effect. A harmless one is `Normal`.
+pub(super) fn missing_effect(
+    facts: &Facts<'_>,
+    process: &Process,
+    from: Pid,
+    is_harmless: bool,
+    span: Span,
+) -> Option<String> {
+    if span.until >= process.life.until {
+        return None;
+    }
+    if !process.sometimes_traps(true, span) {
+        return (!is_harmless).then(|| format!("{process} still ran at {}", shown(span.until)));
+    }
+    if process.sometimes_traps(false, span) {
+        return None;
+    }
+
+    let read = Span::new(span.from, process.has_read(span.until)?);
+    let is_it = |(at, entry): &(Time, Entry)| {
+        read.covers(Span::at(*at)) && matches!(entry, Entry::Exit { from: its, .. } if *its == from)
+    };
+    let missing =
+        || format!("{process} had not received the exit of {} at {}", facts.name(from), shown(read.until));
+    (!process.got.iter().any(is_it)).then(missing)
 }

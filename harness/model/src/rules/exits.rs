@@ -2,7 +2,7 @@
 
 use regatta::{ExitReason, Pid};
 
-use super::{Rule, Verdict, claims, confirmed, links};
+use super::{Rule, Verdict, claims, confirmed, ends, links};
 use crate::facts::{Facts, Op, Process, Span, Time, shown};
 use crate::trace::{Act, Ending, Entry, Handling, Kind, Overflow};
 
@@ -16,7 +16,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
                 let from = facts.name(*from);
                 verdict.broken(
                     Rule::ExitHasCause,
-                    format!("at {}, {process} received an exit of {from} with {reason:?}", shown(*at)),
+                    format!("at {}, {process} received an exit of {from} with `{reason}`", shown(*at)),
                 );
             }
         }
@@ -25,7 +25,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             && !is_own_end(facts, process, reason, *at)
             && !is_ended_by_signal(facts, process, reason, *at)
         {
-            verdict.broken(Rule::EndHasCause, format!("{process} ended at {} with {reason:?}", shown(*at)));
+            verdict.broken(Rule::EndHasCause, format!("{process} ended at {} with `{reason}`", shown(*at)));
         }
     }
 
@@ -124,36 +124,11 @@ fn check_effect(facts: &Facts<'_>, op: &Op, verdict: &mut Verdict) {
         Ending::Kill => {
             (span.until < target.life.until).then(|| format!("{target} still ran at {}", shown(span.until)))
         }
-        _ => missing_effect(facts, target, op.by, reason == Ending::Normal && op.by != target.pid, span),
+        _ => {
+            ends::missing_effect(facts, target, op.by, reason == Ending::Normal && op.by != target.pid, span)
+        }
     };
     if let Some(missing) = missing {
         verdict.broken(Rule::SignalWorks, format!("after {}, {missing}", facts.describe(op)));
     }
-}
-
-/// What is missing, if an exit of `from` has reached a process within a span and had no effect. A harmless one is `Normal`.
-pub(super) fn missing_effect(
-    facts: &Facts<'_>,
-    process: &Process,
-    from: Pid,
-    is_harmless: bool,
-    span: Span,
-) -> Option<String> {
-    if span.until >= process.life.until {
-        return None;
-    }
-    if !process.sometimes_traps(true, span) {
-        return (!is_harmless).then(|| format!("{process} still ran at {}", shown(span.until)));
-    }
-    if process.sometimes_traps(false, span) {
-        return None;
-    }
-
-    let read = Span::new(span.from, process.has_read(span.until)?);
-    let is_it = |(at, entry): &(Time, Entry)| {
-        read.covers(Span::at(*at)) && matches!(entry, Entry::Exit { from: its, .. } if *its == from)
-    };
-    let missing =
-        || format!("{process} had not received the exit of {} at {}", facts.name(from), shown(read.until));
-    (!process.got.iter().any(is_it)).then(missing)
 }

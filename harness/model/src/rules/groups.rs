@@ -57,7 +57,7 @@ fn check_listed(facts: &Facts<'_>, node: &Node<'_>, membership: &Membership, ver
     let Membership { group, pid, .. } = *membership;
     let source = facts.node_of(pid);
     let informed =
-        facts.informed(node, source, membership.span).into_iter().map(|span| (span, membership.count));
+        facts.remembered(node, source, membership.span).into_iter().map(|span| (span, membership.count));
     let verdicts = node.verdicts(source.id);
     let gone =
         verdicts.during(membership.span).filter(|(_, change)| matches!(change, Change::Down | Change::Left));

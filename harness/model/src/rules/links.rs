@@ -2,7 +2,7 @@
 
 use regatta::{ExitReason, Pid};
 
-use super::{Rule, Verdict, ends, exits};
+use super::{Rule, Verdict, ends};
 use crate::facts::{Facts, NEVER, Op, Process, Span, Time};
 use crate::trace::{Act, Kind, Spawn};
 
@@ -31,7 +31,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             let is_harmless = news.may_be_normal
                 || half.made_by.by != process.pid && other.ended_with(&ExitReason::Normal, span.until);
             if let Some(missing) =
-                exits::missing_effect(facts, process, half.other, is_harmless, Span::new(from, span.until))
+                ends::missing_effect(facts, process, half.other, is_harmless, Span::new(from, span.until))
             {
                 verdict.broken(Rule::LinkFires, format!("after {}, {missing}", facts.describe(half.made_by)));
             }

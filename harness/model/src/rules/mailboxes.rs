@@ -1,5 +1,5 @@
 //! Full mailboxes. Only sends within a node show when each message arrives, so the model follows a mailbox from a moment
-//! at which it was empty for as long as nothing else can have arrived.
+//! at which it was empty for as long as nothing else can have arrived. Otherwise it only counts what the mailbox may have held.
 
 use std::collections::VecDeque;
 
@@ -43,6 +43,33 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             }
         }
     }
+}
+
+/// Whether the mailbox of a process may have been full when the message of an operation arrived, at some time of a span.
+pub(super) fn may_be_full(facts: &Facts<'_>, process: &Process, op: &Op, span: Span) -> bool {
+    let Some(mailbox) = process.mailbox else { return false };
+    let Some(read) = process.has_read(span.until) else { return true };
+    let here = facts.node_of(process.pid);
+    let span = Span::new(process.earliest_arrival(span.from), read);
+
+    let others = facts.ops.iter().filter(|other| other.id != op.id && other.span.from < span.until);
+    let entries = others.map(|other| match other.act {
+        Act::Timer { .. } if other.other() == Some(process.pid) => mailbox.messages,
+        // The `Down` that it has removed.
+        Act::Demonitor { .. } if other.by == process.pid => usize::from(other.span.until > span.from),
+        Act::Send { .. } | Act::Call { .. } | Act::Cast { .. } | Act::Broadcast { .. }
+            if addresses::is_possible(facts, other, process) =>
+        {
+            let arrival = || facts.arrival(facts.node_of(other.by), here, other.span.until.min(facts.end));
+            usize::from(process.got_message(other.id).unwrap_or_else(arrival) > span.from)
+        }
+        _ => 0,
+    });
+    let signals = process
+        .got
+        .iter()
+        .filter(|(at, entry)| span.covers(Span::at(*at)) && !matches!(entry, Entry::Message { .. }));
+    entries.sum::<usize>() + signals.count() >= mailbox.messages
 }
 
 /// Replays a backlog, which begins and ends with an empty mailbox.

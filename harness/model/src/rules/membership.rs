@@ -1,11 +1,10 @@
-//! Nodes and connections: failure detection, reconnecting, leaving, the agreed view and readiness.
+//! Nodes and connections: failure detection and reconnecting.
 
 use regatta_harness::scenario::model::NodeFault;
 
-use super::confirmed::LEASE;
 use super::{Rule, Verdict};
 use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
-use crate::trace::{Act, Change};
+use crate::trace::Change;
 
 /// Silence after which a node is suspected, and after which its connection has ended.
 const SUSPECT_AFTER: Time = 2 * SECOND;
@@ -18,13 +17,11 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         check_status(here, peer, verdict);
         check_alarms(facts, here, peer, verdict);
         check_silence(facts, here, peer, verdict);
-        check_left(facts, here, peer, verdict);
         if here.is_full() && peer.is_full() {
             check_reconnect(facts, here, peer, verdict);
-            check_view(facts, here, peer, verdict);
+            check_downs(facts, here, peer, verdict);
         }
     }
-    facts.nodes.iter().for_each(|node| check_readiness(node, verdict));
 }
 
 fn check_status(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
@@ -117,55 +114,24 @@ fn check_silence(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &
     }
 }
 
-fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
-    let left_at = |node: &Node<'_>| {
-        node.events.iter().find(|it| it.peer == peer.id && it.change == Change::Left).map(|it| it.at)
-    };
-    let Some(leave) =
-        facts.ops.iter().find(|op| matches!(op.act, Act::Leave { .. }) && op.by.incarnation() == peer.id)
-    else {
-        if let Some(at) = left_at(here).filter(|at| *at < here.life.until) {
+/// A node that another member has heard all along is only unreachable.
+fn check_downs(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    for event in here.events.iter().filter(|it| it.peer == peer.id && it.change == Change::Down) {
+        let lately = Span::before(event.at, 2 * LOST_AFTER);
+        let hears_both = |third: &&Node<'_>| {
+            third.is_full()
+                && [here, peer].iter().all(|it| {
+                    it.id != third.id
+                        && facts.is_steady(third, it, lately)
+                        && facts.is_calm(third, it, lately)
+                })
+        };
+        if let Some(third) = facts.nodes.iter().find(hears_both).filter(|_| !facts.is_rough()) {
             verdict.broken(
-                Rule::Left,
-                format!("at {}, {here} reported that {peer} had left, which it had not", shown(at)),
+                Rule::HeardIsNotDown,
+                format!("at {}, {here} reported {peer} as Down, and {third} heard both", shown(event.at)),
             );
         }
-        return;
-    };
-
-    // From the node itself, or from a member that it has told.
-    let goodbye = Span::new(leave.span.from, leave.span.until + SECOND);
-    let is_told = here.connection_during(peer.id, Span::at(goodbye.from)).is_some()
-        && facts.is_calm(here, peer, goodbye)
-        && peer.killed.is_none_or(|at| at > goodbye.until)
-        && !facts.is_rough();
-    let messengers =
-        facts.nodes.iter().filter(|it| it.is_full() && here.is_full() && peer.is_full() && it.id != here.id);
-    let passed_on = messengers.filter_map(|messenger| {
-        let heard = left_at(messenger)?;
-        let arrival = facts.certain_arrival(messenger, here, heard)?;
-        // A node that is still connected to it believes no other.
-        (!here.may_be_connected(peer.id, Span::new(heard, arrival))).then_some(arrival)
-    });
-    let Some(due) = passed_on.chain(is_told.then_some(goodbye.until)).min().map(|due| here.just_after(due))
-    else {
-        return;
-    };
-
-    let is_replaced =
-        facts.nodes.iter().any(|it| it.file.name == peer.file.name && it.id > peer.id && it.life.from < due);
-    let members = here.members.at(due).into_iter().flatten();
-    let status = members.filter(|(id, _)| id.incarnation() == peer.id).map(|(_, status)| status).next_back();
-    let is_wrong = |state: &&Change| **state != Change::Left;
-    if let Some(state) = status.filter(is_wrong).filter(|_| due < here.life.until && !is_replaced) {
-        verdict.broken(
-            Rule::Left,
-            format!(
-                "{peer} left at {}, and at {} {here} had it as {state:?}",
-                shown(leave.span.from),
-                shown(due)
-            ),
-        );
     }
 }
 
@@ -208,57 +174,6 @@ fn check_reconnect(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict:
                     shown(span.from),
                     shown(span.until)
                 ),
-            );
-        }
-    }
-}
-
-fn check_view(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
-    let quiet = 6 * SECOND;
-    for span in (quiet..facts.end).step_by(SECOND as usize).map(|until| Span::before(until, quiet)) {
-        let views = [here, peer].map(|node| node.view.at(span.until));
-        let has_news = |node: &Node<'_>| node.events.iter().any(|event| span.covers(Span::at(event.at)));
-        if views[0] != views[1]
-            && facts.is_steady(here, peer, span)
-            && facts.is_calm(here, peer, span)
-            && facts.is_stable(span)
-            && !facts.nodes.iter().any(has_news)
-        {
-            let [one, other] = views.map(|view| view.cloned().unwrap_or_default());
-            return verdict
-                .broken(Rule::View, format!("at {}\n{here}: {one}\n{peer}: {other}", shown(span.until)));
-        }
-    }
-}
-
-fn check_readiness(node: &Node<'_>, verdict: &mut Verdict) {
-    if !node.is_full() {
-        return;
-    }
-    let needed = node.file.expect_nodes.unwrap_or(0) as usize / 2;
-    let votes_from = node.life.from + LEASE - 2 * MS;
-
-    for (span, _) in node.ready.during(node.life).filter(|(span, is_ready)| **is_ready && node.lasts(*span)) {
-        let changes = node.connections.iter().map(|it| it.span.until).chain([span.from]);
-        // The witness may look only twice a second.
-        let moments = changes
-            .map(|time| Span::new(time, node.after(time, SECOND)))
-            .filter(|moment| span.covers(*moment));
-        let peers = |moment: Span| {
-            node.connections
-                .iter()
-                .filter(|it| it.span.overlaps(moment))
-                .filter(|it| it.span.until != moment.from)
-                .count()
-        };
-
-        let early = (span.from < votes_from).then_some(span.from);
-        if let Some(time) =
-            early.or(moments.into_iter().find(|moment| peers(*moment) < needed).map(|it| it.until))
-        {
-            verdict.broken(
-                Rule::Ready,
-                format!("{node} started at {}, and was ready at {}", shown(node.life.from), shown(time)),
             );
         }
     }

@@ -10,18 +10,21 @@ mod delivery;
 mod ends;
 mod exits;
 mod groups;
+mod leaving;
 mod links;
 mod mailboxes;
 mod membership;
 mod monitors;
 mod names;
 mod order;
+mod readiness;
 mod results;
 mod rule;
 mod situations;
 mod spawns;
 mod supervisors;
 mod timers;
+mod views;
 mod waits;
 
 use regatta_harness::history::{FinishedRun, Violation};
@@ -39,6 +42,9 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     let mut verdict = Verdict(facts.wrong.clone());
     let parts = [
         membership::check,
+        views::check,
+        readiness::check,
+        leaving::check,
         waits::check,
         results::check,
         delivery::check,

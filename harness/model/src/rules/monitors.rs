@@ -21,7 +21,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         for (at, entry) in &watcher.got {
             let Entry::Down { monitor, pid, reason } = entry else { continue };
             let got = format!(
-                "at {}, {watcher} received the `Down` of {} with {reason:?}",
+                "at {}, {watcher} received the `Down` of {} with `{reason}`",
                 shown(*at),
                 facts.name(*pid)
             );

@@ -20,6 +20,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     }
     for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
         check_conflicts(facts, &claims, claim, verdict);
+        check_loss(facts, &claims, claim, verdict);
     }
     check_refusals(facts, verdict);
     check_notices(facts, &claims, verdict);
@@ -86,7 +87,7 @@ fn check_listed(facts: &Facts<'_>, claims: &[Claim<'_>], node: &Node<'_>, verdic
 }
 
 fn check_known(facts: &Facts<'_>, claim: &Claim<'_>, node: &Node<'_>, verdict: &mut Verdict) {
-    let informed = facts.informed(node, facts.node_of(claim.pid), claim.held);
+    let informed = facts.remembered(node, facts.node_of(claim.pid), claim.held);
     let mut known = informed.into_iter().flat_map(|span| node.names.during(span));
     if let Some((span, _)) = known.find(|(span, names)| !names.contains_key(claim.name) && node.lasts(*span))
     {
@@ -127,6 +128,38 @@ fn check_conflicts(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, v
             Rule::EarliestWins,
             format!("{} lost `{}` to {winner}", facts.describe(claim.made_by), claim.name),
         );
+    }
+}
+
+/// A name is lost only to a rival, and of two rivals, one keeps it.
+fn check_loss(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, verdict: &mut Verdict) {
+    let Some(lost) = claim.lost else { return };
+    let others = claims.iter().filter(|it| it.name == claim.name && it.made_by.id != claim.made_by.id);
+    let rivals: Vec<_> = others.collect();
+    let mut broken = |rule, why: String| {
+        let made = facts.describe(claim.made_by);
+        verdict.broken(rule, format!("{made} lost `{}` at {}, {why}", claim.name, shown(lost)));
+    };
+
+    if rivals.iter().all(|rival| rival.possible.from > lost) {
+        return broken(Rule::NameStays, "without a rival".to_owned());
+    }
+    let [rival] = rivals[..] else { return };
+    if !claims::has_resolver(facts, claim.name) {
+        if rival.lost.is_some() {
+            broken(Rule::NameStays, format!("and so did {}", facts.describe(rival.made_by)));
+        }
+        return;
+    }
+
+    // Both resolvers keep the other registration, so the later one has the name in the end.
+    let here = facts.node_of(claim.pid);
+    let there = facts.node_of(rival.pid);
+    let both_want_it = Span::new(lost, claim.wanted_until.min(rival.wanted_until));
+    let settled = facts.informed(here, there, both_want_it).into_iter().find(|span| here.lasts(*span));
+    let owner = settled.and_then(|span| here.names.at(span.from)?.get(claim.name));
+    if owner.is_some_and(|owner| owner.pid == rival.pid) && is_earlier(facts, claims, rival, claim) {
+        broken(Rule::ResolverDecides, format!("to {}", facts.describe(rival.made_by)));
     }
 }
 

@@ -2,8 +2,8 @@
 
 use regatta::Pid;
 
-use super::{Rule, Verdict, addresses};
-use crate::facts::{Facts, MS, Node, Op, Span};
+use super::{Rule, Verdict, addresses, mailboxes};
+use crate::facts::{Facts, MS, Node, Op, SECOND, Span};
 use crate::trace::{Act, Failure, How, Kind, Target};
 
 /// What the encoding of a call or a name may add to a body.
@@ -46,8 +46,10 @@ fn has_cause(facts: &Facts<'_>, op: &Op, failure: &Failure) -> bool {
             let there = facts.node_of(it.process.pid);
             facts.is_steady(here, there, op.span) && it.until.min(it.process.life.until) > op.span.until
         }),
-        Failure::MailboxFull => possible().any(|it| it.mailbox.is_some()),
-        Failure::NoConnection => !is_reached(facts, op) && !pid_of(op).is_some_and(is_stale),
+        Failure::MailboxFull => possible().any(|it| mailboxes::may_be_full(facts, it, op, op.span)),
+        Failure::NoConnection => {
+            !is_reached(facts, op) && !can_be_dialled(facts, op) && !pid_of(op).is_some_and(is_stale)
+        }
         Failure::ConnectionLost => !is_reached(facts, op),
         Failure::StaleIncarnation => pid_of(op).is_some_and(|pid| {
             let is_successor = |other: &Node<'_>| {
@@ -129,6 +131,28 @@ fn is_reached(facts: &Facts<'_>, op: &Op) -> bool {
             && only.is_none_or(|pid| pid.incarnation() == there.id)
             && (there.id == here.id || here.connection_during(there.id, op.span).is_some())
     })
+}
+
+/// Whether a node that dials on demand certainly knew the node of an operation, had the time, and met no fault.
+fn can_be_dialled(facts: &Facts<'_>, op: &Op) -> bool {
+    let here = facts.node_of(op.by);
+    let waits = !matches!(op.act, Act::Send { how: How::Try | How::Datagram, .. })
+        && op.act.timeout_ms().is_none_or(|ms| ms >= 1_000);
+    let is_undisturbed = !facts.is_rough()
+        && facts.nodes.len() == facts.run.scenario.nodes.len()
+        && facts.nodes.iter().all(|node| node.life.until > op.span.until)
+        && facts.pairs().all(|(one, other)| facts.is_calm(one, other, Span::new(0, op.span.until)));
+
+    let lately = Span::before(op.span.from, 2 * SECOND);
+    let is_known = |there: &Node<'_>| {
+        let mut common = facts.nodes.iter().filter(|it| it.is_full());
+        common.any(|it| facts.is_steady(it, here, lately) && facts.is_steady(it, there, lately))
+    };
+    let there = facts.nodes.iter().find(|there| Some(there.file.name.as_str()) == facts.destination(op));
+    waits
+        && is_undisturbed
+        && !here.file.connect_all
+        && there.is_some_and(|there| !here.file.hidden && !there.file.hidden && is_known(there))
 }
 
 const fn overhead(op: &Op) -> usize {

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use super::cluster::{Cluster, Role};
 use super::dice::Dice;
 use super::sequels::{self, Move};
+use super::topics::{Topic, Topics};
 use crate::trace::{
     Act, Conflict, Ending, Factory, Group, Handling, How, Restart, Spawn, Strategy, Supervision, Via,
 };
@@ -14,52 +15,6 @@ const BYTES_MAX: usize = 1_500_000;
 /// Datagrams at once. Nothing slows their sender down, so this many can be more than a connection takes.
 const FLOOD: u8 = 100;
 
-/// A part of the API.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Topic {
-    Messages,
-    Calls,
-    Timers,
-    Aliases,
-    Links,
-    Monitors,
-    Ends,
-    Backlogs,
-    Mailboxes,
-    LocalNames,
-    GlobalNames,
-    ConfirmedNames,
-    Unique,
-    Groups,
-    Spawns,
-    Supervisors,
-    Nodes,
-}
-
-/// Messages, ends and backlogs give the other topics something to meet, so they count twice.
-const TOPICS: &[Topic] = &[
-    Topic::Messages,
-    Topic::Messages,
-    Topic::Calls,
-    Topic::Timers,
-    Topic::Aliases,
-    Topic::Links,
-    Topic::Monitors,
-    Topic::Ends,
-    Topic::Ends,
-    Topic::Backlogs,
-    Topic::Backlogs,
-    Topic::Mailboxes,
-    Topic::LocalNames,
-    Topic::GlobalNames,
-    Topic::ConfirmedNames,
-    Topic::Unique,
-    Topic::Groups,
-    Topic::Spawns,
-    Topic::Supervisors,
-    Topic::Nodes,
-];
-
 pub(super) enum Next<'c> {
     Act(&'c Role, Act),
     Fault,
@@ -68,7 +23,7 @@ pub(super) enum Next<'c> {
 
 /// What the acts of one file are made of.
 pub(super) struct Acts {
-    topics: Vec<Topic>,
+    pub(super) topics: Topics,
     hows: Vec<How>,
     vias: Vec<Via>,
     sizes: Vec<(u64, u64)>,
@@ -88,9 +43,8 @@ pub(super) struct Acts {
 
 impl Acts {
     pub(super) fn draw(dice: &mut Dice) -> Self {
-        let breadth = dice.pick(&[0.08, 0.15, 0.15, 0.3, 0.6]);
         Self {
-            topics: dice.some(TOPICS, breadth),
+            topics: Topics::draw(dice),
             hows: dice.some(&[How::ALL, &[How::Plain]].concat(), 0.4),
             vias: dice.some(&[Via::ALL, &[Via::Pid, Via::Pid]].concat(), 0.5),
             sizes: dice.some(&[(16, 100), (16, 100), (300, 1_200), (2_000, 30_000), (66_000, 140_000)], 0.45),
@@ -104,10 +58,6 @@ impl Acts {
             sequel: VecDeque::new(),
             bytes: 0,
         }
-    }
-
-    pub(super) fn has(&self, topic: Topic) -> bool {
-        self.topics.contains(&topic)
     }
 
     pub(super) fn is_between_sequels(&self) -> bool {
@@ -137,6 +87,9 @@ impl Acts {
                     let reason = dice.pick(&self.endings);
                     self.sequel =
                         sequels::draw(dice, &act, &roles[self.pair.0].name, self.pair, reason).into();
+                    if self.topics.has(Topic::Nodes) && dice.happens(0.04) {
+                        self.sequel.push_front(sequels::departure(dice, self.pair));
+                    }
                 }
                 act
             }
@@ -158,7 +111,7 @@ impl Acts {
     /// An act of the current pair. Only some topics suit a server, so this may change the pair.
     fn act(&mut self, dice: &mut Dice, cluster: &Cluster) -> Act {
         let roles = &cluster.roles;
-        let topic = dice.pick(&self.topics);
+        let topic = self.topics.pick(dice);
         let servers: Vec<usize> = (0..roles.len()).filter(|role| roles[*role].is_server).collect();
         let suits_a_server = matches!(topic, Topic::GlobalNames | Topic::Groups | Topic::LocalNames);
         if roles[self.pair.0].is_server && !suits_a_server {
@@ -284,9 +237,13 @@ impl Acts {
 
     fn address(&self, role: String, dice: &mut Dice) -> (String, Via) {
         match dice.pick(&self.vias) {
-            Via::Global if self.has(Topic::GlobalNames) => (dice.pick(&self.names).to_owned(), Via::Global),
-            Via::Pid if self.has(Topic::Spawns) && dice.happens(0.3) => (format!("{role}/child"), Via::Pid),
-            Via::Alias if self.has(Topic::Aliases) => (role, Via::Alias),
+            Via::Global if self.topics.has(Topic::GlobalNames) => {
+                (dice.pick(&self.names).to_owned(), Via::Global)
+            }
+            Via::Pid if self.topics.has(Topic::Spawns) && dice.happens(0.3) => {
+                (format!("{role}/child"), Via::Pid)
+            }
+            Via::Alias if self.topics.has(Topic::Aliases) => (role, Via::Alias),
             Via::Global | Via::Alias => (role, Via::Pid),
             via => (role, via),
         }
@@ -317,6 +274,7 @@ fn supervise(to: String, reason: Ending, dice: &mut Dice, cluster: &Cluster) -> 
                 .collect(),
             restarts: dice.within(1..=4) as u32,
             within_ms: dice.pick(&[50, 1_000, 5_000]),
+            lingers: dice.happens(0.4),
         }),
         4..=12 => Act::FailChildren { children: vec![child], reason },
         13 => Act::FailChildren { children: vec![child, child + 1], reason },

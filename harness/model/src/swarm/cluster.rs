@@ -1,7 +1,8 @@
 //! The nodes, network and roles of a file.
 
 use super::dice::Dice;
-use super::file::inline;
+use super::inline::inline;
+use super::topics::{Topic, Topics};
 use crate::trace::{Mailbox, Overflow, RoleArgs};
 
 pub(super) struct Cluster {
@@ -24,10 +25,14 @@ pub(super) struct Role {
 }
 
 impl Cluster {
-    pub(super) fn draw(dice: &mut Dice, has_servers: bool, has_small_mailboxes: bool) -> Self {
-        // Small clusters are faster, and show most bugs.
-        let is_local = dice.happens(0.15);
-        let count = if is_local { 2 } else { dice.pick(&[2, 2, 2, 3, 3, 3, 3, 3, 4, 5]) };
+    pub(super) fn draw(dice: &mut Dice, topics: &Topics) -> Self {
+        // Small clusters are faster, and show most bugs. Those of majorities need more nodes.
+        let is_local = !topics.need_agreement() && dice.happens(0.2);
+        let count = match (is_local, topics.need_agreement()) {
+            (true, _) => 2,
+            (_, true) => dice.pick(&[2, 3, 3, 3, 4, 5]),
+            (_, false) => dice.pick(&[2, 2, 2, 2, 3, 3, 3, 3, 4, 5]),
+        };
         let mut cluster = Self {
             nodes: (1..=count).map(|number| format!("n{number}")).collect(),
             roles: Vec::new(),
@@ -39,7 +44,8 @@ impl Cluster {
 
         cluster.add_nodes(dice);
         cluster.add_network(dice);
-        cluster.add_roles(dice, has_servers, has_small_mailboxes);
+        let has_small_mailboxes = topics.has(Topic::Mailboxes) || dice.happens(0.25);
+        cluster.add_roles(dice, topics.has(Topic::Calls), has_small_mailboxes);
         cluster
     }
 
@@ -50,8 +56,7 @@ impl Cluster {
     }
 
     fn add_nodes(&mut self, dice: &mut Dice) {
-        let mut limits =
-            Vec::from_iter(self.message_bytes_max.map(|bytes| format!("message_bytes_max = {bytes}")));
+        let mut limits = Vec::new();
         if dice.happens(0.6) {
             limits.push(format!("queue_bytes_high = {}", dice.pick(&[2_048, 8_192, 65_536])));
             limits.push(format!("stream_window_bytes = {}", dice.pick(&[4_096, 16_384])));
@@ -67,9 +72,19 @@ impl Cluster {
             .collect();
         let voters = oddities.iter().filter(|oddity| oddity.is_none()).count();
 
+        // Nodes that dial only the first one have to learn of the others.
+        let dials_one = dice.happens(0.5);
+
         for (name, oddity) in self.nodes.iter().zip(oddities) {
+            let mut limits = limits.clone();
+            let size = self.message_bytes_max.filter(|_| dice.happens(0.7));
+            limits.extend(size.map(|bytes| format!("message_bytes_max = {bytes}")));
+
             let mut lines = vec![format!("[[node]]\nname = \"{name}\"\nexpect_nodes = {voters}")];
             lines.extend(oddity.map(str::to_owned));
+            lines.extend(
+                (dials_one && *name != self.nodes[0]).then(|| format!("connect = {:?}", &self.nodes[..1])),
+            );
             lines.extend(self.starts_late.then(|| "start = \"manual\"".to_owned()));
             lines.extend((!limits.is_empty()).then(|| format!("limits = {{ {} }}", limits.join(", "))));
             self.text += &format!("\n{}\n", lines.join("\n"));

@@ -1,5 +1,7 @@
 //! The faults of a file.
 
+use std::ops::Range;
+
 use super::cluster::Cluster;
 use super::dice::Dice;
 
@@ -10,6 +12,10 @@ enum Kind {
     /// The path between two nodes is cut.
     Cut,
     OneWay,
+    /// One node is cut from all others.
+    Isolation,
+    /// One node is cut from all but one, which reaches both sides.
+    Bridge,
     /// Each path is cut by chance.
     Tangle,
     Crash,
@@ -27,6 +33,7 @@ const KINDS: &[Kind] = &[
     Kind::Split,
     Kind::Cut,
     Kind::OneWay,
+    Kind::Bridge,
     Kind::Tangle,
     Kind::Crash,
     Kind::Crash,
@@ -38,6 +45,18 @@ const KINDS: &[Kind] = &[
     Kind::Damage,
     Kind::Duplicates,
     Kind::Rebind,
+];
+
+/// The kinds that change who reaches whom.
+const LASTING: &[Kind] = &[
+    Kind::Split,
+    Kind::Isolation,
+    Kind::Bridge,
+    Kind::Bridge,
+    Kind::OneWay,
+    Kind::Tangle,
+    Kind::Crash,
+    Kind::Pause,
 ];
 
 /// How long faults hold, in milliseconds: too short to be noticed, until a node is suspected, until it is down, and until its
@@ -80,6 +99,31 @@ impl Faults {
         busy: (usize, usize),
         now_ms: u64,
     ) -> Vec<String> {
+        let (least, most) = dice.pick(&self.holds);
+        let span_ms = now_ms..now_ms + dice.within(least..=most);
+        self.strike(dice.pick(&self.kinds), dice, cluster, busy, span_ms)
+    }
+
+    /// The same for a fault of any shape that holds until names have been taken over.
+    pub(super) fn lasting(
+        &mut self,
+        dice: &mut Dice,
+        cluster: &Cluster,
+        busy: (usize, usize),
+        now_ms: u64,
+    ) -> Vec<String> {
+        let span_ms = now_ms..now_ms + dice.pick(&[6_000, 12_000, 12_000]);
+        self.strike(dice.pick(LASTING), dice, cluster, busy, span_ms)
+    }
+
+    fn strike(
+        &mut self,
+        kind: Kind,
+        dice: &mut Dice,
+        cluster: &Cluster,
+        busy: (usize, usize),
+        span_ms: Range<u64>,
+    ) -> Vec<String> {
         let mut order: Vec<usize> = (0..cluster.nodes.len()).collect();
         dice.shuffle(&mut order);
         if dice.happens(0.7) {
@@ -89,9 +133,8 @@ impl Faults {
         let one = nodes[0];
         let other = nodes[1];
 
-        let kind = dice.pick(&self.kinds);
         let is_of_nodes = matches!(kind, Kind::Crash | Kind::Pause | Kind::Clock | Kind::Rebind);
-        if is_of_nodes && self.absent_until_ms[order[0]] > now_ms {
+        if is_of_nodes && self.absent_until_ms[order[0]] > span_ms.start {
             return Vec::new();
         }
 
@@ -104,6 +147,8 @@ impl Faults {
             Kind::Split => vec![split(dice, &nodes)],
             Kind::Cut => vec![format!("partition = [[{one:?}], [{other:?}]]")],
             Kind::OneWay => vec![format!("loss = 1, {path}")],
+            Kind::Isolation => vec![format!("partition = [[{one:?}], {:?}]", &nodes[1..])],
+            Kind::Bridge => vec![format!("partition = [[{one:?}], {:?}]", &nodes[1..2.max(nodes.len() - 1)])],
             Kind::Tangle => tangle(dice, &nodes),
             Kind::Crash => vec![format!("crash = {one:?}")],
             Kind::Pause => vec![format!("pause = {one:?}")],
@@ -124,12 +169,11 @@ impl Faults {
             Kind::Rebind => return vec![format!("rebind = {one:?}")],
         };
 
-        let (least, most) = dice.pick(&self.holds);
-        let hold_ms = dice.within(least..=most);
-        self.until_ms = self.until_ms.max(now_ms + hold_ms);
+        let hold_ms = span_ms.end - span_ms.start;
+        self.until_ms = self.until_ms.max(span_ms.end);
         self.were_lossy |= kind == Kind::Loss;
         if is_of_nodes {
-            self.absent_until_ms[order[0]] = now_ms + hold_ms + 20;
+            self.absent_until_ms[order[0]] = span_ms.end + 20;
         }
         faults.into_iter().map(|fault| format!("{fault}, hold = \"{hold_ms}ms\"")).collect()
     }

@@ -1,25 +1,29 @@
 //! Puts a file together: a cluster, and bursts of acts and faults with calm phases between them.
 
-use serde::Serialize;
-use serde_json::Value;
+use std::ops::RangeInclusive;
 
-use super::acts::{Acts, Next, Topic};
+use super::acts::{Acts, Next};
 use super::cluster::Cluster;
 use super::dice::Dice;
 use super::faults::{self, Faults};
+use super::inline::inline;
+use super::topics::Topic;
 use crate::trace::Act;
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.
 const CALM_MS: u64 = 10_000;
 /// The same on a path that has lost packets.
 const CALM_AFTER_LOSS_MS: u64 = 31_000;
+/// When the nodes of a file have begun to vote.
+const ALL_VOTE_MS: u64 = 3_500;
+/// After so much silence, a node is down or unreachable.
+const NOTICED_MS: u64 = 4_200;
 
 pub(crate) fn write(seed: u64) -> String {
     let mut dice = Dice::new(seed);
     let acts = Acts::draw(&mut dice);
-    let has_small_mailboxes = acts.has(Topic::Mailboxes) || dice.happens(0.25);
-    let cluster = Cluster::draw(&mut dice, acts.has(Topic::Calls), has_small_mailboxes);
-    let faults = Faults::draw(&mut dice, &cluster, acts.has(Topic::Nodes));
+    let cluster = Cluster::draw(&mut dice, &acts.topics);
+    let faults = Faults::draw(&mut dice, &cluster, acts.topics.has(Topic::Nodes));
 
     let order = if dice.happens(0.6) { "seeded" } else { "fifo" };
     let text = format!(
@@ -33,8 +37,13 @@ pub(crate) fn write(seed: u64) -> String {
     file.start();
     let fault_chance =
         if cluster.is_local { 0.0 } else { file.dice.pick(&[0.0, 0.01, 0.02, 0.03, 0.05, 0.08]) };
+    let siege_chance = if file.acts.topics.need_agreement() { 0.4 } else { 0.1 };
     for _ in 0..file.dice.pick(&[1, 1, 2, 3]) {
-        file.burst(fault_chance);
+        if !cluster.is_local && file.dice.happens(siege_chance) {
+            file.siege();
+        } else {
+            file.burst(fault_chance);
+        }
     }
     file.finish();
     file.text
@@ -64,7 +73,7 @@ impl File<'_> {
                 self.fault(&fault);
             }
         }
-        if self.acts.has(Topic::Unique) {
+        if self.acts.topics.has(Topic::Unique) {
             for role in &cluster.roles[..cluster.nodes.len()] {
                 if self.dice.happens(0.8) {
                     self.act(&role.name, &Act::Stand { name: "unique".to_owned() });
@@ -76,12 +85,34 @@ impl File<'_> {
         self.sleep(pause_ms);
     }
 
+    /// Acts with faults among them, and a rest.
     fn burst(&mut self, fault_chance: f64) {
+        self.play(15..=90, fault_chance);
+        self.rest();
+    }
+
+    /// One lasting fault, and a few acts before it, after the nodes have noticed it, and as it ends.
+    fn siege(&mut self) {
+        self.play(2..=12, 0.0);
+        self.sleep(self.faults.until_ms.max(ALL_VOTE_MS).saturating_sub(self.now_ms) + 200);
+
+        let busy = self.acts.busy_nodes(self.cluster);
+        let faults = self.faults.lasting(&mut self.dice, self.cluster, busy, self.now_ms);
+        faults.iter().for_each(|fault| self.fault(fault));
+        self.sleep(NOTICED_MS);
+        self.play(2..=12, 0.0);
+
+        self.sleep(self.faults.until_ms.saturating_sub(self.now_ms));
+        self.play(0..=12, 0.0);
+        self.rest();
+    }
+
+    fn play(&mut self, moves: RangeInclusive<u64>, fault_chance: f64) {
         let cluster = self.cluster;
         let sleep_chance = self.dice.pick(&[0.05, 0.2, 0.5]);
         let sleep_ms_max = self.dice.pick(&[20, 500, 3_000]);
 
-        for _ in 0..self.dice.within(15..=90) {
+        for _ in 0..self.dice.within(moves) {
             if self.dice.happens(fault_chance) {
                 self.strike();
             }
@@ -96,7 +127,9 @@ impl File<'_> {
                 self.sleep_up_to(sleep_ms_max);
             }
         }
+    }
 
+    fn rest(&mut self) {
         let rest_ms = self.dice.pick(&[300, 1_500, 6_000]);
         self.sleep(self.faults.until_ms.saturating_sub(self.now_ms) + rest_ms);
     }
@@ -162,26 +195,4 @@ impl File<'_> {
     fn step(&mut self, step: &str) {
         self.text += &format!("\n[[step]]\n{step}\n");
     }
-}
-
-/// A value as an inline table of TOML, without the keys that have their defaults.
-pub(super) fn inline(value: &impl Serialize) -> String {
-    written(&serde_json::to_value(value).expect("acts and arguments are plain data"))
-}
-
-fn written(value: &Value) -> String {
-    let Value::Object(table) = value else { return value.to_string() };
-    let is_default = |key: &str, value: &Value| match key {
-        "on" | "child" => false,
-        "via" | "how" | "then" | "conflict" | "factory" => {
-            ["pid", "plain", "reply", "notify-loser", "player"].iter().any(|it| value == it)
-        }
-        _ => value.is_null() || value == false || value == 0,
-    };
-
-    let mut entries: Vec<_> = table.iter().filter(|(key, value)| !is_default(key, value)).collect();
-    entries.sort_by_key(|(key, _)| (*key != "do", *key != "to"));
-    let entries: Vec<_> =
-        entries.into_iter().map(|(key, value)| format!("{key} = {}", written(value))).collect();
-    format!("{{ {} }}", entries.join(", "))
 }

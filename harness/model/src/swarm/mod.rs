@@ -9,6 +9,8 @@ mod cluster;
 mod dice;
 mod faults;
 mod file;
+mod inline;
 mod sequels;
+mod topics;
 
 pub(crate) use file::write;

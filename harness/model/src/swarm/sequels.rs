@@ -61,6 +61,12 @@ pub(super) fn draw(
     moves
 }
 
+/// The node of either side leaves while the act is under way.
+pub(super) fn departure(dice: &mut Dice, (actor, other): (usize, usize)) -> Move {
+    let timeout_ms = dice.pick(&[None, Some(100), Some(3_000), Some(3_000)]);
+    Move::Act(dice.pick(&[actor, other]), Act::Leave { timeout_ms })
+}
+
 fn undoing(act: &Act) -> Option<Act> {
     Some(match act.clone() {
         Act::Link { to, via } => Act::Unlink { to, via },

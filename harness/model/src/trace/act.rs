@@ -3,10 +3,11 @@
 use regatta::ExitReason;
 use serde::{Deserialize, Serialize};
 
-use super::record::OpId;
-
 /// How long a server takes for a `slow` or `late` reply.
 pub(crate) const SLOW_MS: u64 = 300;
+
+/// The number of an operation, which is also that of its message. Unique in a run, and growing.
+pub(crate) type OpId = u64;
 
 /// The `args` of a `player`.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -256,6 +257,9 @@ pub(crate) struct Supervision {
     /// How many restarts it allows within `within_ms`.
     pub(crate) restarts: u32,
     pub(crate) within_ms: u64,
+    /// Whether the children take their time to stop: the later ones longer, and the second until it is killed.
+    #[serde(default)]
+    pub(crate) lingers: bool,
 }
 
 /// Declares enums of words, as a file writes them.

@@ -4,9 +4,9 @@ mod act;
 mod record;
 
 pub(crate) use act::{
-    Act, Conflict, Ending, Factory, Group, Handling, How, Mailbox, Overflow, Restart, RoleArgs, SLOW_MS,
-    Spawn, Strategy, Supervision, Via,
+    Act, Conflict, Ending, Factory, Group, Handling, How, Mailbox, OpId, Overflow, Restart, RoleArgs,
+    SLOW_MS, Spawn, Strategy, Supervision, Via,
 };
 pub(crate) use record::{
-    Answer, Change, ChildEvent, ChildState, Entry, Failure, KIND, Kind, OpId, Owner, Record, Sight, Target,
+    Answer, Change, ChildEvent, ChildState, Entry, Failure, KIND, Kind, Owner, Record, Sight, Target, View,
 };

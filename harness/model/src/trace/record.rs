@@ -1,19 +1,16 @@
 //! What the client records: all that the model knows of the runtime.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regatta::actor::AckError;
 use regatta::cluster::{SpawnError, SpawnRefusal};
 use regatta::{CallError, ExitReason, Pid, SendError};
 use serde::{Deserialize, Serialize};
 
-use super::act::{Act, Group, Mailbox};
+use super::act::{Act, Group, Mailbox, OpId};
 
 /// The kind of these events in the history of a run.
 pub(crate) const KIND: &str = "model";
-
-/// The number of an operation, which is also that of its message. Unique in a run, and growing.
-pub(crate) type OpId = u64;
 
 /// A node is its pid with the serial 0.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -128,6 +125,10 @@ pub(crate) enum Entry {
     NameLost {
         name: String,
     },
+    /// The `terminate` of a server was called.
+    Terminate {
+        reason: ExitReason,
+    },
 }
 
 /// The result of an operation.
@@ -212,8 +213,15 @@ pub(crate) enum Sight {
         told: Vec<(Group, Pid)>,
     },
     Members(Vec<(Pid, Change)>),
-    View(String),
+    View(View),
     Ready(bool),
+}
+
+/// What `view` returns, with the lower node of each cut first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct View {
+    pub(crate) members: BTreeSet<Pid>,
+    pub(crate) cuts: BTreeSet<(Pid, Pid)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,135 @@
+//! A node that leaves: it hands its work over, and all members learn of it.
+
+use super::{Rule, Verdict};
+use crate::facts::{Facts, MS, Node, Op, SECOND, Span, Time, shown};
+use crate::trace::{Act, Change, Failure, How, Kind, Target};
+
+/// How long a node that shuts down waits for its peers to acknowledge what it has sent.
+const GOODBYE: Time = 80 * MS;
+
+pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
+    for (here, peer) in facts.pairs() {
+        check_left(facts, here, peer, verdict);
+    }
+
+    for node in &facts.nodes {
+        let Some(leave) = facts.leave_of(node).filter(|leave| leave.has_returned()) else { continue };
+        if node.was_paused(leave.span) || node.killed.is_some_and(|at| at < leave.span.until + SECOND) {
+            continue;
+        }
+
+        check_groups(node, leave, verdict);
+        let is_close = |peer: &&Node<'_>| {
+            peer.id != node.id
+                && facts.is_steady(node, peer, Span::at(node.just_before(leave.span.from) - MS))
+                && facts.is_unhindered(node, peer, leave.span.until + SECOND)
+                && peer.life.until > leave.span.until + SECOND
+                && 4 * facts.round_trip() < GOODBYE
+        };
+        for peer in facts.nodes.iter().filter(is_close) {
+            check_messages(facts, node, leave, peer, verdict);
+            check_calls(facts, node, leave, peer, verdict);
+        }
+    }
+}
+
+fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
+    let soon = leave.span.from + MS;
+    let mut listed = node.groups.at(soon).into_iter().flat_map(|groups| &groups.listed);
+    if matches!(leave.act, Act::Leave { timeout_ms: Some(100..) })
+        && listed.any(|(_, pid)| pid.incarnation() == node.id)
+    {
+        verdict.broken(
+            Rule::HandOver,
+            format!("at {}, {node} was leaving and had members of a group", shown(soon)),
+        );
+    }
+}
+
+/// What it has accepted before is delivered.
+fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
+    let is_sent = |op: &&Op| {
+        matches!(op.act, Act::Send { how: How::Plain | How::Try | How::Unordered, .. })
+            && matches!(op.target, Some(Target::Pid(pid)) if pid.incarnation() == peer.id)
+            && op.by.incarnation() == node.id
+            && op.has_succeeded()
+            && op.span.until < leave.span.from
+    };
+
+    for op in facts.ops.iter().filter(is_sent) {
+        let receiver = op.other().and_then(|pid| facts.processes.get(&pid));
+        let Some(receiver) = receiver.filter(|it| it.mailbox.is_none()) else { continue };
+        if receiver.has_read(leave.span.until + GOODBYE).is_some() && receiver.got_message(op.id).is_none() {
+            let sent = facts.describe_result(op);
+            verdict.broken(Rule::HandOver, format!("{sent}, and was lost when {node} left"));
+        }
+    }
+}
+
+/// Unless the deadline has passed, no call that a server was handling loses its connection.
+fn check_calls(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
+    let Act::Leave { timeout_ms: Some(ms) } = leave.act else { return };
+    if leave.span.length() / MS + 1 >= ms {
+        return;
+    }
+
+    for op in facts.ops.iter().filter(|op| op.failure() == Some(&Failure::ConnectionLost)) {
+        let mut servers = facts.processes.values().filter(|it| it.kind == Kind::Server);
+        let Some(server) = servers.find(|it| it.got_message(op.id).is_some()) else { continue };
+        let ends = [op.by.incarnation(), server.pid.incarnation()];
+        if matches!(op.act, Act::Call { .. }) && ends.contains(&node.id) && ends.contains(&peer.id) {
+            let called = facts.describe_result(op);
+            verdict.broken(Rule::HandOver, format!("{called}; {node} had time to wait for {server}"));
+        }
+    }
+}
+
+fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let left_at = |node: &Node<'_>| {
+        node.events.iter().find(|it| it.peer == peer.id && it.change == Change::Left).map(|it| it.at)
+    };
+    let Some(leave) = facts.leave_of(peer) else {
+        if let Some(at) = left_at(here).filter(|at| *at < here.life.until) {
+            verdict.broken(
+                Rule::Left,
+                format!("at {}, {here} reported that {peer} had left, which it had not", shown(at)),
+            );
+        }
+        return;
+    };
+
+    // From the node itself, or from a member that it has told.
+    let goodbye = Span::new(leave.span.from, leave.span.until + SECOND);
+    let is_told = here.connection_during(peer.id, Span::at(goodbye.from)).is_some()
+        && facts.is_calm(here, peer, goodbye)
+        && peer.killed.is_none_or(|at| at > goodbye.until)
+        && !facts.is_rough();
+    let messengers =
+        facts.nodes.iter().filter(|it| it.is_full() && here.is_full() && peer.is_full() && it.id != here.id);
+    let passed_on = messengers.filter_map(|messenger| {
+        let heard = left_at(messenger)?;
+        let arrival = facts.certain_arrival(messenger, here, heard)?;
+        // A node that is still connected to it believes no other.
+        (!here.may_be_connected(peer.id, Span::new(heard, arrival))).then_some(arrival)
+    });
+    let Some(due) = passed_on.chain(is_told.then_some(goodbye.until)).min().map(|due| here.just_after(due))
+    else {
+        return;
+    };
+
+    let is_replaced =
+        facts.nodes.iter().any(|it| it.file.name == peer.file.name && it.id > peer.id && it.life.from < due);
+    let members = here.members.at(due).into_iter().flatten();
+    let status = members.filter(|(id, _)| id.incarnation() == peer.id).map(|(_, status)| status).next_back();
+    let is_wrong = |state: &&Change| **state != Change::Left;
+    if let Some(state) = status.filter(is_wrong).filter(|_| due < here.life.until && !is_replaced) {
+        verdict.broken(
+            Rule::Left,
+            format!(
+                "{peer} left at {}, and at {} {here} had it as {state:?}",
+                shown(leave.span.from),
+                shown(due)
+            ),
+        );
+    }
+}

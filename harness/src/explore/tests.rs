@@ -82,6 +82,32 @@ fn what_only_added_faults_keep_from_being_met_is_no_finding() {
 }
 
 #[test]
+fn a_run_that_outlasts_the_search_still_repeats() {
+    let (started, has_started) = std::sync::mpsc::channel();
+    let mut behaviours = Behaviours::default();
+    behaviours.add("slow", move |_, _| {
+        let started = started.clone();
+        async move {
+            let _search_is_over = started.send(());
+            for _ in 0..3 {
+                std::thread::sleep(TICK);
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
+    });
+    let source =
+        generator(|_| "process = [{ on = 'n1', behaviour = 'slow' }]\nstep = [{ sleep = '1s' }]".to_owned());
+
+    let mut has_started = Some(has_started);
+    let mut wait_for_start =
+        |_: &Exploration| has_started.take().into_iter().for_each(|it| it.recv().expect("a run"));
+    let plan = Plan { seeds: 1..2, time: Some(Duration::ZERO), jobs: 1, ends_at_finding: false };
+    let options = RunOptions { behaviours, ..RunOptions::default() };
+    let exploration = search(vec![source], &plan, &options, &mut wait_for_start).expect("threads").document;
+    assert_eq!((exploration.runs.total, exploration.findings.len()), (1, 0), "{exploration:#?}");
+}
+
+#[test]
 fn a_file_that_fails_as_it_is_written_is_a_finding() {
     let bench = Bench::new(Behaviours::default());
     let wrong = "expect = [{ id = 'wrong', finally = 'nodes.all(n, n.nodes_down == 1)' }]";

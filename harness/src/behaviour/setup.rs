@@ -80,6 +80,7 @@ impl Setup {
         let value = serde_json::to_value(value).expect("a recorded event can be written as JSON");
         let node = self.node.clone();
         let label = self.label.clone();
+        self.shared.recorder.mix_value(&(&label, &value));
         self.shared.recorder.record(EventKind::Recorded { node, label, kind: kind.to_owned(), value });
     }
 

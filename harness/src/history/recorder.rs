@@ -4,6 +4,7 @@
 //! run that measures records no messages: there are too many, and recording them would be measured too.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -90,6 +91,13 @@ impl Recorder {
         if self.simulated {
             self.mix(&[self.now_ns()]);
             self.mix(words);
+        }
+    }
+
+    /// The same for any value. Its hash is the same within one build.
+    pub(crate) fn mix_value(&self, value: &impl Hash) {
+        if self.simulated {
+            self.mix_now(&[BuildHasherDefault::<DefaultHasher>::default().hash_one(value)]);
         }
     }
 

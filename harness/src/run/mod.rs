@@ -27,6 +27,8 @@ mod options;
 mod points;
 mod prompt;
 mod received;
+#[cfg(test)]
+mod repeat_tests;
 mod report;
 mod runner;
 mod session;

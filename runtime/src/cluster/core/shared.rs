@@ -12,7 +12,6 @@ use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::Engine;
 use regatta_proto::id::{Name, NodeId, Pid};
 use regatta_proto::limits::TooLarge;
-use tokio::sync::watch;
 
 use crate::actor::{Runtime, SendError, current};
 use crate::cluster::access::Children;
@@ -26,6 +25,7 @@ use crate::cluster::state::life::{Life, Stage};
 use crate::cluster::state::name_table::NameTable;
 use crate::cluster::state::outbox::Outbox;
 use crate::cluster::state::peers::Peers;
+use crate::cluster::state::progress::Progress;
 use crate::cluster::state::queues::Queues;
 use crate::cluster::state::resolvers::Resolvers;
 use crate::cluster::state::work::Work;
@@ -61,7 +61,7 @@ pub(crate) struct Core {
     pub(crate) attach: AttachState,
 
     /// Counts changes to connections, members, global names, the cluster view and the identity.
-    pub(crate) changes: watch::Sender<u64>,
+    pub(crate) changes: Progress<u64>,
     pub(crate) events: Events,
     pub(crate) concerns: Concerns,
 }
@@ -113,7 +113,7 @@ impl Core {
             factories: Factories::default(),
             children: Mutex::default(),
             attach: AttachState::default(),
-            changes: watch::Sender::new(0),
+            changes: Progress::default(),
             events: Events::default(),
         })
     }
@@ -173,7 +173,7 @@ impl Core {
 
     /// Tells the tasks that wait for a change.
     pub(crate) fn changed(&self) {
-        self.changes.send_modify(|count| *count += 1);
+        self.changes.advance(|count| count + 1);
     }
 
     /// Whether the node hands its work over, or has done so.

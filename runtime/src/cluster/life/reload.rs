@@ -67,7 +67,7 @@ impl Core {
         let (serial, trusted) = (identity.certificate().serial, identity.trusted().join(", "));
         tracing::info!(node = %self.id.name, serial, trusted, "identity replaced");
         self.check_certificate(self.runtime.clock().now());
-        self.changes.send_modify(|count| *count += 1);
+        self.changed();
         Ok(())
     }
 }

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
+use super::progress::Progress;
+
 /// The stages of a node's life, in order.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
@@ -20,7 +22,7 @@ pub(crate) enum Stage {
 /// A node's [`Stage`], which only advances.
 #[derive(Default)]
 pub(crate) struct Life {
-    stage: watch::Sender<Stage>,
+    stage: Progress<Stage>,
     /// For the loop, which asks at every turn.
     is_closing: AtomicBool,
     /// Whether the node looks for others, and so is not meant to be alone.
@@ -33,7 +35,7 @@ pub(crate) struct Life {
 
 impl Life {
     pub(crate) fn stage(&self) -> Stage {
-        *self.stage.borrow()
+        self.stage.get()
     }
 
     /// Whether the node has begun to say goodbye, or has ended.
@@ -47,11 +49,7 @@ impl Life {
 
     /// Returns `false` if the node was at that stage or a later one already.
     pub(crate) fn advance(&self, to: Stage) -> bool {
-        let has_advanced = self.stage.send_if_modified(|stage| {
-            let is_later = to > *stage;
-            *stage = to.max(*stage);
-            is_later
-        });
+        let has_advanced = self.stage.advance(|_| to);
         if to >= Stage::Closing {
             self.is_closing.store(true, Ordering::Release);
         }

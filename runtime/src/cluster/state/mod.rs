@@ -2,7 +2,7 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `life` | the stage of the node, from start to end |
+//! | `life`, `progress` | the stage of the node, from start to end; a value that grows, and who waits for it |
 //! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
 //! | `queues`, `work` | what waits for the network loop; what the engine leaves for later |
 //! | `awaited` | dials, calls and confirmations that are under way |
@@ -22,6 +22,7 @@ pub(super) mod life;
 pub(super) mod name_table;
 pub(super) mod outbox;
 pub(super) mod peers;
+pub(super) mod progress;
 pub(super) mod queues;
 pub(super) mod resolvers;
 pub(super) mod work;

@@ -112,6 +112,7 @@ impl Members {
         self.refund(&id.name, now);
         let entry = self.entries.entry(id.name.clone());
         let entry = entry.or_insert_with(|| Entry::new(id.clone(), MemberStatus::Up, now));
+        let was_down = entry.status == MemberStatus::Down;
         if entry.id != *id {
             entry.term = entry.term.saturating_add(u64::from(id.incarnation < entry.id.incarnation));
             let reported = entry.newer_start.take().filter(|(incarnation, _)| *incarnation == id.incarnation);
@@ -134,6 +135,11 @@ impl Members {
         (entry.wanted, entry.retry_after, entry.dial_not_before) = (None, None, None);
         self.moved(&id.name, addr, now);
         self.set_due(&id.name, None);
+
+        // Peers that came while it was down were not told of it. It dials them itself, unless it or they stay out of the mesh.
+        if was_down && self.entries.values().any(|it| it.connection.is_some() && (it.sparse || it.hidden)) {
+            self.announce(&id.name, &id.name, now);
+        }
     }
 
     /// A connected member is at this address, which may be another than before.

@@ -15,6 +15,8 @@
 //! ```
 
 mod client;
+mod dice;
+mod drills;
 mod facts;
 mod rules;
 mod swarm;

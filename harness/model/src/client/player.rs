@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::stage::Stage;
 use super::supervisor::Supervised;
 use super::{names, payload};
-use crate::trace::{Act, Answer, Ending, Failure, OpId, Target};
+use crate::drills;
+use crate::trace::{Act, Answer, Drill, Ending, Failure, OpId, Target};
 
 pub(super) struct Player {
     pub(super) stage: Stage,
@@ -93,6 +94,7 @@ impl Player {
             | Act::TerminateChild { .. }
             | Act::RestartChild { .. }
             | Act::DeleteChild { .. } => self.supervise(act).await,
+            Act::Drill { of, seed } => self.drill(*of, *seed),
             Act::Connect { .. } | Act::List { .. } | Act::Leave { .. } => self.use_node(act).await,
             Act::Register { .. }
             | Act::Unregister { .. }
@@ -113,6 +115,18 @@ impl Player {
             ExitReason::Panic(text) => std::panic::resume_unwind(Box::new(text.to_string())),
             reason => reason,
         }
+    }
+
+    fn drill(&self, drill: Drill, seed: u64) {
+        let stage = self.stage.clone();
+        self.context.runtime().spawn(move |context| async move {
+            // A node that leaves takes its processes out of their groups.
+            if let Err(mismatch) = drills::run(drill, seed, context).await
+                && !stage.is_leaving()
+            {
+                stage.wrong(drills::rule(drill), mismatch.to_string());
+            }
+        });
     }
 
     fn signal(&mut self, act: &Act) {

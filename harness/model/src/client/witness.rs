@@ -1,5 +1,6 @@
 //! The witness of a node: records its events, what it knows, and the ends of its processes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta::cluster::{EventsError, MemberStatus, NodeChange, NodeEvents};
@@ -64,9 +65,12 @@ async fn record_sights(stage: Stage, mut context: Context, mut changes: watch::R
     }
 
     let mut before = Vec::new();
+    let mut names = BTreeSet::new();
     while let Some(node) = stage.node() {
         told.sort_unstable();
-        let now = look(&node, &told);
+        names.extend(node.global_names().into_iter().map(|(name, _)| name));
+        let mut now = look(&node, &told);
+        now.push(misnamed(&node, &names));
         for sight in now.iter().filter(|sight| !before.contains(*sight)) {
             stage.record(&Record::Saw { node: node.runtime().node_pid(), sight: sight.clone() });
         }
@@ -101,6 +105,15 @@ fn follow(stage: &Stage, told: &mut Vec<(Group, Pid)>, received: Received) {
             None => stage.wrong("only a member leaves a group", format!("{pid} left `{}`", group.name())),
         }
     }
+}
+
+/// Compares the local names with the global ones, of which `names` has all that the node has listed so far.
+fn misnamed(node: &ClusterNode, names: &BTreeSet<String>) -> Sight {
+    let differs = |name: &&String| {
+        let own = node.whereis_global_pid(name).filter(|pid| pid.incarnation() == node.id().incarnation);
+        node.runtime().whereis(name) != own
+    };
+    Sight::Misnamed(names.iter().filter(differs).cloned().collect())
 }
 
 fn look(node: &ClusterNode, told: &[(Group, Pid)]) -> Vec<Sight> {

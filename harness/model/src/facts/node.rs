@@ -23,6 +23,7 @@ pub(crate) struct Node<'a> {
     pub(crate) connections: Vec<Connection>,
 
     pub(crate) names: Timeline<BTreeMap<String, Owner>>,
+    pub(crate) misnamed: Timeline<Vec<String>>,
     pub(crate) groups: Timeline<Groups>,
     pub(crate) members: Timeline<Vec<(Pid, Change)>>,
     pub(crate) view: Timeline<View>,
@@ -59,6 +60,7 @@ impl<'a> Node<'a> {
             events: Vec::new(),
             connections: Vec::new(),
             names: Timeline::default(),
+            misnamed: Timeline::default(),
             groups: Timeline::default(),
             members: Timeline::default(),
             view: Timeline::default(),
@@ -82,6 +84,7 @@ impl<'a> Node<'a> {
     pub(super) fn add_sight(&mut self, at: Time, sight: Sight) {
         match sight {
             Sight::Names(names) => self.names.set(at, names),
+            Sight::Misnamed(names) => self.misnamed.set(at, names),
             Sight::Groups { listed, told } => self.groups.set(at, Groups { listed, told }),
             Sight::Members(members) => self.members.set(at, members),
             Sight::View(view) => self.view.set(at, view),

@@ -1,8 +1,10 @@
 //! A node that leaves: it hands its work over, and all members learn of it.
 
+use regatta::Pid;
+
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, Node, Op, SECOND, Span, Time, shown};
-use crate::trace::{Act, Change, Failure, How, Kind, Target};
+use crate::facts::{Facts, MS, Node, Op, Process, SECOND, Span, Time, shown};
+use crate::trace::{Act, Change, Failure, How, Kind};
 
 /// How long a node that shuts down waits for its peers to acknowledge what it has sent.
 const GOODBYE: Time = 80 * MS;
@@ -46,20 +48,33 @@ fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
     }
 }
 
-/// What it has accepted before is delivered.
+/// What it has accepted before is delivered, and so is what reaches it while it waits for its work to end.
 fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
     let is_sent = |op: &&Op| {
-        matches!(op.act, Act::Send { how: How::Plain | How::Try | How::Unordered, .. })
-            && matches!(op.target, Some(Target::Pid(pid)) if pid.incarnation() == peer.id)
-            && op.by.incarnation() == node.id
+        let ends = (op.by.incarnation(), op.other().map(Pid::incarnation));
+        let is_in_time = ends == (node.id, Some(peer.id)) && op.span.until < leave.span.from
+            || ends == (peer.id, Some(node.id))
+                && op.span.from > leave.span.from
+                && op.span.until + 2 * GOODBYE < leave.span.until
+                && is_complete(leave);
+        matches!(op.act, Act::Send { how: How::Plain | How::Try | How::Unordered, .. } | Act::Cast { .. })
             && op.has_succeeded()
-            && op.span.until < leave.span.from
+            && is_in_time
     };
 
     for op in facts.ops.iter().filter(is_sent) {
         let receiver = op.other().and_then(|pid| facts.processes.get(&pid));
-        let Some(receiver) = receiver.filter(|it| it.mailbox.is_none()) else { continue };
-        if receiver.has_read(leave.span.until + GOODBYE).is_some() && receiver.got_message(op.id).is_none() {
+        let takes_it = |it: &&Process| {
+            it.mailbox.is_none() && (it.kind == Kind::Server || !matches!(op.act, Act::Cast { .. }))
+        };
+        let Some(receiver) = receiver.filter(takes_it) else { continue };
+
+        let has_read = if receiver.pid.incarnation() == node.id {
+            receiver.end.is_none()
+        } else {
+            receiver.has_read(leave.span.until + GOODBYE).is_some()
+        };
+        if has_read && receiver.got_message(op.id).is_none() {
             let sent = facts.describe_result(op);
             verdict.broken(Rule::HandOver, format!("{sent}, and was lost when {node} left"));
         }
@@ -68,8 +83,7 @@ fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_
 
 /// Unless the deadline has passed, no call that a server was handling loses its connection.
 fn check_calls(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
-    let Act::Leave { timeout_ms: Some(ms) } = leave.act else { return };
-    if leave.span.length() / MS + 1 >= ms {
+    if !is_complete(leave) {
         return;
     }
 
@@ -82,6 +96,11 @@ fn check_calls(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, 
             verdict.broken(Rule::HandOver, format!("{called}; {node} had time to wait for {server}"));
         }
     }
+}
+
+/// Whether it has handed all work over before its deadline.
+const fn is_complete(leave: &Op) -> bool {
+    matches!(leave.act, Act::Leave { timeout_ms: Some(ms) } if leave.span.length() / MS + 1 < ms)
 }
 
 fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {

@@ -21,7 +21,10 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
                 continue;
             };
             let span = Span::new(half.made_by.span.from, news.span.until);
-            if unlinks(facts, process.pid, half.other).any(|unlink| in_flight(facts, unlink).overlaps(span)) {
+            // A process's own signals keep their order.
+            let is_past = |unlink: &Op| unlink.by == half.made_by.by && unlink.id < half.made_by.id;
+            let mut crossing = unlinks(facts, process.pid, half.other).filter(|unlink| !is_past(unlink));
+            if crossing.any(|unlink| in_flight(facts, unlink).overlaps(span)) {
                 continue;
             }
 

@@ -15,6 +15,7 @@ const GRACE: Time = 1_500 * MS;
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for (here, peer) in facts.pairs() {
         check_status(here, peer, verdict);
+        check_sequence(here, peer, verdict);
         check_alarms(facts, here, peer, verdict);
         check_silence(facts, here, peer, verdict);
         if here.is_full() && peer.is_full() {
@@ -43,6 +44,28 @@ fn check_status(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
                 );
                 return verdict.broken(Rule::Status, details);
             }
+        }
+    }
+}
+
+fn check_sequence(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
+    let mut state = None;
+    for event in here.events.iter().filter(|it| it.name == peer.file.name && it.at < here.life.until) {
+        let is_possible = match (state, event.change) {
+            // A later start replaces it.
+            (Some(state), Change::Up) if event.peer > peer.id => matches!(state, Change::Down | Change::Left),
+            _ if event.peer != peer.id => continue,
+            (None, _) | (_, Change::Up) => true,
+            (Some(state), Change::Suspect) => matches!(state, Change::Up | Change::Trusted),
+            (Some(state), Change::Trusted) => state == Change::Suspect,
+            (Some(state), _) => !matches!(state, Change::Down | Change::Left),
+        };
+        if !is_possible {
+            let reported = format!("at {}, {here} reported {peer} as {:?}", shown(event.at), event.change);
+            return verdict.broken(Rule::Sequence, format!("{reported}, after {state:?}"));
+        }
+        if event.peer == peer.id {
+            state = Some(event.change);
         }
     }
 }

@@ -7,7 +7,7 @@ use regatta_harness::scenario::model::NodeFault;
 
 use super::claims::{self, Claim};
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, NEVER, Node, Span, Time, shown};
+use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
 use crate::trace::{Act, Change, Conflict, Entry, Failure, Kind};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -16,6 +16,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     let claims = claims::all(facts);
     for node in &facts.nodes {
         check_listed(facts, &claims, node, verdict);
+        check_twins(facts, node, verdict);
         claims.iter().for_each(|claim| check_known(facts, claim, node, verdict));
     }
     for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
@@ -50,6 +51,23 @@ fn check_local(facts: &Facts<'_>, verdict: &mut Verdict) {
         } else if op.has_succeeded() {
             owners.remove(&key);
         }
+    }
+}
+
+fn check_twins(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
+    // A process has the local name while it asks for a confirmed one, and until a resolver has decided.
+    let is_plain = |name: &&String| {
+        facts.ops.iter().any(|op| matches!(&op.act, Act::Claim { name: its, .. } if its == *name))
+            && !claims::has_resolver(facts, name)
+    };
+    // The witness may look only twice a second.
+    let mut lasting =
+        node.misnamed.during(node.life).filter(|(span, _)| node.after(span.from, SECOND) < span.until);
+    if let Some((span, name)) = lasting.find_map(|(span, names)| Some((span, names.iter().find(is_plain)?))) {
+        verdict.broken(
+            Rule::Twin,
+            format!("at {}, the two owners of `{name}` on {node} differed", shown(span.from)),
+        );
     }
 }
 

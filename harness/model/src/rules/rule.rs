@@ -45,6 +45,7 @@ rules! {
     LinkFires = "a link fires when its process or its connection ends",
 
     Status = "`members` agrees with the events of a node",
+    Sequence = "each event of a node follows from its state, and a replaced node is down",
     NoFalseAlarm = "an undisturbed connection stays, and its node is not suspected",
     SilenceIsNoticed = "a silent node is suspected, and loses its connection",
     SilentIsDown = "a node that no member hears is down",
@@ -60,6 +61,7 @@ rules! {
     LocalName = "a local name belongs to one live process",
     NameHasOwner = "a node lists a global name only while it is registered",
     NameIsKnown = "connected nodes learn of a global name",
+    Twin = "a global name is a local name on the node of its process, and nowhere else",
     NameStays = "a registration lasts until it is given up or loses",
     OneOwner = "of two registrations, one loses",
     EarliestWins = "the earliest registration wins",
@@ -86,8 +88,13 @@ mod tests {
     #[test]
     fn the_manual_lists_every_rule() {
         let page = include_str!("../../../../docs/MODEL.md");
-        let missing: Vec<_> =
-            Rule::ALL.iter().map(|rule| rule.text()).filter(|text| !page.contains(text)).collect();
+        let of_drills = crate::trace::Drill::ALL.iter().map(|drill| crate::drills::rule(*drill));
+        let missing: Vec<_> = Rule::ALL
+            .iter()
+            .map(|rule| rule.text())
+            .chain(of_drills)
+            .filter(|text| !page.contains(text))
+            .collect();
         assert_eq!(missing, [""; 0]);
     }
 }

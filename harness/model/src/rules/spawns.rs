@@ -59,14 +59,17 @@ fn check_end(facts: &Facts<'_>, op: &Op, spawn: &Spawn, child: &Process, verdict
     let there = facts.node_of(child.pid);
     let born = child.life.from;
 
-    let due = if op.was_refused() {
-        Some(born)
-    } else if spawn.link && op.failure() == Some(&Failure::Timeout) {
-        let told = facts.answer(there, here, born.max(op.span.until));
-        facts.is_steady(here, there, Span::new(born, told)).then_some(told)
+    // When the caller has given up, or has ended while it waited.
+    let given_up = if op.has_returned() {
+        (op.failure() == Some(&Failure::Timeout)).then_some(op.span.until)
     } else {
-        None
+        facts.actor(op).end.as_ref().map(|(at, _)| *at)
     };
+    let told = given_up
+        .filter(|_| spawn.link)
+        .map(|at| facts.answer(there, here, born.max(at)))
+        .filter(|told| facts.is_steady(here, there, Span::new(born, *told)));
+    let due = if op.was_refused() { Some(born) } else { told };
     let cut_off = there
         .connection_during(here.id, Span::at(born))
         .filter(|_| spawn.bound)

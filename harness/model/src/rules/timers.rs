@@ -1,7 +1,7 @@
 //! Delayed messages and intervals.
 
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, NEVER, Op, Process, TIMER_SLACK, Time, shown};
+use crate::facts::{Facts, MS, NEVER, Op, Process, SECOND, Span, TIMER_SLACK, Time, shown};
 use crate::trace::{Act, Target};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
@@ -13,6 +13,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
 
         timer.check_not_early(facts, verdict);
         timer.check_fires(facts, verdict);
+        timer.check_goes_on(facts, verdict);
     }
 }
 
@@ -47,6 +48,27 @@ impl Timer<'_> {
         }
     }
 
+    /// Whatever has happened to its messages, an interval still ticks at the end of the run.
+    fn check_goes_on(&self, facts: &Facts<'_>, verdict: &mut Verdict) {
+        let here = facts.node_of(self.op.by);
+        let there = facts.node_of(self.receiver.pid);
+        let last = Span::before(facts.end.saturating_sub(SECOND), self.delay + TIMER_SLACK);
+        let read = facts
+            .certain_arrival(here, there, last.until)
+            .and_then(|arrival| self.receiver.has_read(arrival));
+
+        let must_tick = self.repeats
+            && self.cancel.is_none()
+            && self.receiver.mailbox.is_none()
+            && facts.answer(here, there, facts.ops.last().map_or(0, |op| op.span.until)) < last.from
+            && facts.is_steady(here, there, last)
+            && facts.is_calm(here, there, last);
+        if must_tick && read.is_some() && !self.ticks().any(|at| at >= last.from) {
+            let set = facts.describe(self.op);
+            verdict.broken(Rule::TimerFires, format!("{set} did not tick after {}", shown(last.from)));
+        }
+    }
+
     fn check_fires(&self, facts: &Facts<'_>, verdict: &mut Verdict) {
         let here = facts.node_of(self.op.by);
         let there = facts.node_of(self.receiver.pid);
@@ -56,7 +78,7 @@ impl Timer<'_> {
             return;
         }
 
-        // An interval to another node may end with a send that fails, and a pause makes it skip.
+        // An interval to another node may lose messages, and a pause makes it skip.
         let ticks = if self.repeats && here.id == there.id && here.pauses.is_empty() { 5 } else { 1 };
         for tick in 1..=ticks {
             let due = self.op.span.from.saturating_add(self.delay.saturating_mul(tick)).min(NEVER);
@@ -65,7 +87,7 @@ impl Timer<'_> {
                 return;
             }
 
-            let is_steady = facts.is_steady(here, there, crate::facts::Span::new(due, fired));
+            let is_steady = facts.is_steady(here, there, Span::new(due, fired));
             let read =
                 facts.certain_arrival(here, there, fired).and_then(|arrival| self.receiver.has_read(arrival));
             if let Some(read) =

@@ -1,8 +1,8 @@
 //! The nodes, network and roles of a file.
 
-use super::dice::Dice;
 use super::inline::inline;
 use super::topics::{Topic, Topics};
+use crate::dice::Dice;
 use crate::trace::{Mailbox, Overflow, RoleArgs};
 
 pub(super) struct Cluster {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::cluster::Cluster;
-use super::dice::Dice;
+use crate::dice::Dice;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {

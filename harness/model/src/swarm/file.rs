@@ -4,10 +4,10 @@ use std::ops::RangeInclusive;
 
 use super::acts::{Acts, Next};
 use super::cluster::Cluster;
-use super::dice::Dice;
 use super::faults::{self, Faults};
 use super::inline::inline;
 use super::topics::Topic;
+use crate::dice::Dice;
 use crate::trace::Act;
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.

@@ -6,7 +6,6 @@
 
 mod acts;
 mod cluster;
-mod dice;
 mod faults;
 mod file;
 mod inline;

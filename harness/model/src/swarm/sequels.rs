@@ -1,7 +1,7 @@
 //! What follows an act. Acts that are drawn one by one rarely race with each other, so an act is often followed by its undoing, by
 //! a rival's act, by a fault, or by the end of either side, in any order.
 
-use super::dice::Dice;
+use crate::dice::Dice;
 use crate::trace::{Act, Ending, How, Via};
 
 /// One part of a sequel. Roles are indices.
@@ -53,7 +53,11 @@ pub(super) fn draw(
     dice.shuffle(&mut racers);
 
     for racer in racers {
+        let is_undone = matches!(&racer, Move::Act(_, its) if Some(its) == undoing(act).as_ref());
         moves.push(racer);
+        if is_undone && dice.happens(0.3) {
+            moves.push(Move::Act(actor, act.clone()));
+        }
         if dice.happens(0.35) {
             moves.push(Move::Gap);
         }

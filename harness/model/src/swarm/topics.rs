@@ -1,6 +1,6 @@
 //! The parts of the API that a file is about.
 
-use super::dice::Dice;
+use crate::dice::Dice;
 
 /// A part of the API.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -21,6 +21,7 @@ pub(super) enum Topic {
     Groups,
     Spawns,
     Supervisors,
+    Drills,
     Nodes,
 }
 
@@ -45,6 +46,7 @@ const TOPICS: &[Topic] = &[
     Topic::Groups,
     Topic::Spawns,
     Topic::Supervisors,
+    Topic::Drills,
     Topic::Nodes,
 ];
 

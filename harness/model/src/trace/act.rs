@@ -185,6 +185,13 @@ pub(crate) enum Act {
         on: Vec<String>,
     },
 
+    /// Starts a process that checks a promise within the node by itself.
+    Drill {
+        of: Drill,
+        #[serde(default)]
+        seed: u64,
+    },
+
     /// Dials the node of a role.
     Connect {
         to: String,
@@ -309,6 +316,7 @@ words! {
     Overflow { Reject, DropNewest, DropOldest, ExitReceiver }
     Strategy { OneForOne, OneForAll, RestForOne }
     Restart { Permanent, Transient, Temporary }
+    Drill { Mailbox, Timers, Server, Supervisor, Groups }
 }
 
 impl Ending {

@@ -4,7 +4,7 @@ mod act;
 mod record;
 
 pub(crate) use act::{
-    Act, Conflict, Ending, Factory, Group, Handling, How, Mailbox, OpId, Overflow, Restart, RoleArgs,
+    Act, Conflict, Drill, Ending, Factory, Group, Handling, How, Mailbox, OpId, Overflow, Restart, RoleArgs,
     SLOW_MS, Spawn, Strategy, Supervision, Via,
 };
 pub(crate) use record::{

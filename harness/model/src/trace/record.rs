@@ -215,6 +215,8 @@ pub(crate) enum Sight {
     Members(Vec<(Pid, Change)>),
     View(View),
     Ready(bool),
+    /// The global names whose local name belongs to another process than it should, or to none.
+    Misnamed(Vec<String>),
 }
 
 /// What `view` returns, with the lower node of each cut first.

@@ -4,37 +4,37 @@ use std::ops::RangeInclusive;
 
 use regatta_harness::scenario::random::Random;
 
-pub(super) struct Dice(Random);
+pub(crate) struct Dice(Random);
 
 impl Dice {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self(Random::apart(seed, "swarm"))
     }
 
-    pub(super) fn happens(&mut self, chance: f64) -> bool {
+    pub(crate) fn happens(&mut self, chance: f64) -> bool {
         self.0.happens(chance)
     }
 
-    pub(super) fn below(&mut self, count: usize) -> usize {
+    pub(crate) fn below(&mut self, count: usize) -> usize {
         self.0.below(count as u64) as usize
     }
 
-    pub(super) fn within(&mut self, range: RangeInclusive<u64>) -> u64 {
+    pub(crate) fn within(&mut self, range: RangeInclusive<u64>) -> u64 {
         range.start() + self.0.below(range.end() - range.start() + 1)
     }
 
     /// Like [`within`](Self::within), with each order of magnitude as likely as the others.
-    pub(super) fn spread(&mut self, range: RangeInclusive<u64>) -> u64 {
+    pub(crate) fn spread(&mut self, range: RangeInclusive<u64>) -> u64 {
         let low = *range.start() as f64;
         (low * (*range.end() as f64 / low).powf(self.0.share())) as u64
     }
 
-    pub(super) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+    pub(crate) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
         all[self.below(all.len())].clone()
     }
 
     /// Each with a chance, and at least one. Some are listed several times, so that they are picked more often.
-    pub(super) fn some<T: Clone>(&mut self, all: &[T], chance: f64) -> Vec<T> {
+    pub(crate) fn some<T: Clone>(&mut self, all: &[T], chance: f64) -> Vec<T> {
         let mut chosen = Vec::new();
         for one in all {
             if self.happens(chance) {
@@ -48,7 +48,7 @@ impl Dice {
         chosen
     }
 
-    pub(super) fn shuffle<T>(&mut self, all: &mut [T]) {
+    pub(crate) fn shuffle<T>(&mut self, all: &mut [T]) {
         self.0.shuffle(all);
     }
 }

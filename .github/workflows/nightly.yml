@@ -75,6 +75,17 @@ jobs:
           path: explored
           if-no-files-found: ignore
 
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: mamba-org/setup-micromamba@v2
+      - run: cargo build --locked -p regatta-cli
+      - run: cargo build --locked --bin office --manifest-path examples/own-cluster/Cargo.toml --target-dir target
+      - run: sudo env "PATH=$PATH" scripts/deploy-parts/with-tools scripts/deploy kubernetes
+
   compatibility:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -67,6 +67,10 @@ impl LinearArgs {
 
     fn check(&self, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
         for path in self.timeline.iter().chain(&self.edn) {
+            if path.as_os_str() == "-" {
+                let message = "cannot write a report to `-`; name a file".to_owned();
+                return Err(Error::Other { code: exit::USAGE, message });
+            }
             files::check_writable(path).map_err(|error| Error::io(exit::USAGE, "write", path, &error))?;
             if path.canonicalize().is_ok_and(|path| self.file.canonicalize().is_ok_and(|file| file == path)) {
                 let message = format!("`{}` is the history itself; choose another file", name_text(path));

@@ -58,8 +58,9 @@ pub fn check<M: Model>(model: &M, history: &History<M::Input, M::Output>) -> Ver
 
 /// Like [`check`], with another bound on time and memory.
 ///
-/// A step is one try of an operation; remembering a state counts as 32. The search of a key may take `steps_max` steps, and
-/// 512 more for each operation, so that length alone never reaches the bound. Each key that reaches it halves it for the others.
+/// A step is one try of an operation; remembering a state counts as 32, and one more for each 16 bytes of its
+/// [size](Model::size). The search of a key may take `steps_max` steps, and 512 more for each operation, so that length alone
+/// never reaches the bound while states are small. Each key that reaches it halves it for the others.
 /// The verdict does not depend on the speed of the machine.
 pub fn check_within<M: Model>(model: &M, history: &History<M::Input, M::Output>, steps_max: u64) -> Verdict {
     if history.operations.iter().all(|operation| operation.output().is_none()) {

@@ -1,7 +1,7 @@
 //! What a service does when its operations come one at a time.
 
 use std::fmt::Debug;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
 
 use crate::models::ByKey;
 
@@ -67,6 +67,12 @@ pub trait Model {
         Vec::new()
     }
 
+    /// About how many bytes a copy of `state` takes. It counts towards the bound of the search, which keeps each state. By
+    /// default it is the number of bytes that the state hashes.
+    fn size(&self, state: &Self::State) -> usize {
+        hashed_bytes(state)
+    }
+
     /// This model once for each key. Operations with different keys do not affect each other.
     fn by_key<K: Debug, F: Fn(&Self::Input) -> K>(self, key: F) -> ByKey<Self, F>
     where
@@ -78,3 +84,22 @@ pub trait Model {
 
 /// An operation, and its answer if it has one.
 pub type Observed<'a, I, O> = (&'a I, Option<&'a O>);
+
+/// How many bytes a value gives to a hasher: a measure of its content, on the heap too.
+pub(crate) fn hashed_bytes(value: &impl Hash) -> usize {
+    struct Counter(usize);
+
+    impl Hasher for Counter {
+        fn write(&mut self, bytes: &[u8]) {
+            self.0 += bytes.len();
+        }
+
+        fn finish(&self) -> u64 {
+            self.0 as u64
+        }
+    }
+
+    let mut counter = Counter(0);
+    value.hash(&mut counter);
+    counter.0
+}

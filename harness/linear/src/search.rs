@@ -3,7 +3,7 @@
 //! It is that of Wing and Gong ("Testing and verifying concurrent objects", 1993): apply any operation that was invoked before
 //! the first answer among those left, and go on with the rest. Configurations that were visited before are skipped, as Lowe
 //! proposes ("Testing for linearizability", 2017). A configuration lists only the operations that are open at that first
-//! answer, so its size does not grow with the number of answers.
+//! answer, so only its state can grow with the number of answers.
 //!
 //! An unanswered operation stays available for ever, and each one can double the work. Three rules limit that:
 //!
@@ -316,7 +316,10 @@ impl<'a, M: Model> Search<'a, M> {
 
         let (position, rivals) = match self.visited.entry(Rc::new(position)) {
             Entry::Occupied(entry) => (entry.key().clone(), entry.into_mut()),
-            Entry::Vacant(entry) => (entry.key().clone(), entry.insert(Vec::new())),
+            Entry::Vacant(entry) => {
+                self.steps += self.model.size(&entry.key().state) as u64 / BYTES_PER_STEP;
+                (entry.key().clone(), entry.insert(Vec::new()))
+            }
         };
         self.steps += rivals.len() as u64;
         if rivals.iter().any(|rival| self.configurations[*rival].used.is_subset(&used)) {
@@ -418,8 +421,10 @@ impl Used {
     }
 }
 
-/// What remembering a configuration counts as, so that the bound on steps is one on memory too.
+/// What remembering a configuration counts as, without its state.
 const STEPS_PER_CONFIGURATION: u64 = 32;
+/// How much of a remembered state counts as a step, so that the bound on steps is one on memory too.
+const BYTES_PER_STEP: u64 = 16;
 /// Added to the bound for each operation.
 const STEPS_PER_OPERATION: u64 = 16 * STEPS_PER_CONFIGURATION;
 /// What using the latest unanswered operation counts as.

@@ -396,3 +396,21 @@ it does not help to add operations that overlap, such as
     let timeline = violation.timeline();
     assert!(timeline.contains("&lt;new&gt;") && !timeline.contains("<new>"), "{timeline}");
 }
+
+/// Each history would keep more than 16 MB, and its bound allows 4 MB.
+#[test]
+fn large_states_count_towards_the_bound() {
+    fn is_stopped<M: Model<Output = Reply<T>>, T>(model: &M, input: impl Fn() -> M::Input) -> bool {
+        let history = in_turn((0..500).map(|_| (input(), Some(Reply::Done))));
+        matches!(check_within(model, &history, 0), Verdict::Unknown(Undecided::Bound { .. }))
+    }
+
+    let text = || "x".repeat(200);
+    let append = || KeyValueInput::Append { key: String::new(), value: text() };
+    assert!(is_stopped(&KeyValue, append));
+    assert!(is_stopped(&Queue::default(), || QueueInput::Enqueue(text())));
+
+    let hollow = || QueueInput::Enqueue(None::<[u64; 20]>);
+    assert!(is_stopped(&Queue::default().by_key(|_| 0), hollow));
+    assert!(is_stopped(&Keyed(Queue::default()), || (String::new(), hollow())));
+}

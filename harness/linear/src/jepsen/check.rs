@@ -29,7 +29,7 @@ pub enum ModelName {
 pub struct Options {
     /// The model. By default it is the one that has the first operation.
     pub model: Option<ModelName>,
-    /// What a register holds at first; by default `nil`.
+    /// What a register holds at first; by default `nil`. Another value is an error with another model.
     pub initial: Value,
     /// Whether each `:value` is `[key value]`, as `jepsen.independent` writes it. Otherwise a key is in `:key`, if there is one.
     pub independent: bool,
@@ -78,20 +78,27 @@ impl Log {
     /// Checks the operations of the clients against a built-in model.
     ///
     /// `:info`, or no end at all, means that an operation may have taken effect. `:fail` means that it has not. A `:cas` that
-    /// fails without an `:error` has also seen another value than it expected.
+    /// fails without an `:error` or `:exception` has also seen another value than it expected.
     ///
     /// # Errors
-    /// The first entry that does not fit the model, or the entries before it.
+    /// The first entry that does not fit the model, or the entries before it; a first value for a model that has none.
     pub fn check(&self, options: &Options) -> Result<Verdict, Problem> {
         let mut entries: Vec<Entry> = self.of_clients().cloned().collect();
         if options.independent {
             entries.iter_mut().try_for_each(move_key)?;
         }
+        quote_mixed_keys(&mut entries);
         let model = match (options.model, entries.first()) {
             (Some(model), _) => model,
             (None, Some(first)) => model_of(first)?,
             (None, None) => ModelName::Register,
         };
+
+        if model != ModelName::Register && options.initial != Value::Nil {
+            let span = entries.first().map_or(0..0, |first| first.span.clone());
+            let problem = Problem::new(span, format!("the model `{}` has no first value", model.name()));
+            return Err(problem.help("`--initial` is for a register: leave it out"));
+        }
 
         let steps_max = options.steps_max;
         match model {
@@ -118,6 +125,15 @@ fn move_key(entry: &mut Entry) -> Result<(), Problem> {
         None => return Err(entry.problem("with independent keys, a value is `[key value]`")),
     }
     Ok(())
+}
+
+/// A model knows a key by its text. Unless all keys are strings, that is their EDN, so that `1` and `"1"` stay apart.
+fn quote_mixed_keys(entries: &mut [Entry]) {
+    if entries.iter().any(|entry| !matches!(entry.key, None | Some(Value::Text(_)))) {
+        for key in entries.iter_mut().filter_map(|entry| entry.key.as_mut()) {
+            *key = Value::Text(key.to_string().into());
+        }
+    }
 }
 
 fn model_of(entry: &Entry) -> Result<ModelName, Problem> {

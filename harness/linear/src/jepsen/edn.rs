@@ -84,6 +84,7 @@ impl FromStr for Value {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut reader = Reader::new(text, 0..text.len());
         let (value, _) = reader.value().map_err(|problem| problem.message)?;
+        reader.discard(0).map_err(|problem| problem.message)?;
         if reader.peek().is_some() { Err("expected only one value".to_owned()) } else { Ok(value) }
     }
 }
@@ -142,6 +143,16 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Skips each `#_` that comes next, with the value that it discards.
+    pub(super) fn discard(&mut self, depth: usize) -> Result<(), Problem> {
+        // Beyond the greatest depth, reading the `#_` as a value fails.
+        while depth <= DEPTH_MAX && self.peek().is_some() && self.rest().starts_with("#_") {
+            self.at += 2;
+            self.nested(depth + 1)?;
+        }
+        Ok(())
+    }
+
     /// Skips this bracket if it comes next, and returns its place.
     pub(super) fn bracket(&mut self, bracket: char) -> Option<usize> {
         (self.peek() == Some(bracket)).then(|| {
@@ -151,7 +162,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether another element follows in the collection that was opened at `opened`. If not, its end is skipped.
-    pub(super) fn has_element(&mut self, opened: usize, close: char) -> Result<bool, Problem> {
+    pub(super) fn has_element(&mut self, opened: usize, close: char, depth: usize) -> Result<bool, Problem> {
+        self.discard(depth)?;
         if self.peek().is_none() {
             let problem = Problem::new(opened..opened + 1, format!("this is not closed by `{close}`"));
             return Err(problem.help("if the file was cut off, remove its last operation"));
@@ -161,6 +173,7 @@ impl<'a> Reader<'a> {
 
     /// The next value and its span.
     pub(super) fn value(&mut self) -> Result<(Value, Range<usize>), Problem> {
+        self.discard(0)?;
         self.peek();
         let start = self.at;
         let value = self.nested(0)?;
@@ -168,6 +181,7 @@ impl<'a> Reader<'a> {
     }
 
     fn nested(&mut self, depth: usize) -> Result<Value, Problem> {
+        self.discard(depth)?;
         let next = self.peek();
         let start = self.at;
         let problem = |message: String| Err(Problem::new(start..start + 1, message));
@@ -213,7 +227,7 @@ impl<'a> Reader<'a> {
         self.at += 1;
 
         let mut elements = Vec::new();
-        while self.has_element(opened, close)? {
+        while self.has_element(opened, close, depth + 1)? {
             elements.push(self.nested(depth + 1)?);
         }
         Ok(elements)

@@ -114,14 +114,21 @@ impl Entry {
         let kind = required("type")?;
         let unknown =
             || problem(format!("unknown type `{kind}`")).help("the types are :invoke, :ok, :fail and :info");
+        let kind = Kind::of(&kind).ok_or_else(unknown)?;
+
+        let process = required("process")?;
+        if kind != Kind::Info && !matches!(process, Value::Integer(_)) && process.name() != Some("nemesis") {
+            let help = "give each client an integer; only `:nemesis` is left out of the check";
+            return Err(problem(format!("the process `{process}` is no number of a client")).help(help));
+        }
         Ok(Self {
-            process: required("process")?,
-            kind: Kind::of(&kind).ok_or_else(unknown)?,
+            process,
+            kind,
             f: required("f")?,
             value: field("value").unwrap_or(Value::Nil),
             key: field("key"),
             time: field("time"),
-            error: field("error"),
+            error: field("error").or_else(|| field("exception")),
             span,
             line: 0,
         })
@@ -153,14 +160,17 @@ fn read_maps(mut reader: Reader<'_>) -> Result<Vec<Entry>, Problem> {
     };
 
     for (open, close) in [('[', ']'), ('(', ')')] {
+        reader.discard(0)?;
         if let Some(opened) = reader.bracket(open) {
-            while reader.has_element(opened, close)? {
+            while reader.has_element(opened, close, 0)? {
                 read_one(&mut reader)?;
             }
         }
     }
+    reader.discard(0)?;
     while reader.peek().is_some() {
         read_one(&mut reader)?;
+        reader.discard(0)?;
     }
     Ok(entries)
 }
@@ -170,20 +180,28 @@ fn read_lines(text: &str) -> Result<Vec<Entry>, Problem> {
     let mut end = 0;
     for line in text.split_inclusive('\n') {
         end += line.len();
-        // The prefix of a logger ends with a dash.
-        let after_prefix = line.split_once(" - ").map(|(_, message)| message);
-        if let Some(message) = [Some(line), after_prefix].into_iter().flatten().find(|it| is_operation(it)) {
+        // The prefix of a logger ends with a dash, or with its name, such as `jepsen.util`.
+        let after_dash = line.split_once(" - ").map(|(_, message)| message);
+        let name = line.split_once(" jepsen.").and_then(|(_, rest)| rest.split_once(char::is_whitespace));
+        let after_name = name.map(|(_, message)| message);
+        if let Some(message) =
+            [Some(line), after_dash, after_name].into_iter().flatten().find(|it| is_operation(it))
+        {
             entries.push(read_line(text, end - message.len()..end)?);
         }
     }
     Ok(entries)
 }
 
-/// Whether a line begins with the number of a process and a keyword.
+/// Whether a line begins with the number of a process and a keyword, or is an invocation by another client.
 fn is_operation(line: &str) -> bool {
     let mut words = line.split_whitespace();
-    words.next().is_some_and(|word| word.parse::<i64>().is_ok())
-        && words.next().is_some_and(|word| word.starts_with(':'))
+    let (Some(process), Some(kind)) = (words.next(), words.next()) else { return false };
+    if process.parse::<i64>().is_ok() {
+        return kind.starts_with(':');
+    }
+    // A log also has maps, with `:type :invoke` in them.
+    kind == ":invoke" && process != ":nemesis" && !process.ends_with(":type")
 }
 
 fn read_line(text: &str, span: Range<usize>) -> Result<Entry, Problem> {

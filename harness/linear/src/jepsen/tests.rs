@@ -150,3 +150,69 @@ proptest! {
         prop_assert!(error.is_none_or(|error| error.starts_with("f:")));
     }
 }
+
+#[test]
+fn the_logs_of_later_releases_of_jepsen_are_read() {
+    for prefix in [
+        "2020-01-01 12:00:00,000{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ",
+        "INFO [2017-03-30 22:14:25,183] jepsen worker 4 - jepsen.util ",
+    ] {
+        let lines = ["4\t:invoke\t:read\tnil", ":nemesis\t:info\t:start\t\"a: 1 :b\"", "4\t:ok\t:read\tREAD"];
+        let text = lines.map(|line| [prefix, line, "\n"].concat()).concat();
+        assert_eq!(verdict(&text.replace("READ", "nil")), Ok(Some(true)), "{text}");
+        assert_eq!(verdict(&text.replace("READ", "1")), Ok(Some(false)), "{text}");
+    }
+}
+
+#[test]
+fn a_process_that_is_neither_a_number_nor_the_nemesis_is_refused() {
+    for text in [
+        "{:process 0 :type :invoke :f :read}\n{:process WHO :type :invoke :f :read :value nil}",
+        "0 :invoke :read nil\nWHO :invoke :read nil",
+    ] {
+        for process in ["\"a\"", ":a", "1.5"] {
+            let found = verdict(&text.replace("WHO", process)).unwrap_err();
+            assert!(found.starts_with(&format!("f:2:1: the process `{process}` is no number")), "{found}");
+        }
+        assert_eq!(verdict(&text.replace("WHO", ":nemesis")), Ok(None));
+    }
+}
+
+#[test]
+fn an_exception_is_an_error() {
+    let text = "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read}
+        {:process 0 :type :invoke :f :cas :value [nil 2]}
+        {:process 0 :type :fail :f :cas :value [nil 2] :exception {:cause \"refused\"}}";
+    assert_eq!(verdict(text), Ok(Some(true)));
+}
+
+#[test]
+fn what_is_discarded_does_not_count() {
+    let read = "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read #_:value #_ 1}";
+    let wrong = "{:process 1 :type :invoke :f :read} {:process 1 :type :ok :f :read :value 1}";
+    for text in [format!("{read} #_ #_{wrong}"), format!("#_[{wrong}] [{read} #_#_ {wrong}] #_1")] {
+        assert_eq!(verdict(&text), Ok(Some(true)), "{text}");
+    }
+    assert_eq!("#_0 1 #_2".parse(), Ok(Value::Integer(1)));
+    assert!("[#_]".parse::<Value>().unwrap_err().contains("expected a value"));
+    for deep in ["#_", "#_["] {
+        assert!(verdict(&deep.repeat(10_000)).unwrap_err().contains("nested more than"));
+    }
+}
+
+#[test]
+fn a_number_and_a_string_are_different_keys() {
+    let text = r#"{:process 0 :type :invoke :f :write :key 1 :value 5} {:process 0 :type :ok :f :write}
+        {:process 0 :type :invoke :f :read :key "1"} {:process 0 :type :ok :f :read}"#;
+    assert_eq!(verdict(text), Ok(Some(true)));
+    assert_eq!(verdict(&text.replace(":write", ":put").replace(":read", ":get")), Ok(Some(true)));
+    assert_eq!(verdict(&text.replace("\"1\"", "1")), Ok(Some(false)));
+}
+
+#[test]
+fn only_a_register_has_a_first_value() {
+    let options = Options { initial: Value::Integer(0), ..Options::default() };
+    for text in ["0 :invoke :dequeue nil", "{:process 0 :type :invoke :f :get :key 1}"] {
+        assert!(verdict_with(text, &options).unwrap_err().contains("has no first value"));
+    }
+}

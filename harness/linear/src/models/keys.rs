@@ -56,6 +56,10 @@ impl<M: Model, K: Debug, F: Fn(&M::Input) -> K> Model for ByKey<M, F> {
     fn unseen(&self, operations: &[Observed<'_, M::Input, M::Output>]) -> Vec<usize> {
         self.model.unseen(operations)
     }
+
+    fn size(&self, state: &M::State) -> usize {
+        self.model.size(state)
+    }
 }
 
 impl<M: Model> Model for Keyed<M> {
@@ -87,6 +91,10 @@ impl<M: Model> Model for Keyed<M> {
     fn unseen(&self, operations: &[Observed<'_, Self::Input, M::Output>]) -> Vec<usize> {
         let inner: Vec<_> = operations.iter().map(|((_, input), output)| (input, *output)).collect();
         self.0.unseen(&inner)
+    }
+
+    fn size(&self, state: &M::State) -> usize {
+        self.0.size(state)
     }
 }
 

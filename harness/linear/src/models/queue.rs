@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Reply, fits, unanswered};
-use crate::model::{Model, Observed};
+use crate::model::{Model, Observed, hashed_bytes};
 
 /// A queue without a limit, empty at first. Values leave it in the order in which they came.
 ///
@@ -56,6 +56,11 @@ impl<T: Clone + Eq + Hash + Debug> Model for Queue<T> {
                 fits(output, &state.front().into()).then(|| state.iter().skip(1).cloned().collect())
             }
         }
+    }
+
+    /// A value can take more room than it hashes.
+    fn size(&self, state: &VecDeque<T>) -> usize {
+        hashed_bytes(state).max(state.len() * size_of::<T>())
     }
 
     fn is_read(&self, _: &QueueInput<T>, output: Option<&Reply<T>>) -> bool {

@@ -36,7 +36,7 @@ pub(super) async fn run(mut dice: Dice, mut context: Context) -> Result<(), Mism
             }
             7 => match monitor.take() {
                 Some((reference, _)) => {
-                    expect("`demonitor_group`", context.demonitor_group(reference), true)?
+                    expect("`demonitor_group`", context.demonitor_group(reference), true)?;
                 }
                 None => monitor = context.monitor_group(&group),
             },

@@ -16,7 +16,8 @@ pub(super) struct Half<'f> {
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for process in facts.processes.values() {
-        for half in halves_of(facts, process).iter().filter(|half| half.made < process.life.until) {
+        let halves = halves_of(facts, process);
+        for half in halves.iter().filter(|half| half.made < process.life.until) {
             let Some(news) = ends::news_of(facts, facts.node_of(process.pid), half.other, half.made) else {
                 continue;
             };
@@ -28,11 +29,13 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
                 continue;
             }
 
-            // The other end may have made the link and ended, before this end certainly had it.
+            // Either end may have made the link before, and the other one ended before this end certainly had it.
             let other = &facts.processes[&half.other];
             let from = news.span.from.min(other.life.until).max(span.from);
-            let is_harmless = news.may_be_normal
-                || half.made_by.by != process.pid && other.ended_with(&ExitReason::Normal, span.until);
+            let may_be_older = half.made_by.by != process.pid
+                || halves.iter().any(|it| it.other == half.other && it.made_by.id < half.made_by.id);
+            let is_harmless =
+                news.may_be_normal || may_be_older && other.ended_with(&ExitReason::Normal, span.until);
             if let Some(missing) =
                 ends::missing_effect(facts, process, half.other, is_harmless, Span::new(from, span.until))
             {

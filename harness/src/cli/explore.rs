@@ -147,6 +147,13 @@ impl Explore {
 
     /// Checks that the requested files can be written, before anything runs.
     fn check_outputs(&self) -> Result<(), Failure> {
+        if self
+            .junit
+            .as_deref()
+            .is_some_and(|path| path == Path::new("-") || Some(path) == self.json.as_deref())
+        {
+            return Err(Failure::usage("--junit needs a file of its own"));
+        }
         if let Some(path) = self.json.as_deref().filter(|_| !self.prints_json()) {
             Failure::unless_writable(path)?;
             FORMAT.check_not_later(path).map_err(|error| Failure::new(exit::BAD_FILE, error))?;
@@ -250,6 +257,10 @@ impl Explore {
         };
         let text = format!("{what} with {seeds}, {} at a time", plural(plan.jobs, "run"));
         explored::entry(&mut terminal.err, "exploring", Style::new().bold(), &text);
+        if sources.iter().any(|source| source.is_never_as_written(&plan.seeds)) {
+            let text = "each of these seeds adds faults; only a multiple of 8 judges the whole file, as it is written";
+            explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);
+        }
         if cfg!(debug_assertions) {
             let text = "this build is not optimised; `--profile release` explores several times as fast";
             explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);

@@ -71,6 +71,10 @@ impl Failure {
     /// Checks that a file that was asked for can be written, before anything runs for it.
     pub(super) fn unless_writable(path: &Path) -> Result<(), Self> {
         let refused = |error| Self { code: exit::USAGE, ..Self::write(path, error) };
+        let is_report = |text: Vec<u8>| matches!(text.first(), None | Some(b'{' | b'<'));
+        if path.extension().is_some_and(|it| it == "toml") && !std::fs::read(path).map_or(true, is_report) {
+            return Err(Self::usage(format!("`{}` may be a scenario; choose another file", name_text(path))));
+        }
         files::check_writable(path).map_err(refused)
     }
 

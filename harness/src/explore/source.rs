@@ -1,5 +1,6 @@
 //! From a seed to a scenario: by a generator, or by adding faults to a file.
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -72,6 +73,11 @@ impl Source {
             scenario = read(&scenario.file, &super::keep::draft(&scenario, seed).text(), seed, options)?;
         }
         Ok(scenario)
+    }
+
+    /// Whether it is a file to which all of these seeds add faults.
+    pub(crate) const fn is_never_as_written(&self, seeds: &Range<u64>) -> bool {
+        matches!(self.kind, Kind::File { .. }) && seeds.start.next_multiple_of(AS_WRITTEN_EVERY) >= seeds.end
     }
 
     /// The ids of the file's expectations that no run with added faults judges.

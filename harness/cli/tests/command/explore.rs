@@ -95,3 +95,30 @@ fn an_interruption_ends_with_the_report_so_far() {
     );
     assert_eq!(json(&folder, "out.json")["phase"], "interrupted");
 }
+
+#[test]
+fn a_report_takes_the_place_of_no_scenario_and_of_no_other_report() {
+    let folder = Folder::new();
+    folder.write("s.toml", PASSES);
+    for line in ["explore s.toml --json s.toml", "explore s.toml --junit s.toml", "run s.toml --json s.toml"]
+    {
+        ends(&folder, line, 64, &["may be a scenario"]);
+    }
+    for line in ["explore s.toml --json out --junit out", "explore s.toml --junit -"] {
+        ends(&folder, line, 64, &["a file of its own"]);
+    }
+    assert_eq!(fs::read_to_string(folder.path().join("s.toml")).expect("it is there"), PASSES);
+}
+
+#[test]
+fn seeds_that_never_run_a_file_as_it_is_written_are_pointed_out() {
+    let folder = Folder::new();
+    folder.write("s.toml", PASSES);
+    ends(&folder, "explore s.toml --seeds 7..8", 0, &["only a multiple of 8"]);
+    let as_written = ends(&folder, "explore s.toml --seeds 8..9", 0, &[]);
+    assert!(
+        !as_written.text.contains("multiple") && !as_written.text.contains("unreached"),
+        "{}",
+        as_written.text
+    );
+}

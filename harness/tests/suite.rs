@@ -23,6 +23,10 @@ macro_rules! trials {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os("REGATTA_NODE").is_some() {
+        let first = b"A user's `main` may print something first.\n";
+        std::io::Write::write_all(&mut std::io::stdout(), first).expect("the harness reads it");
+    }
     // A container does not get the variables of its harness.
     if [AS_SUITE, "REGATTA_NODE"].iter().any(|name| std::env::var_os(name).is_some()) {
         return regatta_harness::suite("scenarios", behaviours());

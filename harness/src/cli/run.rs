@@ -248,6 +248,8 @@ impl Run {
         let world = self.world.unwrap_or(if self.needs_docker() { World::Docker } else { first });
         if scenario.is_long(world) && !self.long {
             Err("tagged `long`; run it with --long".to_owned())
+        } else if world == World::Docker && self.world.is_none() && !self.needs_docker() {
+            Err("it starts containers; run it with --world docker".to_owned())
         } else if !scenario.runs_in(world) {
             Err(format!("its file does not list the `{world}` world in `worlds`"))
         } else {

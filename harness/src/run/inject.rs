@@ -127,7 +127,7 @@ impl FaultInjector {
                 NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await?,
                 NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await?,
                 NodeFault::CpuLimit { .. } => {
-                    cluster.restore_container(node, ContainerChange::Cpus(None)).await?
+                    cluster.restore_container(node, ContainerChange::Cpus(None)).await?;
                 }
                 NodeFault::MemoryLimit { .. } => {
                     cluster.restore_container(node, ContainerChange::Memory(None)).await?;

@@ -131,6 +131,15 @@ fn without_the_command_or_an_engine_the_outcome_is_unsupported_with_the_reason()
 }
 
 #[test]
+fn a_file_for_containers_runs_only_if_they_are_asked_for() {
+    let folder = scenario("");
+    fs::write(folder.path().join("s.toml"), THREE.replace("process", "docker")).expect("written");
+    let output =
+        Command::new(REGATTA).args(["run", "s.toml"]).current_dir(&folder).output().expect("it runs");
+    assert!(checked(&output, Some(64)).contains("run it with --world docker"));
+}
+
+#[test]
 fn faults_and_options_of_containers_are_refused_in_other_worlds() {
     let folder = scenario("[[step]]\nfault = { out-of-memory = \"n1\" }\n");
     let run = |options: &[&str]| {

@@ -134,7 +134,9 @@ impl Plan {
     fn selects(&self, cell: &Scenario) -> bool {
         let world = self.world.unwrap_or(cell.worlds[0]);
         let is_wanted = self.filter.as_ref().is_none_or(|text| cell.matches(text));
-        let can_run = cell.runs_in(world) && (self.long || !cell.is_long(world));
+        // Results name the hosts only if containers were asked for.
+        let is_asked_for = world != World::Docker || self.world.is_some();
+        let can_run = is_asked_for && cell.runs_in(world) && (self.long || !cell.is_long(world));
         !cell.loads.is_empty() && is_wanted && can_run
     }
 }

@@ -21,6 +21,8 @@ use crate::world::process::{Clocks, Enclosure, IN_CONTAINER, NODE_VARIABLE, TEMP
 
 /// The exit code of `docker run` if the engine has failed, and not the program.
 const ENGINE_FAILED: i32 = 125;
+/// What the `main` of a suite may print before it becomes a node.
+const PREAMBLE_BYTES_MAX: u64 = 1 << 20;
 /// The time in which a limit of processor time counts.
 const CPU_PERIOD_US: f64 = 100_000.0;
 /// Docker cannot take a limit of memory away, only raise it.
@@ -229,11 +231,14 @@ impl Pipes {
     fn round_trip(&mut self) -> io::Result<RoundTrip> {
         let sent = Clocks::now();
         self.write(&ToContainer::Clocks)?;
-        let mut line = String::new();
-        // The program writes nothing else until it is asked, so this buffer takes nothing away.
-        BufReader::new(self.0.stdout.as_mut().ok_or(io::ErrorKind::BrokenPipe)?).read_line(&mut line)?;
-        let received = Clocks::now();
-        Ok(RoundTrip { sent, answer: serde_json::from_str(&line)?, received })
+        // After its answer the program writes nothing until it is asked, so this buffer takes nothing away.
+        let stdout = self.0.stdout.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        for line in BufReader::new(stdout.take(PREAMBLE_BYTES_MAX)).split(b'\n') {
+            if let Ok(answer) = serde_json::from_slice(&line?) {
+                return Ok(RoundTrip { sent, answer, received: Clocks::now() });
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Ends the program, and waits until its container is removed. Returns the exit code, and what was written to the stderr.

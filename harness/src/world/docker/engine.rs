@@ -101,7 +101,7 @@ pub(super) fn patiently<T>(mut attempt: impl FnMut() -> Result<T, DockerError>) 
     loop {
         match attempt() {
             Err(DockerError::Command { .. }) if begun.elapsed() < SETTLES_WITHIN => {
-                thread::sleep(RETRY_PAUSE)
+                thread::sleep(RETRY_PAUSE);
             }
             result => return result,
         }

@@ -67,7 +67,7 @@ impl Images {
         let container = engine.run(&["create", "--pull=never", &run, &owner, &base, &bundle.entry[0]])?;
         let committed = engine
             .send(&["cp", "-", &format!("{container}:/")], &|out| bundle.write(out))
-            .and_then(|_| engine.run(&["commit", &label, &container, &image]));
+            .and_then(|_| engine.run(&["commit", &label, &Labels::cleared(), &container, &image]));
         engine.run(&["rm", "--volumes", &container])?;
         committed.map(|_| image)
     }

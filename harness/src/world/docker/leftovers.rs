@@ -39,7 +39,12 @@ impl Labels {
         [format!("{RUN}={}", self.run), format!("{OWNER}={}", self.owner)]
     }
 
-    /// The same as options of a command that creates something.
+    /// The option that keeps them out of an image. Its containers would inherit them, and be taken for leftovers.
+    pub(super) fn cleared() -> String {
+        format!("--change=LABEL {RUN}=\"\" {OWNER}=\"\"")
+    }
+
+    /// Both labels as options of a command that creates something.
     pub(super) fn options(&self) -> [String; 2] {
         self.pairs().map(|pair| format!("--label={pair}"))
     }

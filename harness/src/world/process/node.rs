@@ -109,7 +109,7 @@ fn run_node(behaviours: &Behaviours) -> Option<()> {
                 Ok(line) => drop(lines.send(line)),
                 Err(error) => match unknown_command(&line, &error) {
                     Some(refusal) => {
-                        shared_probe.lock().iter().for_each(|probe| probe.output.write(&refusal))
+                        shared_probe.lock().iter().for_each(|probe| probe.output.write(&refusal));
                     }
                     None => tracing::error!(%error, line, "the harness wrote an unknown line"),
                 },

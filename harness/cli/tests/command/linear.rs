@@ -42,6 +42,7 @@ fn each_verdict_and_each_mistake_has_its_exit_code() {
         ("open.txt", 2, "nothing to judge"),
         ("hard.txt --steps 1000", 2, "the search reached its bound"),
         ("absent.edn", 64, "cannot read `absent.edn`"),
+        ("zero.txt --edn -", 64, "name a file"),
         ("zero.txt --model stack", 64, "cas-register, kv, queue"),
         ("zero.txt --edn ./zero.txt", 64, "is the history itself"),
         ("zero.txt --timeline zero.txt/x.svg", 64, "cannot write"),

@@ -113,6 +113,10 @@ impl Engine {
         for node in outcome.left {
             self.node_left(node, false, host);
         }
+        // A member that was down is listed as left now, without an event of its own.
+        if members.members.iter().any(|member| member.left) {
+            host.event(Event::ViewChanged);
+        }
         outcome.excess.map_or(Ok(()), |count| Err(too_many_unverified(count)))
     }
 

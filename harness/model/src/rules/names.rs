@@ -136,9 +136,15 @@ fn check_conflicts(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, v
     }
 
     let Some(winner) = claim.lost_to else { return };
-    // The node may not have heard of the winner's latest registration.
-    let mut winning =
-        rivals().filter(|it| it.pid == winner && it.possible.from < claim.possible.until).peekable();
+    // The node may not have heard of the winner's latest registration. Or it has lost to one whose end came with the winner's.
+    let came_along = |it: &Claim<'_>| {
+        it.pid.incarnation() == winner.incarnation()
+            && facts.arrival(facts.node_of(winner), here, it.possible.until.min(facts.end))
+                >= claim.held.until
+    };
+    let mut winning = rivals()
+        .filter(|it| (it.pid == winner || came_along(it)) && it.possible.from < claim.possible.until)
+        .peekable();
     let first = winning.peek().map(|it| facts.describe(it.made_by));
     if winning.all(|it| it.conflict().is_some() && is_earlier(facts, claims, claim, it)) {
         let winner = first.unwrap_or_else(|| facts.name(winner));

@@ -61,7 +61,14 @@ fn end_of_connection(facts: &Facts<'_>, op: &Op) -> Option<Time> {
     let name = facts.destination(op)?;
     let mut starts = facts.nodes.iter().filter(|there| there.file.name == name && there.is_full());
     let connection = starts.find_map(|there| here.connection_during(there.id, Span::at(op.span.from)))?;
-    Some(here.after(connection.until, TIMER_SLACK))
+    let due = here.after(connection.until, TIMER_SLACK);
+
+    // What still waits for room goes on with a connection that replaces the old one at once.
+    let is_replaced = here
+        .connections
+        .iter()
+        .any(|it| it.name == name && Span::new(connection.until, due).covers(Span::at(it.span.from)));
+    (!is_replaced).then_some(due)
 }
 
 /// When a send has found room on a connection, or has been without one for longer than a dial takes.

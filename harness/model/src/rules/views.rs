@@ -28,10 +28,24 @@ fn difference(facts: &Facts<'_>, span: Span) -> Option<(Rule, String)> {
             && peer.is_full()
             && here.view.at(span.until) != peer.view.at(span.until)
             && hear_each_other(facts, here, peer, span)
+            && knows_members(facts, here, peer, span)
+            && knows_members(facts, peer, here, span)
     })?;
 
     let [one, other] = [here, peer].map(|node| format!("{node}: {}", told(facts, node.view.at(span.until))));
     Some((Rule::View, format!("at {}\n{one}\n{other}", shown(span.until))))
+}
+
+/// Whether `here` must know all members that `peer` lists: it or one of its peers has been connected to each.
+fn knows_members(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, span: Span) -> bool {
+    let mut members =
+        peer.view.at(span.until).into_iter().flat_map(|view| &view.members).map(|pid| pid.incarnation());
+    members.all(|member| {
+        let mut near = facts.nodes.iter().filter(|it| facts.is_steady(here, it, span));
+        near.any(|it| {
+            it.id == member || it.connections_to(member).any(|connection| connection.from < span.from)
+        })
+    })
 }
 
 fn untruth(facts: &Facts<'_>, span: Span) -> Option<(Rule, String)> {

@@ -112,7 +112,7 @@ impl Members {
         self.refund(&id.name, now);
         let entry = self.entries.entry(id.name.clone());
         let entry = entry.or_insert_with(|| Entry::new(id.clone(), MemberStatus::Up, now));
-        let was_down = entry.status == MemberStatus::Down;
+        let down_since = (entry.status == MemberStatus::Down).then_some(entry.since);
         if entry.id != *id {
             entry.term = entry.term.saturating_add(u64::from(id.incarnation < entry.id.incarnation));
             let reported = entry.newer_start.take().filter(|(incarnation, _)| *incarnation == id.incarnation);
@@ -136,8 +136,11 @@ impl Members {
         self.moved(&id.name, addr, now);
         self.set_due(&id.name, None);
 
-        // Peers that came while it was down were not told of it. It dials them itself, unless it or they stay out of the mesh.
-        if was_down && self.entries.values().any(|it| it.connection.is_some() && (it.sparse || it.hidden)) {
+        // Peers that came while it was down were not told of it, and it may not dial them, or not reach them.
+        let came_after = |lost: Instant| {
+            self.entries.values().any(|it| it.connection.is_some() && it.id != *id && it.since >= lost)
+        };
+        if down_since.is_some_and(came_after) {
             self.announce(&id.name, &id.name, now);
         }
     }

@@ -92,31 +92,20 @@ fn a_discovered_member_is_dialled_and_announced_once_it_is_verified() {
 }
 
 #[test]
-fn a_member_that_was_down_is_announced_to_the_peers_that_it_does_not_dial() {
-    for (returner_is_sparse, sparse, hidden, is_announced) in [
-        (false, false, false, false),
-        (true, false, false, true),
-        (false, true, false, true),
-        (false, false, true, true),
-    ] {
-        let (mut members, now) = (members(), start());
-        let returner = control::Member { sparse: returner_is_sparse, ..member("a", 1, 1) };
-        members.connection_up(&node("a", 1), 1, addr(1), now);
-        members.handle_gossip(&node("a", 1), &says(vec![returner.clone()]), now);
-        members.connection_down(&node("a", 1), 1, Loss::Down, false, now);
+fn a_member_that_was_down_is_announced_if_a_peer_has_come_meanwhile() {
+    let start = start();
+    let at = |second| start + Duration::from_secs(second);
+    for (peer_came, is_announced) in [(at(0), false), (at(2), true)] {
+        let mut members = members();
+        members.connection_up(&node("a", 1), 1, addr(1), at(0));
+        members.handle_gossip(&node("a", 1), &says(vec![member("a", 1, 1)]), at(0));
+        members.connection_down(&node("a", 1), 1, Loss::Down, false, at(1));
+        members.connection_up(&node("c", 1), 2, addr(3), peer_came);
+        members.take_updates(at(3));
 
-        members.connection_up(&node("c", 1), 2, addr(3), now);
-        members.handle_gossip(
-            &node("c", 1),
-            &says(vec![control::Member { sparse, hidden, ..member("c", 1, 3) }]),
-            now,
-        );
-        members.take_updates(now + ANNOUNCE_DELAY);
-
-        members.connection_up(&node("a", 1), 3, addr(1), now);
-        let told =
-            members.take_updates(now + ANNOUNCE_DELAY).into_iter().any(|(_, member)| member == returner);
-        assert_eq!(told, is_announced, "{returner_is_sparse} {sparse} {hidden}");
+        members.connection_up(&node("a", 1), 3, addr(1), at(4));
+        let told = members.take_updates(at(5)).into_iter().any(|(_, member)| member.node == "a");
+        assert_eq!(told, is_announced);
     }
 }
 

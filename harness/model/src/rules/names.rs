@@ -136,11 +136,10 @@ fn check_conflicts(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, v
     }
 
     let Some(winner) = claim.lost_to else { return };
-    // The node may not have heard of the winner's latest registration. Or it has lost to one whose end came with the winner's.
+    // The node may not have heard of the winner's latest registration. Or it has lost to one whose end came so soon after it
+    // that only the next owner was seen.
     let came_along = |it: &Claim<'_>| {
-        it.pid.incarnation() == winner.incarnation()
-            && facts.arrival(facts.node_of(winner), here, it.possible.until.min(facts.end))
-                >= claim.held.until
+        facts.arrival(facts.node_of(it.pid), here, it.possible.until.min(facts.end)) >= claim.held.until
     };
     let mut winning = rivals()
         .filter(|it| (it.pid == winner || came_along(it)) && it.possible.from < claim.possible.until)

@@ -221,12 +221,12 @@ fn the_kernel_kills_a_node_that_is_out_of_memory_and_a_run_that_fails_leaves_not
     assert!(report.contains("step `await`"), "{report}");
     assert_eq!(everything(id), [""; 0]);
 
-    let format = "--format={{index .Actor.Attributes \"regatta.owner\"}} {{.Actor.Attributes.name}}";
-    let events = docker(&["events", "--since=10m", "--until=0s", "--filter=event=oom", format]);
-    assert!(
-        events.lines().any(|line| line.contains(&format!("/{id}/")) && line.contains("-n2-")),
-        "{events}"
-    );
+    // containerd loses the event `oom` now and then. So the proof is a SIGKILL that the engine has not sent.
+    let format = "--format={{with .Actor.Attributes}}{{index . \"regatta.owner\"}} {{.name}} {{index . \"exitCode\"}}{{end}} {{.Action}}";
+    let events = docker(&["events", "--since=10m", "--until=0s", "--filter=type=container", format]);
+    let mut its = events.lines().filter(|line| line.contains(&format!("/{id}/")) && line.contains("-n2-"));
+    let end = its.find(|line| line.ends_with(" die") || line.ends_with(" kill"));
+    assert!(end.is_some_and(|line| line.ends_with(" 137 die")), "{events}");
 }
 
 #[test]

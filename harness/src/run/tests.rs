@@ -705,6 +705,17 @@ fn the_calm_phase_ends_faults_and_repeats_the_dials_that_they_defeated() {
 }
 
 #[test]
+fn in_the_calm_phase_a_node_whose_seeds_have_stopped_dials_the_others() {
+    let text = "about = 'x'\ncalm = '1min'\nnode = [{ name = 'n', count = 3, start = 'manual' }]
+        step = [{ fault = { isolate = 'n2' } }, { start = { node = ['n1', 'n2', 'n3'] } }, { stop = { node = 'n1' } }]
+        expect = [{ id = 'together', finally = 'nodes[1].members.size() == 2' }]";
+    let mut cells =
+        load_str("x.toml", text, &Vocabulary::default()).unwrap_or_else(|problems| panic!("{problems}"));
+    let report = run(Arc::new(cells.remove(0)), World::Sim, &RunOptions::default());
+    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+}
+
+#[test]
 fn after_a_tolerated_failure_the_end_is_judged_unless_that_step_would_have_changed_it() {
     let top = "tolerate = 'failed-steps'\nexpect = [{ id = 'wrong', finally = 'received.k.messages == 0' }]";
     let call = "call = { from = 'n1', to = 'k' }";

@@ -235,9 +235,19 @@ impl Cluster {
         miss(missed);
     }
 
-    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do.
+    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do. A node that would dial
+    /// any node, and whose targets are all gone, dials the others.
     pub(crate) async fn repeat_missed_dials(&self) {
-        let missed = std::mem::take(&mut self.state.lock().missed_dials);
+        let mut missed = std::mem::take(&mut self.state.lock().missed_dials);
+        let running: Vec<String> = self.state.lock().running.keys().cloned().collect();
+        let scenario = &self.context.scenario;
+        for (node, targets) in &mut missed {
+            let is_stranded = !targets.is_empty() && !targets.iter().any(|target| running.contains(target));
+            if is_stranded && scenario.nodes[index_of(scenario, node)].connect == Connect::First {
+                *targets = running.iter().filter(|other| *other != node).cloned().collect();
+            }
+        }
+
         let dials =
             missed.iter().flat_map(|(node, targets)| targets.iter().map(move |target| (node, target)));
         let dials = dials.filter_map(|(node, target)| Some((self.unpaused(node).ok()?, target)));

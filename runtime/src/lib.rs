@@ -75,6 +75,8 @@
 //! |---|---|
 //! | send, receive, link, monitor; names, groups and timers | [`actor`], [`Context`] |
 //! | write typed servers, and restart them | [`server`], [`supervisor`] |
+//! | publish typed events to all nodes | [`topic`] |
+//! | address millions of durable things by key | the crate `regatta-entities` |
 //! | form a cluster; global names, remote spawn, certificates, access rights | [`cluster`] |
 //! | start a node from a file and from variables | [`NodeSettings`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
@@ -123,6 +125,19 @@ pub mod net;
 pub mod server;
 pub mod supervisor;
 mod sync;
+pub mod topic;
+
+/// What most programs need: `use regatta::prelude::*;`.
+pub mod prelude {
+    pub use crate::cluster::Quorum;
+    pub use crate::server::ServerOptions;
+    pub use crate::supervisor::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
+    pub use crate::topic::Topic;
+    pub use crate::{
+        CallError, ClusterClient, ClusterNode, Context, ExitReason, Identity, Next, NodeSettings, Pid,
+        Received, ReplyTo, Runtime, Server, ServerRef,
+    };
+}
 
 pub use actor::{Context, ProcessHandle, Received, Runtime, RuntimeBuilder, SendError};
 pub use bytes::Bytes;

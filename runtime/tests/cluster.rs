@@ -39,6 +39,7 @@ mod cluster {
     mod spin;
     mod starved;
     mod supervise;
+    mod typed;
     mod unique;
     mod versions;
     mod watch;

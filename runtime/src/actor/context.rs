@@ -177,6 +177,14 @@ impl Context {
         poll_fn(|poller| self.receiver.poll_next(poller))
     }
 
+    /// Like [`next`](Self::next), but returns `None` if nothing arrives within `timeout`.
+    pub(crate) fn next_timeout(
+        &mut self,
+        timeout: Duration,
+    ) -> impl Future<Output = Option<Result<Received, PendingMessage>>> + Send {
+        self.receiver.with_timeout(timeout, Receiver::poll_next)
+    }
+
     /// Sends a message to a process of this or another node.
     ///
     /// `Ok` means that the message was accepted, not that it was handled. A send to another node waits while too much is

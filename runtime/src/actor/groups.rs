@@ -99,6 +99,18 @@ impl Runtime {
         self.inner.groups.names()
     }
 
+    /// The groups that have members and whose names start with `prefix`, in order. It does not read the others.
+    #[must_use]
+    pub fn groups_starting_with(&self, prefix: &str) -> Vec<Name> {
+        let mut names = Vec::new();
+        self.inner.groups.each_from(prefix, |name, _, _| {
+            let is_wanted = name.as_str().starts_with(prefix);
+            names.extend(is_wanted.then(|| name.clone()));
+            is_wanted
+        });
+        names
+    }
+
     /// Notifies the local process `watcher` of every change to a group, with [`Received::GroupJoined`] and
     /// [`Received::GroupLeft`].
     ///

@@ -89,11 +89,11 @@ impl Receiver {
     }
 
     /// Polls `poll` until it is ready or `timeout` has passed.
-    pub(super) async fn with_timeout(
+    pub(super) async fn with_timeout<T>(
         &mut self,
         timeout: Duration,
-        mut poll: impl FnMut(&mut Self, &mut Poller<'_>) -> Poll<Received>,
-    ) -> Option<Received> {
+        mut poll: impl FnMut(&mut Self, &mut Poller<'_>) -> Poll<T>,
+    ) -> Option<T> {
         if timeout.is_zero() {
             return self.without_waiting(poll).await;
         }
@@ -108,10 +108,10 @@ impl Receiver {
 
     /// Polls `poll` once. If it is pending, the process yields before it gets `None`: a body that asks in a loop then
     /// neither blocks its thread nor misses its exit signal.
-    async fn without_waiting(
+    async fn without_waiting<T>(
         &mut self,
-        mut poll: impl FnMut(&mut Self, &mut Poller<'_>) -> Poll<Received>,
-    ) -> Option<Received> {
+        mut poll: impl FnMut(&mut Self, &mut Poller<'_>) -> Poll<T>,
+    ) -> Option<T> {
         let mut polled = false;
         poll_fn(|poller| {
             if polled {

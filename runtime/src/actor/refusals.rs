@@ -30,6 +30,8 @@ pub(crate) enum Refusal {
     Call,
     Cast,
     Reply,
+    /// One of a topic, whose subscriber stands for the server.
+    Event,
 }
 
 impl Refusal {
@@ -53,11 +55,11 @@ impl Runtime {
             Refusal::Call => tracing::warn!(server, sender = client, left_out, "refused a call: {cause}"),
             Refusal::Cast => tracing::warn!(server, sender = client, left_out, "refused a cast: {cause}"),
             Refusal::Reply => tracing::warn!(server, caller = client, left_out, "refused a reply: {cause}"),
+            Refusal::Event => tracing::warn!(subscriber = server, left_out, "refused an event: {cause}"),
         }
     }
 
     fn with_node(&self, pid: Pid) -> String {
-        let node = self.remote().and_then(|remote| remote.node_name(pid.incarnation()));
-        node.map_or_else(|| pid.to_string(), |node| format!("{pid} on {node}"))
+        self.node_of(pid).map_or_else(|| pid.to_string(), |node| format!("{pid} on {node}"))
     }
 }

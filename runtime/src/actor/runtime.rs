@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use regatta_proto::id::{Incarnation, Pid, Reference};
+use regatta_proto::id::{Incarnation, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use tokio::sync::Notify;
@@ -135,6 +135,22 @@ impl Runtime {
     #[must_use]
     pub fn node_pid(&self) -> Pid {
         Pid::new(self.inner.incarnation, 0)
+    }
+
+    /// The name of the node that a pid belongs to, whether the process is alive or not. `None` unless that is this node or
+    /// a connected one, in its current incarnation.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &Identity::generate()?)?;
+    /// let pid = london.runtime().spawn(|_| async {}).pid();
+    /// assert_eq!(london.runtime().node_of(pid).unwrap().as_str(), "london");
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn node_of(&self, pid: Pid) -> Option<NodeName> {
+        self.remote()?.node_name(pid.incarnation())
     }
 
     /// Returns a reference that this runtime has not used before.

@@ -1,5 +1,7 @@
 //! Requests about a node as a whole. They need `attach:observe`.
 
+use std::collections::BTreeMap;
+
 use prost::Enumeration;
 
 use super::request::{ProcessId, messages};
@@ -50,6 +52,8 @@ messages! {
         15 concerns: Vec<Concern> = (message, repeated),
         /// The [version of its application](crate::cluster::ClusterNodeBuilder::version).
         18 version: Option<String> = (string, optional),
+        /// The gauges of its [reporters](crate::ClusterNode::add_reporter), summed by name.
+        19 gauges: BTreeMap<String, u64> = (btree_map = "string, uint64"),
     }
 
     /// A problem that a node has for now.

@@ -144,11 +144,11 @@ messages! {
         2 more: bool = (bool),
     }
 
-    /// A top-level supervisor, or a child.
+    /// A top-level supervisor, a child, or a unique process.
     TreeRow {
         /// The number of supervisors above it.
         1 depth: u32 = (uint32),
-        /// The id of a child, or the label of a top-level supervisor, cut to 255 bytes.
+        /// The id of a child, the label of a top-level supervisor, or `unique` and a name, cut to 255 bytes.
         2 id: String = (string),
         /// Its pid, if it runs.
         3 pid: Option<ProcessId> = (message, optional),

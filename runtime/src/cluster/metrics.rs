@@ -3,12 +3,44 @@
 //! The node always counts by itself, and no recorder is on the path of a message. Recording sets counters to
 //! absolute values, so it can be done at any interval, and by several nodes of a program.
 
+use std::sync::Arc;
+
 use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use super::node::{ClusterNode, MemberStatus};
+use super::state::reporters::{Figure, Reporter};
 use crate::actor::RuntimeStats;
 
 impl ClusterNode {
+    /// Adds the figures of a part of the program to the node's metrics, and its problems to those that `check` finds. This
+    /// lasts until the reporter is dropped.
+    ///
+    /// ```
+    /// use std::sync::Arc;
+    /// use regatta::cluster::{Report, Reporter};
+    /// # use regatta::prelude::*;
+    ///
+    /// struct Backlog(u64);
+    ///
+    /// impl Reporter for Backlog {
+    ///     fn report(&self, report: &mut Report) {
+    ///         report.gauge("shop_orders_waiting", "Orders that wait to be packed", &[], self.0);
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let node = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &Identity::generate()?)?;
+    /// let backlog = Arc::new(Backlog(3));
+    /// node.add_reporter(&backlog);
+    ///
+    /// let health = node.attach().ask("london", &regatta::attach::GetHealth {}).await?.reply;
+    /// assert_eq!(health.gauges["shop_orders_waiting"], 3);
+    /// # Ok(()) }
+    /// ```
+    pub fn add_reporter(&self, reporter: &Arc<impl Reporter>) {
+        self.core().reporters.add(Arc::downgrade(reporter) as _);
+    }
+
     /// Passes all counters and gauges of the node and its runtime to the recorder of the [`metrics`] crate.
     /// Does nothing if there is no recorder. Call it before each export, or regularly: the example
     /// `prometheus` does so every second. It reads the depth of every mailbox. `docs/SETTINGS.md` lists the metrics.
@@ -158,11 +190,12 @@ impl ClusterNode {
         let members = self.members().into_iter().filter(|member| is_member(member.status)).count();
         let connections = self.connections();
         let mailboxes = self.runtime().mailbox_depths();
+        let reported = self.core().reporters.ask();
         for (name, value, about) in [
             ("regatta_ready", self.readiness().is_ready().into(), "1 if the node is ready, otherwise 0"),
             (
                 "regatta_concerns",
-                self.core().concerns.all().len() as u64,
+                (self.core().concerns.all().len() + reported.concerns.len()) as u64,
                 "Things that are wrong with the node, which `regatta attach NODE check` lists",
             ),
             ("regatta_mailbox_messages", mailboxes.total, "Entries in all mailboxes"),
@@ -236,6 +269,7 @@ impl ClusterNode {
         }
 
         self.record_calls(&label());
+        record_reported(&reported.figures, &label());
     }
 
     fn record_calls(&self, node: &Label) {
@@ -265,5 +299,26 @@ impl ClusterNode {
         gauge!("regatta_call_duration_seconds_sum", vec![node.clone()])
             .set(calls.latency_sum().as_secs_f64());
         counter!("regatta_call_duration_seconds_count", vec![node.clone()]).absolute(calls.latency_count());
+    }
+}
+
+fn record_reported(figures: &[Figure], node: &Label) {
+    for family in figures.chunk_by(|one, next| one.name == next.name) {
+        let Figure { name, about, is_counter, .. } = family[0];
+        if is_counter {
+            describe_counter!(name, Unit::Count, about);
+        } else {
+            describe_gauge!(name, Unit::Count, about);
+        }
+
+        for figure in family {
+            let own = figure.labels.iter().map(|(name, value)| Label::new(*name, value.clone()));
+            let labels: Vec<Label> = [node.clone()].into_iter().chain(own).collect();
+            if is_counter {
+                counter!(name, labels).absolute(figure.value);
+            } else {
+                gauge!(name, labels).set(figure.value as f64);
+            }
+        }
     }
 }

@@ -19,7 +19,7 @@ use crate::actor::cell::{ENDING, IS_SERVER, ProcessCell, STOP};
 use crate::actor::pending_calls::CallEnd;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::{Encoded, PendingMessage};
-use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError, TimerRef};
+use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError};
 
 /// Where a request goes.
 enum Route<'a> {
@@ -141,7 +141,7 @@ impl Runtime {
     }
 
     /// `caller` is the calling process, if known.
-    async fn call_from<S: Server>(
+    pub(super) async fn call_from<S: Server>(
         &self,
         caller: Option<&Arc<ProcessCell>>,
         server: &ServerRef<S>,
@@ -293,26 +293,27 @@ impl Runtime {
         Ok(())
     }
 
-    /// Casts to a local server after `delay`, and again after each `delay` while its mailbox is full.
-    pub(crate) fn cast_after<S: Server>(
+    /// A cast that fails with [`SendError::Busy`] instead of waiting.
+    pub(super) fn try_cast_from<S: Server>(
         &self,
-        delay: Duration,
-        server: Arc<ProcessCell>,
+        from: u64,
+        server: &ServerRef<S>,
         request: S::Cast,
-    ) -> TimerRef
-    where
-        S::Cast: Clone,
-    {
-        self.after(delay, move |rt| {
-            let message = PendingMessage::new(LocalCast::<S>::new(request.clone()));
-            if rt.post(&server, message) == Err(SendError::MailboxFull.into()) {
-                rt.cast_after::<S>(delay, server, request);
+    ) -> Result<(), CallError> {
+        let cast = || match self.counted(self.route(server))? {
+            Route::Local(cell) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
+            Route::Remote(to, name) => {
+                let remote = self.remote().ok_or(SendError::NoConnection)?;
+                let mut encode = encoding::encoder::<S, _>(self, request);
+                let mut request = Outbound { from, to, name, encode: &mut encode, encoded: None };
+                if request.try_send(&**remote, None)? { Ok(()) } else { Err(SendError::Busy.into()) }
             }
-        })
+        };
+        cast().map_err(|error| self.failed(error))
     }
 
     /// Puts a typed message into the mailbox of a local server.
-    fn post(&self, cell: &Arc<ProcessCell>, message: PendingMessage) -> Result<(), CallError> {
+    pub(super) fn post(&self, cell: &Arc<ProcessCell>, message: PendingMessage) -> Result<(), CallError> {
         if !cell.has(IS_SERVER) {
             return Err(CallError::NoServer);
         }

@@ -91,7 +91,7 @@ impl CodecError {
     }
 
     /// One short line, because the text may quote a peer's bytes.
-    pub(super) fn bounded(&self) -> Self {
+    pub(crate) fn bounded(&self) -> Self {
         let cut = |text: &str| text[..text.floor_char_boundary(CAUSE_BYTES_MAX)].to_owned();
         Self::new(cut(&regatta_text::printable(&regatta_text::name_text(cut(self.text())))))
     }

@@ -15,7 +15,8 @@
 //! | `reference` | [`ServerRef`], and how a server is found |
 //! | `start`, `run` | starting and stopping a server, and its process |
 //! | `call`, `local_call` | the caller's side of calls and casts |
-//! | `reply` | the server's side |
+//! | `timers` | casts that are sent later |
+//! | `reply`, `forward` | the server's side |
 //! | `codec`, `cbor` | the codecs; the default one |
 //! | `encoding` | which encoding a request or reply gets, and which ones a server accepts |
 //!
@@ -29,6 +30,7 @@ mod cbor;
 mod codec;
 mod encoding;
 mod error;
+mod forward;
 mod local_call;
 mod reference;
 mod reply;
@@ -37,8 +39,10 @@ mod start;
 #[cfg(test)]
 #[cfg(not(feature = "model"))]
 mod tests;
+mod timers;
 
 use std::future::Future;
+use std::time::Duration;
 
 use regatta_proto::reason::ExitReason;
 use serde::Serialize;
@@ -152,6 +156,43 @@ pub trait Server: Sized + Send + 'static {
     fn info(&mut self, received: Received, ctx: &mut Context) -> impl Future<Output = Next> + Send {
         let _ = (received, ctx);
         async { Next::Continue }
+    }
+
+    /// How long the server may wait for the next entry of its mailbox before [`idle`](Self::idle) is called. This is asked
+    /// before each wait. The default is no limit.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use regatta::prelude::*;
+    ///
+    /// struct Session;
+    ///
+    /// impl Server for Session {
+    /// #   type Args = ();
+    /// #   type Call = ();
+    /// #   type Reply = ();
+    /// #   type Cast = ();
+    /// #   async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> { Ok(Self) }
+    /// #   async fn call(&mut self, (): (), _: ReplyTo<Self>, _: &mut Context) -> Next { Next::Continue }
+    ///     fn idle_timeout(&self) -> Option<Duration> {
+    ///         Some(Duration::from_millis(5))
+    ///     }
+    /// }
+    ///
+    /// # #[tokio::main(flavor = "current_thread")] async fn main() {
+    /// let session = Runtime::new().spawn_server::<Session>(ServerOptions::default(), ());
+    /// assert_eq!(session.join().await, ExitReason::Normal);
+    /// # }
+    /// ```
+    fn idle_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Handles the end of the [`idle_timeout`](Self::idle_timeout). The default stops the server with
+    /// [`ExitReason::Normal`]; a call that arrives just then fails with [`CallError::Down`].
+    fn idle(&mut self, ctx: &mut Context) -> impl Future<Output = Next> + Send {
+        let _ = ctx;
+        async { Next::Stop(ExitReason::Normal) }
     }
 
     /// Cleans up before the server ends. The default does nothing.

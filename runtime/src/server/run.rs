@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reply::ReplyTo;
 use super::{Next, Server, StartError, encoding};
+use crate::actor::cell::SUSPENDED;
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::{PendingMessage, TypedMessage};
@@ -50,17 +51,26 @@ pub(super) async fn serve<S: Server>(
     };
     let _ignored = started.send(Ok(()));
     let reason = loop {
-        let next = match ctx.next().await {
-            Ok(received) => match exit_request(&ctx, &received) {
+        let entry = match server.idle_timeout() {
+            None => Some(ctx.next().await),
+            Some(timeout) => match ctx.next_timeout(timeout).await {
+                // It was kept from receiving, which is not idleness.
+                None if ctx.cell().has(SUSPENDED) || ctx.cell().depth() > 0 => Some(ctx.next().await),
+                entry => entry,
+            },
+        };
+        let next = match entry {
+            Some(Ok(received)) => match exit_request(&ctx, &received) {
                 Some(reason) => break reason,
                 None => server.info(received, &mut ctx).await,
             },
-            Err(message) => match Incoming::<S>::of(message, &ctx) {
+            Some(Err(message)) => match Incoming::<S>::of(message, &ctx) {
                 Incoming::Call(request, caller) => server.call(request, caller, &mut ctx).await,
                 Incoming::Cast(request) => server.cast(request, &mut ctx).await,
                 Incoming::Stop(reason) => Next::Stop(reason),
                 Incoming::Refused => Next::Continue,
             },
+            None => server.idle(&mut ctx).await,
         };
         if let Next::Stop(reason) = next {
             break reason;

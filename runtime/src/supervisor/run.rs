@@ -216,7 +216,7 @@ impl Supervisor {
             let (supervisor, child) = (ctx.pid(), &child.spec.id);
             tracing::warn!(%supervisor, %child, nodes, "the child starts once a node that can run it is connected");
         }
-        let timer = ctx.runtime().cast_after::<Self>(AWAY_PAUSE, ctx.cell().clone(), RetryStart(key));
+        let timer = ctx.runtime().cast_when_room::<Self>(AWAY_PAUSE, ctx.cell().clone(), RetryStart(key));
         if let Some(before) = child.retry.replace(timer) {
             ctx.runtime().cancel_timer(before);
         }

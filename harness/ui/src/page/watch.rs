@@ -26,6 +26,7 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
         let why = cluster.cached(&["why-down", "--", node]).await;
         card("why", &format!("{node} does not answer"), &text(&why))
     };
+    let nodes = cluster.cached(&["nodes"]).await;
     let findings = match &check {
         None => html! { p.note { "Checking…" } },
         Some(check) if check.has_findings => table(check, selection),
@@ -43,9 +44,24 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
         }
         div.columns #now {
             div.stack { (graph::card(&frame, selection)) (beliefs::card(&frame, selection)) }
-            div.stack { (card("check", "Health check", &findings)) (inside) }
+            div.stack { (card("check", "Health check", &findings)) (shards(&nodes)) (inside) }
         }
     }
+}
+
+/// The shards and entities of each node, if any node hosts entities.
+fn shards(nodes: &Response) -> Markup {
+    let Some(first) = nodes.table.keys.iter().position(|key| *key == "shards") else { return html! {} };
+    card(
+        "shards",
+        "Entities",
+        &html! {
+            table {
+                thead { tr { th { "Node" } th { "Shards" } th { "Live entities" } } }
+                tbody { @for row in &nodes.table.rows { tr { td { (row[0]) } td { (row[first]) } td { (row[first + 1]) } } } }
+            }
+        },
+    )
 }
 
 /// The processes and supervisors of a node.

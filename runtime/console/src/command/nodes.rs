@@ -2,13 +2,28 @@
 
 use std::time::Duration;
 
-use regatta::attach::{Connection, GetHealth, GetStatus, Peer};
+use regatta::attach::{Connection, GetHealth, GetStatus, Health, Peer};
 use regatta::cluster::MemberStatus;
 
-use crate::inquiry::{Inquiry, Result};
+use crate::inquiry::{ByNode, Inquiry, Result};
 use crate::response::Response;
 use crate::table::Value::{Bytes, Nanos, Percent};
-use crate::table::{Table, row};
+use crate::table::{Table, Value, row};
+
+/// What `regatta-entities` reports: the shards of a node, and its entities.
+const ENTITY_GAUGES: [&str; 2] = ["regatta_entities_shards", "regatta_entities_live"];
+const WITH_ENTITIES: &[&str] = &[
+    "node",
+    "status",
+    "address",
+    "uptime_ns",
+    "processes",
+    "global_names",
+    "expires_in_ns",
+    "version",
+    "shards",
+    "entities",
+];
 
 pub(super) async fn list(inquiry: &Inquiry) -> Response {
     let (statuses, mut table) = (inquiry.ask_all(&GetStatus {}).await, Table::default());
@@ -27,7 +42,29 @@ pub(super) async fn list(inquiry: &Inquiry) -> Response {
             version = healths.get(node.name.as_str()).and_then(|health| health.version.clone()),
         );
     }
+    add_entities(&mut table, inquiry, &healths, WITH_ENTITIES);
     Response::of(table, "all nodes have left")
+}
+
+/// If any node hosts entities, adds its shards and entities to a table that has a row for each node. `keys` are those of
+/// all columns then.
+pub(crate) fn add_entities(
+    table: &mut Table,
+    inquiry: &Inquiry,
+    healths: &ByNode<Health>,
+    keys: &'static [&'static str],
+) {
+    if !healths.values().any(|health| health.gauges.contains_key(ENTITY_GAUGES[0])) {
+        return;
+    }
+
+    table.keys = keys;
+    for (row, node) in table.rows.iter_mut().zip(&inquiry.nodes) {
+        let health = healths.get(node.name.as_str());
+        row.extend(
+            ENTITY_GAUGES.map(|name| Value::from(health.and_then(|health| health.gauges.get(name).copied()))),
+        );
+    }
 }
 
 pub(super) async fn connections(inquiry: &Inquiry, node: Option<&String>, window: Duration) -> Result {

@@ -1,10 +1,10 @@
 //! Asks the nodes for what is shown, and compares it with the last refresh.
 
 use regatta::Pid;
-use regatta::attach::{GetStatus, ListProcesses, Peer, Process, ProcessId, Status};
+use regatta::attach::{GetHealth, GetStatus, ListProcesses, Peer, Process, ProcessId, Status};
 
 use crate::command::Console;
-use crate::command::nodes::{connection_table, per_second};
+use crate::command::nodes::{add_entities, connection_table, per_second};
 use crate::command::processes::{Sort, info, mailbox};
 use crate::inquiry::{ByNode, Inquiry, Result, name_of};
 use crate::response::Response;
@@ -13,6 +13,17 @@ use crate::table::{Table, one_line, row, shortened};
 
 /// Characters of a name, so that the numbers fit into 80 columns.
 const NAME_WIDTH: usize = 20;
+const WITH_ENTITIES: &[&str] = &[
+    "node",
+    "status",
+    "processes",
+    "change",
+    "received_per_s",
+    "drops_per_s",
+    "uptime_ns",
+    "shards",
+    "entities",
+];
 
 /// The lower part of the screen.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -54,6 +65,7 @@ impl Sample {
         let mut next =
             Self { focus, node_names, statuses: inquiry.ask_all(&GetStatus {}).await, ..Self::default() };
         next.nodes = next.node_table(&self);
+        add_entities(&mut next.nodes, &inquiry, &inquiry.ask_all(&GetHealth {}).await, WITH_ENTITIES);
         let pane = next.pane(&inquiry, &self).await;
         Self { response: inquiry.finish(pane), ..next }
     }

@@ -58,18 +58,26 @@ impl Core {
         // A node without peers has no timer that would do this.
         self.check_certificate(self.runtime.clock().now());
 
-        let concern = |(kind, text): (concerns::Concern, String)| Concern {
-            kind: kind.word().to_owned(),
-            text: cut(&text, 1_024),
-        };
         let mut concerns = self.concerns.all();
 
         let readiness = self.readiness();
         if readiness.reasons().iter().any(|reason| matches!(reason, NotReady::TooFewNodes { .. })) {
             concerns.insert(concerns::Concern::Minority, readiness.to_string());
         }
+
+        let reported = self.reporters.ask();
+        let mut gauges = BTreeMap::new();
+        for gauge in reported.figures.iter().filter(|figure| !figure.is_counter) {
+            let sum: &mut u64 = gauges.entry(gauge.name.to_owned()).or_default();
+            *sum = sum.saturating_add(gauge.value);
+        }
+
+        let all = concerns.into_iter().map(|(kind, text)| (kind.word(), text)).chain(reported.concerns);
         Health {
-            concerns: concerns.into_iter().map(concern).collect(),
+            concerns: all
+                .map(|(kind, text)| Concern { kind: kind.to_owned(), text: cut(&text, 1_024) })
+                .collect(),
+            gauges,
             version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),
         }
     }

@@ -1,8 +1,9 @@
-//! Answers about the supervision trees.
+//! Answers about the supervision trees, and the unique processes.
 
 use std::time::Duration;
 
 use prost::Message;
+use regatta_proto::id::Name;
 
 use super::page::{cut, fill, nanos, rows_max};
 use super::serve::{Body, ready};
@@ -18,7 +19,8 @@ const WALK_WITHIN: Duration = Duration::from_secs(3);
 impl Core {
     pub(super) fn list_tree(&self, request: ListTree) -> Body {
         let (runtime, supervisors) = (self.runtime.clone(), self.runtime.top_supervisors());
-        if supervisors.is_empty() {
+        let mut unique = self.life.unique_names.lock().clone();
+        if supervisors.is_empty() && unique.is_empty() {
             return ready(&TreePage::default());
         }
         let (walk, until) = (self.attach.tree_walk.clone(), runtime.clock().now() + WALK_WITHIN);
@@ -30,7 +32,8 @@ impl Core {
             }
             let mut all = Vec::new();
             for tree in runtime.trees_below(supervisors, &timeout).await {
-                let id = tree.label.as_deref().unwrap_or("supervisor").to_owned();
+                let label = || tree.label.as_deref().unwrap_or("supervisor").to_owned();
+                let id = unique.remove(&tree.pid).map_or_else(label, |name| unique_id(&name));
                 all.push(TreeRow {
                     id,
                     pid: Some(tree.pid.into()),
@@ -39,6 +42,13 @@ impl Core {
                 });
                 add_children(&tree, 1, &mut all);
             }
+            all.extend(unique.iter().map(|(pid, name)| TreeRow {
+                id: unique_id(name),
+                pid: Some((*pid).into()),
+                state: TreeState::Running.to_string(),
+                ..TreeRow::default()
+            }));
+
             let mut rows = all
                 .into_iter()
                 .filter(|row| {
@@ -49,6 +59,10 @@ impl Core {
                 .encode_to_vec())
         }))
     }
+}
+
+fn unique_id(name: &Name) -> String {
+    cut(&format!("unique {name}"), 255)
 }
 
 fn add_children(tree: &SupervisorTree, depth: u32, rows: &mut Vec<TreeRow>) {

@@ -27,6 +27,7 @@ use crate::cluster::state::outbox::Outbox;
 use crate::cluster::state::peers::Peers;
 use crate::cluster::state::progress::Progress;
 use crate::cluster::state::queues::Queues;
+use crate::cluster::state::reporters::Reporters;
 use crate::cluster::state::resolvers::Resolvers;
 use crate::cluster::state::work::Work;
 use crate::net::ReceiveBuffer;
@@ -64,6 +65,7 @@ pub(crate) struct Core {
     pub(crate) changes: Progress<u64>,
     pub(crate) events: Events,
     pub(crate) concerns: Concerns,
+    pub(crate) reporters: Reporters,
 }
 
 /// Where a node is.
@@ -115,6 +117,7 @@ impl Core {
             attach: AttachState::default(),
             changes: Progress::default(),
             events: Events::default(),
+            reporters: Reporters::default(),
         })
     }
 

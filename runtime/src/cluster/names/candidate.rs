@@ -60,7 +60,7 @@ impl Candidate {
             let outcome = core.register_confirmed(self.name.clone(), body.process.pid(), options).await;
 
             match outcome {
-                Ok(token) if body.may_start(&core) => {
+                Ok(token) if body.may_start(&core, &self.name) => {
                     drop(core);
                     // Fails only if the body has been killed already.
                     let _gone = confirm.send(token);
@@ -191,10 +191,11 @@ struct Body {
 }
 
 impl Body {
-    fn may_start(&mut self, core: &Arc<Core>) -> bool {
+    fn may_start(&mut self, core: &Arc<Core>, name: &Name) -> bool {
         // Counted first: a node that begins to leave after the look below waits for it.
         core.life.unique.send_modify(|count| *count += 1);
         self.is_counted = true;
+        core.life.unique_names.lock().insert(self.process.pid(), name.clone());
         !core.is_leaving()
     }
 }
@@ -204,6 +205,7 @@ impl Drop for Body {
         let Some(core) = self.core.upgrade() else { return self.process.kill() };
         core.runtime.exit_from(core.runtime.node_pid(), self.process.pid(), ExitReason::Shutdown);
         if self.is_counted {
+            core.life.unique_names.lock().remove(&self.process.pid());
             core.life.unique.send_modify(|count| *count -= 1);
         }
     }

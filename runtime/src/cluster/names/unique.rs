@@ -105,6 +105,8 @@ impl ClusterNode {
     /// [`run_unique`](Self::run_unique) for a typed server: makes this node a candidate for running the
     /// cluster's only server with the global name `name`.
     ///
+    /// This suits a few servers. For one per key, such as one for each room, use the crate `regatta-entities`.
+    ///
     /// `args` is called for each start, with the fencing token. If the server fails, also in its `init`, that
     /// is logged and one of the candidates starts it again. Callers on any node find it by its name.
     ///
@@ -117,7 +119,7 @@ impl ClusterNode {
     /// use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
     /// # use regatta::{ClusterNode, Identity, Limits, Runtime};
     ///
-    /// /// A chat room that counts its messages.
+    /// /// The one lobby of a chat, which counts its messages.
     /// struct Room(u64);
     ///
     /// impl Server for Room {
@@ -146,11 +148,11 @@ impl ClusterNode {
     /// let london = builder.expect_nodes(1).bind(addr)?; // as many as the cluster has
     ///
     /// // On each node that may run the room:
-    /// london.run_unique_server::<Room>("room/42", Quorum::default(), |_token| 0)?;
+    /// london.run_unique_server::<Room>("lobby", Quorum::default(), |_token| 0)?;
     ///
     /// // On any node:
-    /// london.settled(|node| node.whereis_global("room/42").is_some()).await;
-    /// let room = ServerRef::<Room>::global("room/42")?;
+    /// london.settled(|node| node.whereis_global("lobby").is_some()).await;
+    /// let room = ServerRef::<Room>::global("lobby")?;
     /// assert_eq!(london.runtime().call(&room, "hello".to_owned()).await?, 1);
     /// # Ok(())
     /// # }

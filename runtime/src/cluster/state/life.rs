@@ -1,7 +1,10 @@
 //! How far a node is on its way from start to end.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
+use regatta_proto::id::{Name, Pid};
 use tokio::sync::watch;
 
 use super::progress::Progress;
@@ -31,6 +34,8 @@ pub(crate) struct Life {
     pub(crate) was_ready: AtomicBool,
     /// How many unique processes run here.
     pub(crate) unique: watch::Sender<usize>,
+    /// Their names.
+    pub(crate) unique_names: Mutex<BTreeMap<Pid, Name>>,
 }
 
 impl Life {

@@ -10,7 +10,7 @@
 //! | `factories` | the kinds of processes that peers can start |
 //! | `attach` | queries and windows of attached clients |
 //! | `guard`, `expiry` | the identity and the audit log; when to warn of the certificate |
-//! | `concerns` | what is wrong with the node for now |
+//! | `concerns`, `reporters` | what is wrong with the node for now; what the program adds to that and to the metrics |
 
 pub(super) mod attach;
 pub(super) mod awaited;
@@ -24,5 +24,6 @@ pub(super) mod outbox;
 pub(super) mod peers;
 pub(super) mod progress;
 pub(super) mod queues;
+pub(super) mod reporters;
 pub(super) mod resolvers;
 pub(super) mod work;

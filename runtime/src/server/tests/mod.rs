@@ -1,5 +1,6 @@
 //! Tests of servers within a node. For calls between nodes, see `runtime/tests/cluster/calls.rs`.
 
 mod calls;
+mod later;
 mod life;
 mod world;

@@ -1,0 +1,96 @@
+//! What the parts of a program tell operators through its node.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+/// A part of a program with metrics and problems of its own: see [`ClusterNode::add_reporter`](crate::ClusterNode::add_reporter).
+pub trait Reporter: Send + Sync + 'static {
+    /// Adds its current figures and problems. This must not wait: the thread that answers operators calls it.
+    fn report(&self, report: &mut Report);
+}
+
+/// Collects what the [`Reporter`]s of a node say. It keeps the first 1,024 figures and 16 problems.
+#[derive(Debug, Default)]
+pub struct Report {
+    pub(crate) figures: Vec<Figure>,
+    pub(crate) concerns: Vec<(&'static str, String)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Figure {
+    pub(crate) name: &'static str,
+    pub(crate) about: &'static str,
+    pub(crate) labels: Vec<(&'static str, String)>,
+    pub(crate) value: u64,
+    pub(crate) is_counter: bool,
+}
+
+impl Report {
+    /// Adds a number that only grows. Its name and the names of its labels must be valid in Prometheus.
+    pub fn counter(
+        &mut self,
+        name: &'static str,
+        about: &'static str,
+        labels: &[(&'static str, &str)],
+        value: u64,
+    ) {
+        self.add(Figure { name, about, labels: owned(labels), value, is_counter: true });
+    }
+
+    /// Adds a number that goes up and down. Attached clients see these too, summed by name.
+    pub fn gauge(
+        &mut self,
+        name: &'static str,
+        about: &'static str,
+        labels: &[(&'static str, &str)],
+        value: u64,
+    ) {
+        self.add(Figure { name, about, labels: owned(labels), value, is_counter: false });
+    }
+
+    /// Adds a problem for `check`: what it is about in one word, and a text with its cause and remedy.
+    pub fn concern(&mut self, kind: &'static str, text: String) {
+        if self.concerns.len() < CONCERNS_MAX {
+            self.concerns.push((kind, text));
+        }
+    }
+
+    fn add(&mut self, figure: Figure) {
+        if self.figures.len() < FIGURES_MAX {
+            self.figures.push(figure);
+        }
+    }
+}
+
+fn owned(labels: &[(&'static str, &str)]) -> Vec<(&'static str, String)> {
+    labels.iter().map(|(name, value)| (*name, (*value).to_owned())).collect()
+}
+
+/// The reporters of one node.
+#[derive(Default)]
+pub(crate) struct Reporters(Mutex<Vec<Weak<dyn Reporter>>>);
+
+impl Reporters {
+    pub(crate) fn add(&self, reporter: Weak<dyn Reporter>) {
+        let mut all = self.0.lock();
+        all.retain(|reporter| reporter.strong_count() > 0);
+        all.push(reporter);
+    }
+
+    /// Asks those that still exist. Figures with the same name follow each other.
+    pub(crate) fn ask(&self) -> Report {
+        let all: Vec<Arc<dyn Reporter>> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
+        let mut report = Report::default();
+        for reporter in all {
+            if let Err(panic) = crate::actor::foreign::catch(|| reporter.report(&mut report)) {
+                report.concern("reporter", format!("a reporter of the program panicked: {panic}"));
+            }
+        }
+        report.figures.sort_by_key(|figure| figure.name);
+        report
+    }
+}
+
+const FIGURES_MAX: usize = 1_024;
+const CONCERNS_MAX: usize = 16;

@@ -1,0 +1,106 @@
+//! What a server does later: typed timers, its idle timeout, and calls that it forwards.
+
+use std::time::Duration;
+
+use regatta_proto::reason::ExitReason;
+use tokio::time::{Instant, sleep};
+
+use super::world::{Ask, Clerk, MS, clerk, echo};
+use crate::actor::{Context, Runtime};
+use crate::server::{CallError, Next, ReplyTo, Server, ServerOptions, ServerRef};
+
+/// Forwards each call, and stops after a second without one.
+struct Porter(ServerRef<Clerk>);
+
+impl Server for Porter {
+    type Args = ServerRef<Clerk>;
+    type Call = Ask;
+    type Reply = String;
+    type Cast = ();
+
+    async fn init(clerk: Self::Args, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self(clerk))
+    }
+
+    async fn call(&mut self, ask: Ask, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+        caller.forward(ctx.runtime(), &self.0, ask, 100 * MS);
+        Next::Continue
+    }
+
+    fn idle_timeout(&self) -> Option<Duration> {
+        Some(1_000 * MS)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_cast_arrives_at_its_time_unless_it_is_cancelled() {
+    let rt = Runtime::new();
+    let (clerk, mut notes) = clerk(&rt, false).await;
+    let begun = Instant::now();
+    rt.cast_after(&clerk, "kept".to_owned(), 20 * MS);
+    let cancelled = rt.cast_after(&clerk, "cancelled".to_owned(), 10 * MS);
+    assert!(rt.cancel_timer(cancelled).is_some());
+
+    assert_eq!(notes.recv().await.as_deref(), Some("kept"));
+    assert_eq!(begun.elapsed(), 20 * MS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interval_ends_with_a_server_that_it_knows_by_pid_and_waits_for_one_with_a_name() {
+    let rt = Runtime::new();
+    let (first, mut notes) = clerk(&rt, false).await;
+    rt.cast_interval(&first, "by pid".to_owned(), 10 * MS);
+    rt.cast_interval(&ServerRef::<Clerk>::named("clerk").expect("a name"), "by name".to_owned(), 10 * MS);
+    assert_eq!([notes.recv().await, notes.recv().await].map(Option::unwrap), ["by pid"; 2]);
+
+    rt.stop(&first, ExitReason::Normal).await.expect("it runs");
+    sleep(15 * MS).await;
+    assert_eq!(rt.timer_count(), 1);
+
+    let (second, mut notes) = clerk(&rt, false).await;
+    rt.register("clerk", second.pid().expect("by pid")).expect("the name is free");
+    assert_eq!(notes.recv().await.as_deref(), Some("by name"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_idle_timeout_counts_from_the_last_entry() {
+    let rt = Runtime::new();
+    let (clerk, _notes) = clerk(&rt, false).await;
+    let porter = rt.spawn_server::<Porter>(ServerOptions::default(), clerk);
+    let begun = Instant::now();
+
+    sleep(900 * MS).await;
+    assert_eq!(rt.call(&ServerRef::<Porter>::from_pid(porter.pid()), echo("hi")).await.as_deref(), Ok("hi"));
+    assert_eq!(porter.join().await, ExitReason::Normal);
+    assert_eq!(begun.elapsed(), 1_900 * MS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forwarded_calls_keep_their_order_and_do_not_hold_the_server_up() {
+    let rt = Runtime::new();
+    let (clerk, _notes) = clerk(&rt, false).await;
+    let porter = rt.start::<Porter>(clerk).await.expect("it starts");
+
+    let (kept, answered) =
+        tokio::join!(biased; rt.call(&porter, Ask::Keep), rt.call(&porter, Ask::Answer("late".to_owned())));
+    assert_eq!((kept.as_deref(), answered.as_deref()), (Ok("late"), Ok("1")));
+
+    let begun = Instant::now();
+    assert_eq!(rt.call(&porter, Ask::Keep).await, Err(CallError::NoReply));
+    assert_eq!(begun.elapsed(), 100 * MS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_suspended_server_is_not_idle() {
+    let rt = Runtime::new();
+    let (clerk, _notes) = clerk(&rt, false).await;
+    let porter = rt.start::<Porter>(clerk).await.expect("it starts");
+    let pid = porter.pid().expect("by pid");
+
+    rt.suspend(pid);
+    let resume = async {
+        sleep(3_000 * MS).await;
+        rt.resume(pid);
+    };
+    assert_eq!(tokio::join!(rt.call(&porter, echo("hi")), resume).0.as_deref(), Ok("hi"));
+}

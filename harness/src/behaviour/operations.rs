@@ -204,7 +204,9 @@ fn patience(setup: &Setup) -> Duration {
 }
 
 impl Failure {
-    fn new(may_have_happened: bool, error: &dyn std::error::Error) -> Self {
+    /// The failure for an error of your own, by whether the operation may have happened.
+    #[must_use]
+    pub fn new(may_have_happened: bool, error: &dyn std::error::Error) -> Self {
         if may_have_happened { Self::Unknown(error.to_string()) } else { Self::NoEffect(error.to_string()) }
     }
 }

@@ -175,6 +175,17 @@ impl Setup {
         self.shared.folders.path(&self.node).unwrap_or_else(|error| self.no_folder(&error))
     }
 
+    /// A real folder that all nodes of the run share, for a file that stands in for their database. It is removed after the run.
+    /// With `--hosts`, each host has its own.
+    ///
+    /// # Panics
+    /// If no temporary folder can be created.
+    #[must_use]
+    pub fn shared_path(&self) -> PathBuf {
+        // No node can have this name.
+        self.shared.folders.path("_shared").unwrap_or_else(|error| self.no_folder(&error))
+    }
+
     fn no_folder(&self, error: &std::io::Error) -> ! {
         panic!("node `{}` gets no data folder in {}: {error}", self.node, std::env::temp_dir().display())
     }

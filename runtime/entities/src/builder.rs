@@ -1,0 +1,156 @@
+//! Starting to host a kind of entities.
+
+use std::any::Any;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use regatta::ClusterNode;
+
+use crate::caller::Entities;
+use crate::entity::Entity;
+use crate::error::HostError;
+use crate::host::{self, Settings};
+use crate::placement::{Layout, SHARDS_MAX};
+use crate::store::Store;
+use crate::time::FOREVER;
+
+/// The settings with which a node hosts entities of type `E`. Limits are for this kind, on this node.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use regatta::{ClusterNode, Identity, Limits, Runtime};
+/// # use regatta_entities::{Entities, Entity, EntityContext};
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// # struct Session;
+/// # impl Entity for Session {
+/// #     const KIND: &'static str = "session";
+/// #     type Call = ();
+/// #     type Reply = ();
+/// #     async fn call(&mut self, (): (), _: &mut EntityContext<'_>) {}
+/// # }
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let limits = Limits { lease: Duration::from_millis(300), ..Limits::default() };
+/// # let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?).limits(limits);
+/// # let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
+/// // Without a store: a session is gone after half an hour without a call, and when its shard moves.
+/// let sessions = Entities::<Session>::builder().idle_timeout(Duration::from_secs(1_800)).host(&node).await?;
+/// sessions.call("alice", ()).await?;
+/// # Ok(()) }
+/// ```
+#[must_use = "nothing is hosted before `host` is called"]
+pub struct EntitiesBuilder<E> {
+    settings: Settings,
+    entity: PhantomData<fn() -> E>,
+}
+
+impl<E: Entity> Entities<E> {
+    /// Returns a builder, to host these entities on a node.
+    pub fn builder() -> EntitiesBuilder<E> {
+        let settings = Settings {
+            store: None,
+            shards: 256,
+            idle_timeout: Duration::from_secs(120),
+            entities_max: 1_000_000,
+            queued_bytes_max: 64 << 20,
+            state_bytes_max: 1 << 20,
+            reads_on_lease: false,
+            extensions: Vec::new(),
+        };
+        EntitiesBuilder { settings, entity: PhantomData }
+    }
+}
+
+impl<E: Entity> EntitiesBuilder<E> {
+    /// Where the state is kept; the same on all nodes. Without a store, an entity loses its state when it stops or moves.
+    pub fn store(mut self, store: impl Store) -> Self {
+        self.settings.store = Some(Box::new(store));
+        self
+    }
+
+    /// The number of shards, from 1 to 4,096; the same on all nodes, and for as long as the store exists. Choose ten or more
+    /// for each node that the cluster may get. Default 256.
+    pub const fn shards(mut self, shards: u32) -> Self {
+        self.settings.shards = shards;
+        self
+    }
+
+    /// An entity stops after this long without a call or timer, and at most a quarter later. Default 2 minutes, at least 4 ms.
+    pub fn idle_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.idle_timeout = timeout.clamp(Duration::from_millis(4), FOREVER);
+        self
+    }
+
+    /// How many entities are in memory at most, plus one for each shard. With a store, a new one then replaces an idle one of
+    /// its shard. Otherwise its call waits. Default 1,000,000.
+    pub const fn entities_max(mut self, max: u64) -> Self {
+        self.settings.entities_max = max;
+        self
+    }
+
+    /// The bytes of requests, replies and uncommitted records from which further calls wait. Those that were taken can bring
+    /// it to twice as much. Calls to one entity wait from a sixteenth of it. Default 64 MiB, at least 64 KiB.
+    pub fn queued_bytes_max(mut self, max: u64) -> Self {
+        self.settings.queued_bytes_max = max.max(64 << 10);
+        self
+    }
+
+    /// The largest stored state, and the largest reply, in CBOR. A call that exceeds it fails, and with a store is undone. Default 1 MiB.
+    pub const fn state_bytes_max(mut self, max: usize) -> Self {
+        self.settings.state_bytes_max = max;
+        self
+    }
+
+    /// Answers calls that change nothing without asking the store. They are faster, and entities in memory can be read for a
+    /// while when the store is away. But after a node was suspended for longer than a lease, they may get old state.
+    pub const fn reads_on_lease(mut self) -> Self {
+        self.settings.reads_on_lease = true;
+        self
+    }
+
+    /// Gives handlers a value, such as a client of another service: see [`EntityContext::extension`](crate::EntityContext::extension).
+    pub fn extension(mut self, value: impl Any + Send + Sync) -> Self {
+        self.settings.extensions.push(Box::new(value));
+        self
+    }
+
+    /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Set
+    /// [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all nodes.
+    ///
+    /// The node hosts, and keeps running, until it leaves or is shut down. If it leaves, it hands its shards over first.
+    /// Cancel safe: if the future is dropped, nothing is hosted.
+    ///
+    /// # Errors
+    /// [`HostError`].
+    pub async fn host(self, node: &ClusterNode) -> Result<Entities<E>, HostError> {
+        let kind = E::KIND;
+        let shards = self.settings.shards;
+        if !(1..=SHARDS_MAX).contains(&shards) {
+            return Err(HostError::BadShards(shards));
+        }
+
+        let mut layout = Layout { shards, store: None };
+        if let Some(store) = &self.settings.store {
+            let opened = store.open(kind, shards).await?;
+            if opened.shards != shards {
+                return Err(HostError::OtherShards { kind, stored: opened.shards, given: shards });
+            }
+            layout.store = Some(opened.id);
+        }
+
+        if !node.ready().await.is_ready() {
+            return Err(HostError::Leaving);
+        }
+        if let Some(text) = layout.disagreement(node.runtime(), kind) {
+            return Err(HostError::Disagreement(text));
+        }
+        host::start(node, kind, layout, self.settings, host::activate::<E>)?;
+        Ok(Entities::new(node.runtime()))
+    }
+}
+
+impl<E: Entity> fmt::Debug for EntitiesBuilder<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntitiesBuilder").field("kind", &E::KIND).finish_non_exhaustive()
+    }
+}

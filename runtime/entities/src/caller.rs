@@ -1,0 +1,310 @@
+//! The caller's side: finds the shard of a key, and tries again for as long as that is safe and there is time.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use regatta::server::Codec;
+use regatta::{CallError, Runtime, SendError, ServerRef};
+
+use crate::entity::Entity;
+use crate::error::{Cause, EntityError};
+use crate::host::Shard;
+use crate::placement::{Layout, is_kind, shard_name, shard_of};
+use crate::protocol::{Answer, Ask, Attempt, RequestId, is_key};
+use crate::time::{FOREVER, sleep};
+
+/// Calls the entities of type `E`, wherever they are. Clones are cheap; keep one rather than making it for each call.
+///
+/// See the [crate](crate) for an example.
+pub struct Entities<E> {
+    router: Arc<Router>,
+    timeout: Duration,
+    entity: PhantomData<fn() -> E>,
+}
+
+impl<E: Entity> Entities<E> {
+    /// For any node or client of the cluster, whether it hosts these entities or not. It needs no settings and no store.
+    #[must_use]
+    pub fn new(runtime: &Runtime) -> Self {
+        const { assert!(is_kind(E::KIND), "the KIND of an entity has 1 to 64 of a-z, 0-9, `-` and `_`") };
+        let router = Router {
+            kind: E::KIND,
+            runtime: runtime.clone(),
+            routes: RwLock::default(),
+            waiting_bytes: 0.into(),
+        };
+        Self { router: Arc::new(router), timeout: TIMEOUT, entity: PhantomData }
+    }
+
+    /// A copy whose calls take at most this long. The default is 10 s, which outlasts the loss of a node.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(FOREVER), ..self.clone() }
+    }
+
+    /// Calls the entity with this key, which has 1 to 512 bytes.
+    ///
+    /// The call waits while the entity moves, or its store is away. With a store, it is also repeated if its outcome is
+    /// unknown, and takes effect at most once. Calls that are under way at the same time have no order.
+    ///
+    /// If the future is dropped, the call may still take effect.
+    ///
+    /// # Errors
+    /// [`EntityError`], which tells whether the call may have taken effect.
+    pub async fn call(&self, key: &str, request: E::Call) -> Result<E::Reply, EntityError> {
+        let mut sending = self.router.prepare(key, &request)?;
+        drop(request);
+        decode(&self.router.send(key, &mut sending, self.timeout).await?)
+    }
+
+    /// Prepares a call that can be sent again after it has failed or was dropped, and still takes effect at most once.
+    ///
+    /// ```
+    /// # use regatta_entities::{Cause, Entities, Entity, EntityError};
+    /// /// Goes on for as long as the store is away.
+    /// async fn insist<E: Entity>(entities: &Entities<E>, key: &str, call: &E::Call) -> Result<E::Reply, EntityError> {
+    ///     let mut request = entities.request(key, call)?;
+    ///     loop {
+    ///         match request.send().await {
+    ///             Err(error) if matches!(error.cause(), Cause::Store(_)) => {}
+    ///             result => return result,
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The key is not valid, or the request cannot be encoded.
+    pub fn request(&self, key: &str, request: &E::Call) -> Result<Request<E>, EntityError> {
+        Ok(Request {
+            sending: self.router.prepare(key, request)?,
+            key: key.to_owned(),
+            entities: self.clone(),
+        })
+    }
+}
+
+impl<E> Clone for Entities<E> {
+    fn clone(&self) -> Self {
+        Self { router: self.router.clone(), timeout: self.timeout, entity: PhantomData }
+    }
+}
+
+impl<E> fmt::Debug for Entities<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Entities").field(&self.router.kind).finish()
+    }
+}
+
+/// One call to an entity: see [`Entities::request`].
+pub struct Request<E> {
+    entities: Entities<E>,
+    key: String,
+    sending: Sending,
+}
+
+impl<E: Entity> Request<E> {
+    /// Sends it, as [`Entities::call`] does. If it has taken effect before, this returns the reply that it had then. An
+    /// entity without a store remembers no requests, and handles it again.
+    ///
+    /// Cancel safe: it can be sent again after the future was dropped.
+    ///
+    /// # Errors
+    /// [`EntityError`], which tells whether this or an earlier sending may have taken effect.
+    pub async fn send(&mut self) -> Result<E::Reply, EntityError> {
+        decode(&self.entities.router.send(&self.key, &mut self.sending, self.entities.timeout).await?)
+    }
+}
+
+impl<E> fmt::Debug for Request<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("entities", &self.entities)
+            .field("key", &self.key)
+            .finish_non_exhaustive()
+    }
+}
+
+/// What stays the same over the attempts of a call.
+struct Sending {
+    id: RequestId,
+    body: Vec<u8>,
+    may_have_happened: bool,
+}
+
+/// All of a caller that does not depend on the entity's type.
+struct Router {
+    kind: &'static str,
+    runtime: Runtime,
+    routes: RwLock<Option<Arc<Routes>>>,
+    /// Those of the calls that wait for another attempt.
+    waiting_bytes: AtomicUsize,
+}
+
+struct Routes {
+    layout: Layout,
+    shards: Vec<OnceLock<ServerRef<Shard>>>,
+}
+
+/// Why an attempt has no reply.
+enum Setback {
+    /// Another attempt may have one.
+    Passing(Cause),
+    Final(Cause),
+}
+
+impl Router {
+    fn prepare(&self, key: &str, request: &impl serde::Serialize) -> Result<Sending, EntityError> {
+        let refuse = |cause| EntityError { cause, may_have_happened: false };
+        if !is_key(key) {
+            return Err(refuse(Cause::BadKey(key.len())));
+        }
+
+        let body = Codec::Cbor.encode(request).map_err(|error| refuse(Cause::BadRequest(error)))?;
+        let id = RequestId {
+            stamp_us: 0,
+            runtime: self.runtime.incarnation().raw(),
+            number: self.runtime.new_reference().raw(),
+        };
+        Ok(Sending { id, body, may_have_happened: false })
+    }
+
+    async fn send(
+        &self,
+        key: &str,
+        sending: &mut Sending,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, EntityError> {
+        let clock = self.runtime.clock();
+        let deadline = clock.now() + timeout;
+        let mut left = timeout;
+        let mut pause = PAUSE_MIN;
+        let mut store_error = None;
+
+        let cause = loop {
+            let cause = match self.attempt(key, sending, left).await {
+                Ok(reply) => return Ok(reply),
+                // A store that is silent takes the last attempt's time, too.
+                Err(Setback::Final(late @ Cause::Call(CallError::Timeout))) => {
+                    break store_error.unwrap_or(late);
+                }
+                Err(Setback::Final(cause)) => break cause,
+                Err(Setback::Passing(cause)) => cause,
+            };
+            store_error = matches!(cause, Cause::Store(_)).then(|| cause.clone());
+
+            let Some(_waiting) = Waiting::admit(&self.waiting_bytes, sending.body.len()) else {
+                break Cause::Overloaded;
+            };
+            sleep(&self.runtime, pause.min(deadline.saturating_duration_since(clock.now()))).await;
+            pause = PAUSE_MAX.min(2 * pause);
+
+            // An attempt without the time for an answer would make the outcome unknown, and hide the cause.
+            left = deadline.saturating_duration_since(clock.now());
+            if left <= timeout / 20 {
+                break cause;
+            }
+            self.refresh();
+        };
+        Err(EntityError { cause, may_have_happened: sending.may_have_happened })
+    }
+
+    async fn attempt(&self, key: &str, sending: &mut Sending, timeout: Duration) -> Result<Vec<u8>, Setback> {
+        let known = self.routes.read().clone();
+        let routes = known.or_else(|| self.refresh()).ok_or(Setback::Passing(Cause::NoHost(self.kind)))?;
+        let number = shard_of(key, routes.layout.shards);
+        let name = || shard_name(self.kind, number);
+        let shard = routes.shards[number as usize]
+            .get_or_init(|| ServerRef::global(name()).expect("a kind and a number make a name"));
+
+        // Set first, in case the future is dropped.
+        let is_retry = std::mem::replace(&mut sending.may_have_happened, true);
+        // While no attempt can have had an effect, the request may become a new one, which an entity remembers for longer.
+        if !is_retry {
+            sending.id.stamp_us = sending.id.stamp_us.max(self.runtime.clock().unix_us());
+        }
+        let attempt = Attempt { id: sending.id, is_retry, body: sending.body.clone() };
+        let result =
+            self.runtime.call_timeout(shard, Ask::Call { key: key.to_owned(), attempt }, timeout).await;
+
+        let has_store = routes.layout.store.is_some();
+        let (may_have_happened, setback) = match result {
+            Ok(Answer::Reply(reply)) => return Ok(reply),
+            Ok(Answer::Moving) => (false, Setback::Passing(Cause::NoOwner(name()))),
+            Ok(Answer::Overloaded) => (false, Setback::Passing(Cause::Overloaded)),
+            Ok(Answer::Store(error)) => (false, Setback::Passing(Cause::Store(error))),
+            // Without a store, there is no earlier state to return to.
+            Ok(Answer::Failed(reason)) => (!has_store, Setback::Final(Cause::Failed(reason))),
+            Ok(Answer::Forgotten { .. }) if is_retry => (false, Setback::Final(Cause::Forgotten)),
+            Ok(Answer::Forgotten { horizon_us }) => {
+                sending.id.stamp_us = horizon_us.saturating_add(1);
+                (false, Setback::Passing(Cause::Forgotten))
+            }
+            Err(error) => (error.may_have_happened(), after_error(error, has_store, name)),
+        };
+        sending.may_have_happened = is_retry || may_have_happened;
+        Err(setback)
+    }
+
+    /// Learns the layout from the hosts. While none is ready, the last one stays.
+    fn refresh(&self) -> Option<Arc<Routes>> {
+        let layout = Layout::prevailing(&self.runtime, self.kind)?;
+        let mut routes = self.routes.write();
+        routes.take_if(|routes| routes.layout != layout);
+        let new =
+            || Arc::new(Routes { layout, shards: (0..layout.shards).map(|_| OnceLock::new()).collect() });
+        Some(routes.get_or_insert_with(new).clone())
+    }
+}
+
+fn after_error(error: CallError, has_store: bool, shard: impl Fn() -> String) -> Setback {
+    match error {
+        CallError::NotDelivered(
+            SendError::NoProc | SendError::NoConnection | SendError::StaleIncarnation,
+        ) => Setback::Passing(Cause::NoOwner(shard())),
+        CallError::NotDelivered(SendError::MailboxFull | SendError::Busy) => {
+            Setback::Passing(Cause::Overloaded)
+        }
+        CallError::NoReply | CallError::Down(_) | CallError::ConnectionLost if has_store => {
+            Setback::Passing(Cause::Call(error))
+        }
+        error => Setback::Final(Cause::Call(error)),
+    }
+}
+
+fn decode<T: serde::de::DeserializeOwned>(reply: &[u8]) -> Result<T, EntityError> {
+    Codec::Cbor
+        .decode(reply)
+        .map_err(|error| EntityError { cause: Cause::BadReply(error), may_have_happened: true })
+}
+
+/// Counts a call as waiting until it is dropped.
+struct Waiting<'a> {
+    total: &'a AtomicUsize,
+    bytes: usize,
+}
+
+impl<'a> Waiting<'a> {
+    fn admit(total: &'a AtomicUsize, body_bytes: usize) -> Option<Self> {
+        let waiting = Self { total, bytes: body_bytes + CALL_BYTES };
+        (total.fetch_add(waiting.bytes, Ordering::Relaxed) < WAITING_BYTES_MAX).then_some(waiting)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between two attempts doubles from the first of these to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(64);
+const WAITING_BYTES_MAX: usize = 64 << 20;
+/// About what a waiting call takes besides its request.
+const CALL_BYTES: usize = 1_024;

@@ -1,0 +1,98 @@
+//! Why a call failed, and why a node does not host.
+
+use regatta::CallError;
+use regatta::server::CodecError;
+use thiserror::Error;
+
+use crate::protocol::KEY_BYTES_MAX;
+use crate::store::StoreError;
+
+/// Why a call to an entity has no reply.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("{cause}; the call {}", if *.may_have_happened { "may have taken effect" } else { "has had no effect" })]
+pub struct EntityError {
+    pub(crate) cause: Cause,
+    pub(crate) may_have_happened: bool,
+}
+
+impl EntityError {
+    /// What ended the last attempt.
+    #[must_use]
+    pub const fn cause(&self) -> &Cause {
+        &self.cause
+    }
+
+    /// Whether any attempt may have changed the entity, or may still do so. To try again in that case, use a
+    /// [`Request`](crate::Request).
+    #[must_use]
+    pub const fn may_have_happened(&self) -> bool {
+        self.may_have_happened
+    }
+}
+
+/// What ended an attempt to call an entity.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum Cause {
+    /// The key is empty, or has more than 512 bytes.
+    #[error("the key has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
+    BadKey(usize),
+    /// The request cannot be encoded.
+    #[error("the request cannot be encoded: {0}")]
+    BadRequest(CodecError),
+    /// The entity has handled the request, but its reply is not of the caller's type.
+    #[error("the entity has replied, but the reply cannot be decoded: {0}")]
+    BadReply(CodecError),
+    /// No ready node that the caller reaches hosts this kind.
+    #[error("no ready node hosts the entities `{0}`")]
+    NoHost(&'static str),
+    /// No node that the caller reaches had the shard of the key open. Its owner may be lost, or lack a majority.
+    #[error("the shard `{0}` has no owner that this node reaches")]
+    NoOwner(String),
+    /// The owner of the shard is at one of its limits, or too many calls wait for an owner on the caller's node.
+    #[error("too many calls or entities are under way; try again later")]
+    Overloaded,
+    /// The store has failed, with this error.
+    #[error("the store has failed: {0}")]
+    Store(String),
+    /// An attempt may have taken effect, and the entity no longer remembers whether it has.
+    #[error("the entity has handled too many other requests to remember this one")]
+    Forgotten,
+    /// The entity cannot handle the request: it has panicked, grown too large, or cannot read the request or its state.
+    #[error("{0}")]
+    Failed(String),
+    /// The call to the shard has failed.
+    #[error(transparent)]
+    Call(CallError),
+}
+
+/// Why a node does not host a kind of entities. It has started nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum HostError {
+    /// The store cannot be opened.
+    #[error("the store cannot be opened: {0}")]
+    Store(#[from] StoreError),
+    /// The number of shards is not from 1 to 4,096.
+    #[error("{0} shards are not possible; use 1 to 4096")]
+    BadShards(u32),
+    /// The store has this kind with another number of shards, which cannot be changed.
+    #[error("the store has `{kind}` in {stored} shards, and this node was given {given}; use {stored}")]
+    OtherShards {
+        /// The kind.
+        kind: &'static str,
+        /// The number in the store.
+        stored: u32,
+        /// That of the builder.
+        given: u32,
+    },
+    /// Other nodes host this kind with another store, or another number of shards. The text names both.
+    #[error("{0}")]
+    Disagreement(String),
+    /// The node hosts a kind of this name already.
+    #[error("this node hosts `{0}` already")]
+    AlreadyHosted(&'static str),
+    /// The node began to leave before it was ready.
+    #[error("the node leaves the cluster")]
+    Leaving,
+}

@@ -1,0 +1,154 @@
+//! The process of one entity: loads it, and passes the outcome of each job on.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures_util::future::BoxFuture;
+use regatta::server::LocalOnly;
+use regatta::{Context, ExitReason, Next, ReplyTo, Server};
+use tokio::sync::oneshot;
+
+use super::job::{Job, Outcome, Resident, Responder, Ticket};
+use super::live::{Live, Step, TIMER_RETRY, failure};
+use super::shared::Concern;
+use crate::entity::Entity;
+use crate::protocol::{Answer, Attempt};
+use crate::record::Record;
+use crate::store::Change;
+use crate::time::unix_us_in;
+
+/// An entity of any type, as a server.
+pub(crate) struct Activation(Box<dyn Handler>);
+
+/// Creates the activation of an entity that is not loaded yet.
+pub(super) type Activate = fn() -> Activation;
+
+pub(crate) fn activate<E: Entity>() -> Activation {
+    Activation(Box::new(None::<Live<E>>))
+}
+
+impl Server for Activation {
+    type Args = Self;
+    type Call = ();
+    type Reply = ();
+    type Cast = LocalOnly<Job>;
+
+    async fn init(activation: Self, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(activation)
+    }
+
+    async fn call(&mut self, (): (), _: ReplyTo<Self>, _: &mut Context) -> Next {
+        Next::Continue
+    }
+
+    async fn cast(&mut self, LocalOnly(job): LocalOnly<Job>, _: &mut Context) -> Next {
+        self.0.handle(job).await;
+        Next::Continue
+    }
+}
+
+/// The future is boxed, so that an idle entity has no room reserved for it.
+trait Handler: Send {
+    fn handle(&mut self, job: Job) -> BoxFuture<'_, ()>;
+}
+
+impl<E: Entity> Handler for Option<Live<E>> {
+    fn handle(&mut self, Job { attempt, responder, ticket }: Job) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if ticket.resident.term.is_over() {
+                return;
+            }
+            match step(self, &ticket.resident, attempt).await {
+                Ok(Step { reply, change, events }) => {
+                    pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events });
+                }
+                // It may be due to state that is old, or is never committed.
+                Err(answer @ Answer::Failed(_)) => {
+                    pass_on(Outcome { ticket, responder, answer, change: None, events: Vec::new() });
+                }
+                Err(answer) => responder.answer(answer),
+            }
+        })
+    }
+}
+
+async fn step<E: Entity>(
+    live: &mut Option<Live<E>>,
+    resident: &Arc<Resident>,
+    attempt: Option<Attempt>,
+) -> Result<Step, Answer> {
+    let term = &resident.term;
+    let host = &term.host;
+    // Jobs that were small when the shard took them can have large outcomes.
+    if host.figures.queued_bytes.value() / 2 > host.settings.queued_bytes_max {
+        host.figures.overloaded.add(1);
+        return Err(Answer::Overloaded);
+    }
+
+    let live = match live {
+        Some(live) => live,
+        None => match load(resident).await? {
+            None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
+            Some(bytes) => match Record::decode(&bytes) {
+                Ok(record) => live.insert(Live::stored(record)),
+                Err(why) => return unreadable(resident, bytes, &why, attempt.is_some()),
+            },
+        },
+    };
+    match attempt {
+        Some(attempt) => live.call(resident, attempt).await,
+        None if is_committed(resident).await => Ok(live.wake(resident).await),
+        None => Err(Answer::Moving),
+    }
+}
+
+/// Waits until the store has all changes of the entity, and has confirmed the term. A timer may act on the world outside.
+async fn is_committed(resident: &Arc<Resident>) -> bool {
+    let (done, answer) = oneshot::channel();
+    let outcome = Outcome {
+        ticket: Ticket::new(resident, 0),
+        responder: Responder::new(|answer| drop(done.send(answer))),
+        answer: Answer::Reply(Vec::new()),
+        change: None,
+        events: Vec::new(),
+    };
+    resident.term.outlets.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+}
+
+async fn load(resident: &Resident) -> Result<Option<Vec<u8>>, Answer> {
+    let host = &resident.term.host;
+    let Some(store) = host.store() else { return Ok(None) };
+    let loaded = store.load(host.kind, resident.term.shard, &resident.key).await;
+    host.noted(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
+}
+
+/// Fails a call. Puts a timer off, with the record as it is, so that it does not stay ahead of all others.
+fn unreadable(resident: &Resident, record: Vec<u8>, why: &str, is_call: bool) -> Result<Step, Answer> {
+    let reason = failure(resident, &format!("cannot read its record: {why}"));
+    if is_call {
+        return Err(Answer::Failed(reason));
+    }
+
+    let due_us = Some(unix_us_in(&resident.term.host.runtime, TIMER_RETRY));
+    let change = Change { key: resident.key.clone(), record: Some(record.into()), due_us };
+    Ok(Step { change: Some(change), ..Step::default() })
+}
+
+fn pass_on(mut outcome: Outcome) {
+    let Outcome { ticket, answer, change, events, .. } = &mut outcome;
+    let reply_bytes = if let Answer::Reply(reply) = answer { reply.len() } else { 0 };
+    let record_bytes =
+        change.as_ref().and_then(|change| change.record.as_ref()).map_or(0, |record| record.len());
+    ticket.grow(reply_bytes + record_bytes + events.iter().map(|(_, event)| event.len()).sum::<usize>());
+
+    let resident = &ticket.resident;
+    let settings = &resident.term.host.settings;
+    let uncommitted = resident.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
+    let reads_on_lease = settings.reads_on_lease && change.is_none() && uncommitted == 0;
+    if settings.store.is_none() || reads_on_lease {
+        return outcome.release();
+    }
+
+    // Fails only when the host ends. The outcome is dropped then, which tells the caller.
+    let _ended = resident.term.outlets.committer.clone().send(outcome);
+}

@@ -1,0 +1,200 @@
+//! A request on its way through a host, and the entity and the term that it belongs to.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+
+use tokio::sync::{Notify, mpsc};
+
+use super::figures::Count;
+use super::shared::Host;
+use crate::entity::Event;
+use crate::protocol::{Answer, Attempt};
+use crate::store::{Change, Epoch};
+
+/// The time in which a shard is open on this node under one epoch.
+pub(crate) struct Term {
+    pub(super) host: Arc<Host>,
+    pub(super) shard: u32,
+    pub(super) epoch: Epoch,
+    /// See [`encode_floor`](crate::record::encode_floor).
+    pub(super) floor_us: AtomicU64,
+    pub(super) outlets: Outlets,
+    is_over: AtomicBool,
+    ended: Notify,
+}
+
+/// Where the outcomes of jobs go. The jobs in them count against the host's limit of bytes.
+#[derive(Clone)]
+pub(crate) struct Outlets {
+    pub(super) committer: mpsc::UnboundedSender<Outcome>,
+    pub(super) announcer: mpsc::UnboundedSender<(Vec<Event>, Ticket)>,
+}
+
+impl Term {
+    pub(super) fn new(host: Arc<Host>, outlets: Outlets, shard: u32, epoch: Epoch, floor_us: u64) -> Self {
+        let floor_us = floor_us.into();
+        Self { host, shard, epoch, floor_us, outlets, is_over: false.into(), ended: Notify::new() }
+    }
+
+    /// From now on, nothing of this term is sent to the store.
+    pub(super) fn end(&self) {
+        self.is_over.store(true, Ordering::SeqCst);
+        self.ended.notify_one();
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::SeqCst)
+    }
+
+    /// Waits for the end. Only one task may.
+    pub(super) async fn ended(&self) {
+        self.ended.notified().await;
+    }
+}
+
+/// What the shard, the process and the jobs of one entity share.
+pub(crate) struct Resident {
+    pub(super) term: Arc<Term>,
+    pub(super) key: Arc<str>,
+    /// Its tickets.
+    jobs: AtomicU32,
+    /// Their bytes.
+    bytes: Count,
+    /// Whether one of them is that of a wake-up.
+    is_waking: AtomicBool,
+    /// Its changes that are not committed yet.
+    pub(super) uncommitted: AtomicU32,
+}
+
+impl Resident {
+    pub(super) fn new(term: Arc<Term>, key: Arc<str>) -> Self {
+        Self {
+            term,
+            key,
+            jobs: 0.into(),
+            bytes: Count::default(),
+            is_waking: false.into(),
+            uncommitted: 0.into(),
+        }
+    }
+
+    pub(super) fn jobs(&self) -> u32 {
+        self.jobs.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes.value()
+    }
+}
+
+/// Keeps an entity from being stopped, and counts bytes against the limit, until it is dropped.
+pub(crate) struct Ticket {
+    pub(super) resident: Arc<Resident>,
+    pub(super) bytes: usize,
+    is_wake: bool,
+}
+
+impl Ticket {
+    pub(super) fn new(resident: &Arc<Resident>, bytes: usize) -> Self {
+        resident.jobs.fetch_add(1, Ordering::SeqCst);
+        let mut ticket = Self { resident: resident.clone(), bytes: 0, is_wake: false };
+        ticket.grow(JOB_BYTES + bytes);
+        ticket
+    }
+
+    /// The ticket of a wake-up, unless one is under way. The store names a key until its timers are done, however long they take.
+    pub(super) fn of_wake(resident: &Arc<Resident>) -> Option<Self> {
+        (!resident.is_waking.swap(true, Ordering::SeqCst)).then(|| {
+            let mut ticket = Self::new(resident, 0);
+            ticket.is_wake = true;
+            ticket
+        })
+    }
+
+    pub(super) fn grow(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.resident.bytes.add(bytes);
+        self.resident.term.host.figures.queued_bytes.add(bytes);
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.resident.term.host.figures.queued_bytes.subtract(self.bytes);
+        self.resident.bytes.subtract(self.bytes);
+        if self.is_wake {
+            self.resident.is_waking.store(false, Ordering::SeqCst);
+        }
+        self.resident.jobs.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Answers one attempt. If it is dropped, the caller is told that the attempt has had no effect.
+pub(crate) struct Responder {
+    /// `None` for a timer, and after the answer.
+    caller: Option<Box<dyn FnOnce(Answer) + Send>>,
+    is_committing: bool,
+}
+
+impl Responder {
+    /// The caller must take it for an unknown outcome if `respond` is dropped.
+    pub(super) fn new(respond: impl FnOnce(Answer) + Send + 'static) -> Self {
+        Self { caller: Some(Box::new(respond)), is_committing: false }
+    }
+
+    pub(super) const fn none() -> Self {
+        Self { caller: None, is_committing: false }
+    }
+
+    pub(super) fn answer(mut self, answer: Answer) {
+        if let Some(caller) = self.caller.take() {
+            caller(answer);
+        }
+    }
+
+    /// From now on, dropping it tells the caller that the outcome is unknown.
+    pub(super) const fn begin_commit(&mut self) {
+        self.is_committing = true;
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        if let Some(caller) = self.caller.take().filter(|_| !self.is_committing) {
+            caller(Answer::Moving);
+        }
+    }
+}
+
+/// Something for an entity to do.
+pub(crate) struct Job {
+    /// Without one, the entity handles its timers.
+    pub(super) attempt: Option<Attempt>,
+    pub(super) responder: Responder,
+    pub(super) ticket: Ticket,
+}
+
+/// What an entity has made of a job. It counts once the store has accepted the term's epoch.
+pub(crate) struct Outcome {
+    pub(super) ticket: Ticket,
+    pub(super) responder: Responder,
+    pub(super) answer: Answer,
+    pub(super) change: Option<Change>,
+    pub(super) events: Vec<Event>,
+}
+
+impl Outcome {
+    /// Replies, and has the events published.
+    pub(super) fn release(self) {
+        let Self { ticket, responder, answer, events, .. } = self;
+        if !events.is_empty() {
+            let term = ticket.resident.term.clone();
+            // Fails only when the host ends.
+            let _ended = term.outlets.announcer.send((events, ticket));
+        }
+        responder.answer(answer);
+    }
+}
+
+/// About what a job takes besides its request and its reply.
+const JOB_BYTES: usize = 512;

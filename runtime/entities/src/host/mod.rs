@@ -1,0 +1,41 @@
+//! The processes of a node that hosts one kind of entities.
+//!
+//! ```text
+//!  keeper ── starts and ends ──► shard ── job ──► activation ── outcome ──► committer ── reply ──► caller
+//!                                  ▲                   │ load                   │ commit    └ events ──► announcer
+//!  alarm ── keys that are due ─────┘                   ▼                        ▼
+//!                                                               store
+//! ```
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `keeper` | which shards this node asks for, and gives up |
+//! | `alarm` | wakes the entities whose timers are due |
+//! | `shard`, `opener` | holds a confirmed name, and starts and stops entities; gets the name and the epoch |
+//! | `activation`, `live` | the process of one entity; one step of its state |
+//! | `committer` | commits the outcomes of all shards in batches, and then replies and publishes |
+//! | `job` | a request on its way, and the entity and the term that it belongs to |
+//! | `shared`, `figures` | what all of them share; what they count |
+//!
+//! # Invariants
+//! - **A term is one epoch of one shard.** Its entities load after the claim, and end with it.
+//! - **No reply leaves before the store has accepted its term's epoch**, after the handler ran. So an entity can run ahead of
+//!   its commits: if one fails, the term ends, and nothing that it has computed is used.
+//! - **A term has at most one commit under way.** One whose outcome is unknown ends the term, and the next claim fences it off.
+//! - **An entity with a job is not stopped** within its term, so a load never misses a change that is still to be committed.
+
+mod activation;
+mod alarm;
+mod committer;
+mod figures;
+mod job;
+mod keeper;
+mod live;
+mod opener;
+mod shard;
+mod shared;
+
+pub(crate) use activation::activate;
+pub(crate) use keeper::start;
+pub(crate) use shard::Shard;
+pub(crate) use shared::Settings;

@@ -1,0 +1,72 @@
+//! Opens a shard: gets its name from the voters, and an epoch from the store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta::cluster::ConfirmName;
+use regatta::{ClusterNode, Pid};
+
+use super::job::{Outlets, Term};
+use super::shared::{Concern, Host};
+use crate::placement::{mix, shard_name};
+use crate::record::decode_floor;
+use crate::store::{Epoch, StoreError};
+use crate::time::sleep;
+
+#[derive(Clone)]
+pub(crate) struct Opener {
+    pub(super) host: Arc<Host>,
+    pub(super) node: ClusterNode,
+    pub(super) outlets: Outlets,
+    pub(super) shard: u32,
+}
+
+impl Opener {
+    /// Returns whether a majority has confirmed the shard's name for this process.
+    pub(super) async fn confirm(&self, pid: Pid) -> bool {
+        let name = shard_name(self.host.kind, self.shard);
+        let options = ConfirmName { deadline: Some(CONFIRM_WITHIN), ..ConfirmName::default() };
+        let confirmed = self.node.register_global_confirmed(&name, pid, options).await;
+        confirmed.inspect_err(|error| tracing::debug!(name, %error, "did not get a shard")).is_ok()
+    }
+
+    /// Begins a term, however long the store takes to allow that.
+    pub(super) async fn claim(&self) -> Arc<Term> {
+        let mut pause = PAUSE_MIN;
+        loop {
+            if let Ok((epoch, floor_us)) = self.host.noted(Concern::Writes, self.try_claim().await) {
+                self.host.figures.claims.add(1);
+                return Arc::new(Term::new(
+                    self.host.clone(),
+                    self.outlets.clone(),
+                    self.shard,
+                    epoch,
+                    floor_us,
+                ));
+            }
+            self.pause(pause).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Waits for half to all of this time, so that shards and nodes do not claim in step.
+    pub(super) async fn pause(&self, time: Duration) {
+        let runtime = &self.host.runtime;
+        let random = mix(runtime.incarnation().raw() ^ runtime.new_reference().raw());
+        sleep(runtime, time * (512 + random % 512) as u32 / 1_024).await;
+    }
+
+    async fn try_claim(&self) -> Result<(Epoch, u64), StoreError> {
+        let Some(store) = self.host.store() else { return Ok((Epoch(0), 0)) };
+        let epoch = store.claim(self.host.kind, self.shard).await?;
+
+        let floor = store.load(self.host.kind, self.shard, "").await?;
+        let unreadable =
+            |why| StoreError::new(format!("the record of shard {} cannot be read: {why}", self.shard));
+        Ok((epoch, floor.map_or(Ok(0), |bytes| decode_floor(&bytes)).map_err(unreadable)?))
+    }
+}
+
+const CONFIRM_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);

@@ -1,0 +1,75 @@
+//! Sharded, durable entities for [Regatta](regatta): millions of stateful things, each addressed by a key.
+//!
+//! An [`Entity`] starts on first use, lives on one node, handles one call at a time, and stops when it is idle. With a
+//! [store], its state is committed before it replies, and each call takes effect at most once, whatever fails.
+//!
+//! ```
+//! use regatta::{ClusterNode, Identity, Runtime};
+//! use regatta_entities::store::Sqlite;
+//! use regatta_entities::{Entities, Entity, EntityContext};
+//!
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Cart {
+//!     items: Vec<String>,
+//! }
+//!
+//! impl Entity for Cart {
+//!     const KIND: &'static str = "cart";
+//!     type Call = String;
+//!     type Reply = usize;
+//!
+//!     async fn call(&mut self, item: String, _: &mut EntityContext<'_>) -> usize {
+//!         self.items.push(item);
+//!         self.items.len()
+//!     }
+//! }
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let folder = tempfile::tempdir()?;
+//! # let file = folder.path().join("shop.db");
+//! let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?);
+//! let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
+//!
+//! let carts = Entities::<Cart>::builder().store(Sqlite::open(file)?).host(&node).await?;
+//! assert_eq!(carts.call("alice", "tea".to_owned()).await?, 1);
+//! assert_eq!(carts.call("alice", "milk".to_owned()).await?, 2);
+//! # Ok(()) }
+//! ```
+//!
+//! In the repository, `docs/ENTITIES.md` states the guarantees and the limits.
+//!
+//! # Cargo features
+//!
+//! `sqlite`, `postgres` and `simulated` each add a [store].
+//!
+//! # For contributors
+//!
+//! Each row uses only rows below it.
+//!
+//! | File or folder | Its one job |
+//! |---|---|
+//! | `builder` | checks the store and the other nodes, and starts to host |
+//! | `caller` | finds the shard of a key, and tries again while that is safe |
+//! | `host` | the processes that hold shards and run entities |
+//! | `entity`, `error` | what a program implements, and what it is told |
+//! | `record` | what is stored of one entity |
+//! | `store` | where it is stored |
+//! | `placement` | from a key to a shard, and from a shard to a node |
+//! | `protocol`, `time` | what callers and shards say to each other; the runtime's clock |
+
+mod builder;
+mod caller;
+mod entity;
+mod error;
+mod host;
+mod placement;
+mod protocol;
+mod record;
+pub mod store;
+mod time;
+
+pub use builder::EntitiesBuilder;
+pub use caller::{Entities, Request};
+pub use entity::{Entity, EntityContext, StoredState};
+pub use error::{Cause, EntityError, HostError};

@@ -1,0 +1,91 @@
+//! The names of a kind in the cluster.
+//!
+//! | Name | Is |
+//! |---|---|
+//! | `entities/cart` | the local name of a node's keeper |
+//! | `entities/cart/17` | the confirmed name of a shard |
+//! | `entities/cart/hosts/256/<store id>` | the group of the keepers that are ready, with this number of shards and this store |
+//!
+//! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
+
+use std::cmp::Reverse;
+use std::fmt;
+
+use regatta::Runtime;
+
+use crate::store::StoreId;
+
+/// What all hosts of a kind must agree on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Layout {
+    pub(crate) shards: u32,
+    pub(crate) store: Option<StoreId>,
+}
+
+impl Layout {
+    /// The layout that most ready hosts have. Among equals, all nodes choose the same.
+    pub(crate) fn prevailing(runtime: &Runtime, kind: &str) -> Option<Self> {
+        let prefix = hosts_prefix(kind);
+        let groups = runtime.groups_starting_with(&prefix);
+        let layouts = groups.iter().filter_map(|group| {
+            Some((Self::parse(&group.as_str()[prefix.len()..])?, runtime.group_members(group).len()))
+        });
+        layouts.min_by_key(|(_, hosts)| Reverse(*hosts)).map(|(layout, _)| layout)
+    }
+
+    /// Why a node with this layout must not host, if it must not.
+    pub(crate) fn disagreement(self, runtime: &Runtime, kind: &str) -> Option<String> {
+        let other = Self::prevailing(runtime, kind).filter(|other| *other != self)?;
+        let host = runtime.group_members(other.group(kind)).into_iter().find_map(|pid| runtime.node_of(pid));
+        let host = host.map_or_else(|| "another node".to_owned(), |name| format!("node `{name}`"));
+        Some(format!(
+            "{host} hosts `{kind}` with {other}, and this node with {self}; give all nodes the same"
+        ))
+    }
+
+    pub(crate) fn group(self, kind: &str) -> String {
+        let store = self.store.map_or_else(|| NO_STORE.to_owned(), |id| id.to_string());
+        format!("{}{}/{store}", hosts_prefix(kind), self.shards)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (shards, store) = text.split_once('/')?;
+        let shards = shards.parse().ok().filter(|shards| (1..=SHARDS_MAX).contains(shards))?;
+        let store =
+            if store == NO_STORE { None } else { Some(StoreId(u64::from_str_radix(store, 16).ok()?)) };
+        Some(Self { shards, store })
+    }
+}
+
+impl fmt::Display for Layout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.store {
+            Some(id) => write!(f, "{} shards in the store {id}", self.shards),
+            None => write!(f, "{} shards and no store", self.shards),
+        }
+    }
+}
+
+pub(crate) fn keeper_name(kind: &str) -> String {
+    format!("entities/{kind}")
+}
+
+pub(crate) fn shard_name(kind: &str, shard: u32) -> String {
+    format!("entities/{kind}/{shard}")
+}
+
+fn hosts_prefix(kind: &str) -> String {
+    format!("entities/{kind}/hosts/")
+}
+
+/// Whether a text may be an [`Entity::KIND`](crate::Entity::KIND).
+pub(crate) const fn is_kind(kind: &str) -> bool {
+    let mut left = kind.as_bytes();
+    while let [b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_', rest @ ..] = left {
+        left = rest;
+    }
+    left.is_empty() && !kind.is_empty() && kind.len() <= 64
+}
+
+pub(crate) const SHARDS_MAX: u32 = 4_096;
+const NO_STORE: &str = "no-store";

@@ -1,0 +1,15 @@
+//! From a key to a shard, and from a shard to a node. There is no coordinator: each node computes both by itself.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `hash` | the hashes, which never change |
+//! | `layout` | the names by which nodes and clients find the shards of a kind |
+//! | `plan` | which node asks for a free shard, and which node gives one up |
+
+mod hash;
+mod layout;
+mod plan;
+
+pub(crate) use hash::{mix, shard_of};
+pub(crate) use layout::{Layout, SHARDS_MAX, is_kind, keeper_name, shard_name};
+pub(crate) use plan::{Candidate, Plan};

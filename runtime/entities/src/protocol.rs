@@ -1,0 +1,80 @@
+//! What callers and shards say to each other.
+//!
+//! These types travel as postcard, between builds too: add variants at the end, and change no existing one. The request
+//! and the reply of the entity are inside, as CBOR.
+
+use serde::{Deserialize, Serialize};
+
+/// What a shard is asked.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Ask {
+    Call { key: String, attempt: Attempt },
+}
+
+/// One attempt to have a request handled.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Attempt {
+    pub(crate) id: RequestId,
+    /// Whether an earlier attempt with this id may have taken effect, or may still do so.
+    pub(crate) is_retry: bool,
+    #[serde(with = "serde_bytes")]
+    pub(crate) body: Vec<u8>,
+}
+
+/// Identifies a request among those of all callers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RequestId {
+    /// About when it was made, in microseconds since 1970. A wrong time can get it refused, but never handled twice.
+    pub(crate) stamp_us: u64,
+    /// The incarnation of the caller's runtime.
+    pub(crate) runtime: u64,
+    /// Unique within that runtime.
+    pub(crate) number: u64,
+}
+
+/// What a shard answers. With any answer but `Reply`, this attempt has had no effect.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Answer {
+    Reply(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// The shard is opening or closing.
+    Moving,
+    /// The node has as many entities or bytes as it may have.
+    Overloaded,
+    /// The store has failed, with this error.
+    Store(String),
+    /// The entity has forgotten requests with stamps up to this one, and this request may be among them.
+    Forgotten {
+        horizon_us: u64,
+    },
+    /// The entity cannot handle the request, for this reason. Another attempt would fail too.
+    Failed(String),
+}
+
+/// Whether a text may be a key. The empty one is that of a shard's own record.
+pub(crate) fn is_key(key: &str) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len())
+}
+
+pub(crate) const KEY_BYTES_MAX: usize = 512;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_between_nodes_stay_as_they_are() {
+        let id = RequestId { stamp_us: 1, runtime: 2, number: 3 };
+        let ask = Ask::Call { key: "k".to_owned(), attempt: Attempt { id, is_retry: true, body: vec![9] } };
+        assert_eq!(postcard::to_allocvec(&ask), Ok(vec![0, 1, b'k', 1, 2, 3, 1, 1, 9]));
+
+        let answers = [
+            Answer::Reply(vec![9]),
+            Answer::Moving,
+            Answer::Overloaded,
+            Answer::Store("s".to_owned()),
+            Answer::Forgotten { horizon_us: 7 },
+            Answer::Failed("f".to_owned()),
+        ];
+        assert_eq!(postcard::to_allocvec(&answers), Ok(vec![0, 1, 9, 1, 2, 3, 1, b's', 4, 7, 5, 1, b'f']));
+    }
+}

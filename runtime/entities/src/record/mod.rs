@@ -1,0 +1,102 @@
+//! What is stored of one entity: one value, so that its state, timers and requests change together.
+//!
+//! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. `requests`
+//! has the recent requests. A shard has one more record, under the empty key: its [floor](encode_floor).
+
+mod requests;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use requests::{Recall, Requests};
+
+use crate::entity::Timers;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Record {
+    /// The [`Entity::VERSION`](crate::Entity::VERSION) of the state.
+    pub(crate) version: u32,
+    /// In CBOR.
+    #[serde(with = "serde_bytes")]
+    pub(crate) state: Vec<u8>,
+    pub(crate) timers: Timers,
+    /// When the record is deleted. Set while the state is the default, and there is no timer.
+    pub(crate) expires_us: Option<u64>,
+    pub(crate) requests: Requests,
+}
+
+impl Record {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        encode(self, self.state.len() + self.requests.bytes())
+    }
+
+    /// # Errors
+    /// Why these bytes are no record that this release reads.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        decode(bytes)
+    }
+
+    /// When the entity must be woken next.
+    pub(crate) fn due_us(&self) -> Option<u64> {
+        self.timers.values().copied().min().or(self.expires_us)
+    }
+}
+
+/// The latest stamp of a request in any deleted record of a shard. An entity without a record has forgotten those up to it.
+pub(crate) fn encode_floor(floor_us: u64) -> Vec<u8> {
+    encode(&floor_us, 0)
+}
+
+pub(crate) fn decode_floor(bytes: &[u8]) -> Result<u64, String> {
+    decode(bytes)
+}
+
+fn encode(value: &impl Serialize, bytes_expected: usize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(bytes_expected + 64);
+    bytes.push(FORMAT);
+    postcard::to_extend(value, bytes).expect("numbers, texts and bytes can be encoded")
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    match bytes {
+        [FORMAT, fields @ ..] => {
+            postcard::from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
+        }
+        [] | [0, ..] => Err("it is damaged: it has no format".to_owned()),
+        [later, ..] => {
+            Err(format!("it has format {later}, and this release reads {FORMAT}; upgrade Regatta"))
+        }
+    }
+}
+
+const FORMAT: u8 = 1;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::RequestId;
+
+    #[test]
+    fn format_1_stays_readable() {
+        let mut requests = Requests::after(5);
+        requests.remember(RequestId { stamp_us: 6, runtime: 7, number: 8 }, true, &[0xf5]);
+        let timers = [("t".to_owned(), 9)].into();
+        let record = Record { version: 2, state: vec![0x03], timers, expires_us: None, requests };
+
+        let stored = [1, 2, 1, 0x03, 1, 1, b't', 9, 0, 5, 5, 1, 6, 6, 7, 8, 1, 1, 0xf5];
+        assert_eq!(record.encode(), stored);
+        assert_eq!(Record::decode(&stored), Ok(record));
+        assert_eq!((encode_floor(9), decode_floor(&[1, 9])), (vec![1, 9], Ok(9)));
+    }
+
+    #[test]
+    fn a_later_format_and_a_damaged_record_are_refused() {
+        assert_eq!(
+            Record::decode(&[2, 0]),
+            Err("it has format 2, and this release reads 1; upgrade Regatta".to_owned())
+        );
+        for damaged in [&[][..], &[0], &[1], &[1, 2, 200]] {
+            assert!(Record::decode(damaged).is_err_and(|error| error.contains("damaged")));
+        }
+    }
+}

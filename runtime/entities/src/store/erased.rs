@@ -1,0 +1,37 @@
+//! A [`Store`] of any type, so that the host is compiled once.
+
+use futures_util::future::BoxFuture;
+
+use super::contract::{Commit, Epoch, Opened, Store, StoreError};
+
+type Outcome<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+pub(crate) trait AnyStore: Send + Sync {
+    fn open(&self, kind: &'static str, shards: u32) -> Outcome<'_, Opened>;
+    fn claim(&self, kind: &'static str, shard: u32) -> Outcome<'_, Epoch>;
+    fn load<'a>(&'a self, kind: &'static str, shard: u32, key: &'a str) -> Outcome<'a, Option<Vec<u8>>>;
+    fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Outcome<'_, Vec<u32>>;
+    fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>>;
+}
+
+impl<S: Store> AnyStore for S {
+    fn open(&self, kind: &'static str, shards: u32) -> Outcome<'_, Opened> {
+        Box::pin(Store::open(self, kind, shards))
+    }
+
+    fn claim(&self, kind: &'static str, shard: u32) -> Outcome<'_, Epoch> {
+        Box::pin(Store::claim(self, kind, shard))
+    }
+
+    fn load<'a>(&'a self, kind: &'static str, shard: u32, key: &'a str) -> Outcome<'a, Option<Vec<u8>>> {
+        Box::pin(Store::load(self, kind, shard, key))
+    }
+
+    fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Outcome<'_, Vec<u32>> {
+        Box::pin(Store::commit(self, kind, commits))
+    }
+
+    fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>> {
+        Box::pin(Store::due(self, kind, shards, now_us, max))
+    }
+}

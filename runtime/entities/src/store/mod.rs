@@ -1,0 +1,30 @@
+//! Where entities keep their state.
+//!
+//! | Store | Cargo feature | For |
+//! |---|---|---|
+//! | `Sqlite` | `sqlite` | the nodes of one machine, which share one file |
+//! | `Postgres` | `postgres` | nodes on several machines |
+//! | `Simulated` | `simulated` | scenarios in `sim`, with faults |
+//!
+//! Leases choose the owner of a shard, and the [`Store`] makes that safe: each new owner raises the shard's [`Epoch`], and
+//! the store refuses commits under an earlier one.
+
+mod contract;
+pub(crate) mod erased;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "simulated")]
+mod simulated;
+#[cfg(feature = "sqlite")]
+mod sqlite;
+
+pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+#[cfg(feature = "postgres")]
+pub use postgres::Postgres;
+#[cfg(feature = "simulated")]
+pub use simulated::Simulated;
+#[cfg(feature = "sqlite")]
+pub use sqlite::Sqlite;
+/// The client of [`Postgres`], for its configuration.
+#[cfg(feature = "postgres")]
+pub use tokio_postgres;

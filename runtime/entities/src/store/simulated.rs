@@ -1,0 +1,207 @@
+//! A store in memory, with the faults of a database behind a network.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use regatta::{Bytes, fault_point, sometimes};
+use tokio::time::sleep;
+
+use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+use crate::placement::mix;
+
+/// A store in memory for tests whose nodes run in one process. In a scenario, get it from `Setup::shared`.
+///
+/// Each operation takes 2 ms of tokio's time. With `fault_points`, which `regatta explore` sets, operations are also refused,
+/// take effect although they fail, or take effect long after they have failed.
+///
+/// ```
+/// use regatta_entities::store::{Simulated, Store};
+///
+/// # #[tokio::main(flavor = "current_thread")] async fn main() {
+/// let store = Simulated::default();
+/// assert!(store.claim("cart", 7).await.is_ok());
+/// store.set_away(true);
+/// assert!(store.claim("cart", 7).await.is_err());
+/// # }
+/// ```
+#[derive(Debug, Default)]
+pub struct Simulated {
+    tables: Mutex<Tables>,
+    id: AtomicU64,
+    is_away: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Tables {
+    shard_counts: BTreeMap<&'static str, u32>,
+    shards: BTreeMap<(&'static str, u32), Shard>,
+    /// The number of operations so far.
+    now: u64,
+    /// Operations that have failed, each with the number of the one before which it takes effect.
+    late: Vec<(u64, Late)>,
+    ignores_epochs: bool,
+}
+
+#[derive(Debug, Default)]
+struct Shard {
+    epoch: u64,
+    /// Each record, and when it is due.
+    records: BTreeMap<Arc<str>, (Bytes, Option<u64>)>,
+}
+
+#[derive(Debug)]
+enum Late {
+    Claim(&'static str, u32),
+    Commit(&'static str, Vec<Commit>),
+}
+
+impl Simulated {
+    /// Makes all operations fail without an effect, or work again.
+    pub fn set_away(&self, is_away: bool) {
+        self.is_away.store(is_away, Ordering::Relaxed);
+    }
+
+    /// Makes it another store in the eyes of the nodes that open it from now on. The default id is 0.
+    pub fn set_id(&self, id: StoreId) {
+        self.id.store(id.0, Ordering::Relaxed);
+    }
+
+    /// Makes it accept commits under any epoch. That breaks the contract, and shows that a test would notice.
+    pub fn ignore_epochs(&self) {
+        self.tables.lock().ignores_epochs = true;
+    }
+
+    /// The way to the store, the operation, and the way back.
+    async fn exchange<T>(
+        &self,
+        act: impl FnOnce(&mut Tables) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        sleep(ONE_WAY).await;
+        if self.is_away.load(Ordering::Relaxed) || fault_point!("the store refuses an operation") {
+            return Err(StoreError::new("the simulated store is away"));
+        }
+
+        let result = act(&mut self.advance());
+        sleep(ONE_WAY).await;
+        if fault_point!("the store's reply is lost") {
+            return Err(StoreError::new("the reply of the simulated store was lost"));
+        }
+        result
+    }
+
+    /// Counts an operation, and lets the late ones take effect whose time has come.
+    fn advance(&self) -> MutexGuard<'_, Tables> {
+        let mut tables = self.tables.lock();
+        tables.now += 1;
+
+        let now = tables.now;
+        let landing: Vec<_> = tables.late.extract_if(.., |(at, _)| *at <= now).collect();
+        for (_, late) in landing {
+            match late {
+                Late::Claim(kind, shard) => {
+                    tables.claim(kind, shard);
+                }
+                Late::Commit(kind, commits) => {
+                    let applied = tables.commit(kind, commits);
+                    sometimes!(!applied.is_empty(), "a commit takes effect after it has failed");
+                }
+            }
+        }
+        tables
+    }
+}
+
+impl Tables {
+    fn claim(&mut self, kind: &'static str, shard: u32) -> Epoch {
+        let shard = self.shards.entry((kind, shard)).or_default();
+        shard.epoch += 1;
+        Epoch(shard.epoch)
+    }
+
+    fn commit(&mut self, kind: &'static str, commits: Vec<Commit>) -> Vec<u32> {
+        let mut applied = Vec::new();
+        for commit in commits {
+            let Some(shard) = self.shards.get_mut(&(kind, commit.shard)) else { continue };
+            if Epoch(shard.epoch) != commit.epoch && !self.ignores_epochs {
+                continue;
+            }
+
+            for Change { key, record, due_us } in commit.changes {
+                match record {
+                    Some(record) => shard.records.insert(key, (record, due_us)),
+                    None => shard.records.remove(&key),
+                };
+            }
+            applied.push(commit.shard);
+        }
+        applied
+    }
+
+    /// Holds an operation up for 1 to 128 others, mostly for few.
+    fn delay(&mut self, late: Late) -> StoreError {
+        self.late.push((self.now + (1 << (mix(self.now) % 8)), late));
+        StoreError::new("the simulated store has not replied in time")
+    }
+}
+
+impl Store for Simulated {
+    async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
+        let id = StoreId(self.id.load(Ordering::Relaxed));
+        self.exchange(|tables| Ok(Opened { id, shards: *tables.shard_counts.entry(kind).or_insert(shards) }))
+            .await
+    }
+
+    async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
+        let claim = |tables: &mut Tables| {
+            if fault_point!("a claim reaches the store late") {
+                return Err(tables.delay(Late::Claim(kind, shard)));
+            }
+            Ok(tables.claim(kind, shard))
+        };
+        self.exchange(claim).await
+    }
+
+    async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        let load = |tables: &mut Tables| {
+            let found = tables.shards.get(&(kind, shard)).and_then(|shard| shard.records.get(key));
+            Ok(found.map(|(record, _)| record.to_vec()))
+        };
+        self.exchange(load).await
+    }
+
+    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+        let commit = |tables: &mut Tables| {
+            if fault_point!("a commit reaches the store late") {
+                return Err(tables.delay(Late::Commit(kind, commits)));
+            }
+            Ok(tables.commit(kind, commits))
+        };
+        self.exchange(commit).await
+    }
+
+    async fn due(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        now_us: u64,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        let find = |tables: &mut Tables| {
+            let records = shards
+                .iter()
+                .filter_map(|shard| tables.shards.get(&(kind, *shard)))
+                .flat_map(|shard| &shard.records);
+            let mut due: Vec<_> = records
+                .filter_map(|(key, (_, due_us))| Some((due_us.filter(|at| *at <= now_us)?, key)))
+                .collect();
+            due.sort_unstable();
+            Ok(due.into_iter().take(max as usize).map(|(_, key)| key.to_string()).collect())
+        };
+        self.exchange(find).await
+    }
+}
+
+const ONE_WAY: Duration = Duration::from_millis(1);

@@ -1,0 +1,210 @@
+//! A store in one SQLite file.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
+use tokio::sync::Mutex;
+
+use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+
+/// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
+///
+/// Each commit is synced to the disk. The file has one writer at a time: a process that is suspended within a commit keeps
+/// all others from writing, and from taking over its shards, until it goes on or is killed.
+///
+/// Clones share their two connections. See the [crate](crate) for an example.
+#[derive(Debug, Clone)]
+pub struct Sqlite {
+    id: StoreId,
+    writer: Arc<Mutex<Connection>>,
+    /// Reads do not wait for a sync.
+    reader: Arc<Mutex<Connection>>,
+}
+
+impl Sqlite {
+    /// Opens the file, and creates it and its tables if they do not exist. This blocks, for up to 10 s if another process
+    /// has locked the file.
+    ///
+    /// # Errors
+    /// The file cannot be opened, is no database, or was written by a later release. It was not changed then.
+    pub fn open(path: impl AsRef<Path>) -> Result<Self, StoreError> {
+        let path = path.as_ref();
+        let open = || {
+            let mut writer = connect(path)?;
+            let id = prepare(&mut writer)?;
+            let reader = connect(path)?;
+            if !reader.table_exists(None, "regatta_store")? {
+                return Err(StoreError::new("the store must be a file, which all nodes share"));
+            }
+            Ok(Self { id, writer: Arc::new(writer.into()), reader: Arc::new(reader.into()) })
+        };
+        open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
+    }
+}
+
+impl Store for Sqlite {
+    async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
+        let open = move |db: &mut Connection| {
+            db.execute("INSERT OR IGNORE INTO regatta_kinds VALUES (?, ?)", params![kind, shards])?;
+            db.query_row("SELECT shards FROM regatta_kinds WHERE kind = ?", [kind], |row| row.get(0))
+        };
+        Ok(Opened { id: self.id, shards: run(&self.writer, open).await? })
+    }
+
+    async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
+        // In a transaction of its own, so that a failed sync is an error.
+        let claim = move |db: &mut Connection| {
+            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            let epoch: i64 =
+                transaction.prepare_cached(CLAIM)?.query_row(params![kind, shard], |row| row.get(0))?;
+            transaction.commit().map(|()| Epoch(epoch.cast_unsigned()))
+        };
+        run(&self.writer, claim).await
+    }
+
+    async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        let key = key.as_bytes().to_vec();
+        let load = move |db: &mut Connection| {
+            db.prepare_cached(LOAD)?.query_row(params![kind, shard, key], |row| row.get(0)).optional()
+        };
+        run(&self.reader, load).await
+    }
+
+    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+        let (connection, behavior) = if commits.iter().all(|commit| commit.changes.is_empty()) {
+            (&self.reader, TransactionBehavior::Deferred)
+        } else {
+            (&self.writer, TransactionBehavior::Immediate)
+        };
+
+        let commit = move |db: &mut Connection| {
+            let transaction = db.transaction_with_behavior(behavior)?;
+            let mut applied = Vec::new();
+            for commit in &commits {
+                if apply(&transaction, kind, commit)? {
+                    applied.push(commit.shard);
+                }
+            }
+            transaction.commit().map(|()| applied)
+        };
+        run(connection, commit).await
+    }
+
+    async fn due(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        now_us: u64,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        // A list of numbers is JSON as it is printed.
+        let shards = format!("{shards:?}");
+        let find = move |db: &mut Connection| {
+            let key = |row: &rusqlite::Row<'_>| {
+                Ok(String::from_utf8_lossy(&row.get::<_, Vec<u8>>(0)?).into_owned())
+            };
+            db.prepare_cached(DUE)?
+                .query_map(params![kind, now_us.cast_signed(), shards, max], key)?
+                .collect()
+        };
+        run(&self.reader, find).await
+    }
+}
+
+/// Applies a commit if it has the epoch of its shard.
+fn apply(db: &Connection, kind: &str, Commit { shard, epoch, changes }: &Commit) -> rusqlite::Result<bool> {
+    if !db.prepare_cached(HAS_EPOCH)?.exists(params![kind, shard, epoch.0.cast_signed()])? {
+        return Ok(false);
+    }
+
+    for Change { key, record, due_us } in changes {
+        let key = key.as_bytes();
+        let due_us = due_us.map(u64::cast_signed);
+        match record {
+            Some(record) => {
+                db.prepare_cached(PUT)?.execute(params![kind, shard, key, &record[..], due_us])?
+            }
+            None => db.prepare_cached(DELETE)?.execute(params![kind, shard, key])?,
+        };
+    }
+    Ok(true)
+}
+
+/// Waits for the connection without taking a thread, and uses it on one that may block.
+async fn run<T: Send + 'static>(
+    connection: &Arc<Mutex<Connection>>,
+    work: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
+) -> Result<T, StoreError> {
+    let locked = tokio::time::timeout(PATIENCE, connection.clone().lock_owned()).await;
+    let mut connection =
+        locked.map_err(|_| StoreError::new("the database is locked, or its disk is too slow"))?;
+    let done = tokio::task::spawn_blocking(move || work(&mut connection)).await;
+    Ok(done.map_err(|error| StoreError::of(&error))??)
+}
+
+fn connect(path: &Path) -> rusqlite::Result<Connection> {
+    let db = Connection::open(path)?;
+    db.busy_timeout(PATIENCE)?;
+
+    // SQLite does not wait for this lock by itself if two processes create the file at the same time.
+    let until = Instant::now() + PATIENCE;
+    loop {
+        match db.execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL") {
+            Err(error)
+                if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) && Instant::now() < until =>
+            {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            result => return result.map(|()| db),
+        }
+    }
+}
+
+/// Creates the tables unless they exist, and returns the id.
+fn prepare(db: &mut Connection) -> Result<StoreId, StoreError> {
+    let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    // `table_exists` would answer from the schema that the connection has read before it had the lock.
+    if !transaction.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'regatta_store'")?.exists([])? {
+        transaction.execute_batch(TABLES)?;
+    }
+
+    StoreError::unless_format_1(
+        transaction.query_row("SELECT format FROM regatta_store", [], |row| row.get(0))?,
+    )?;
+    let id: i64 = transaction.query_row("SELECT id FROM regatta_store", [], |row| row.get(0))?;
+    transaction.commit()?;
+    Ok(StoreId(id.cast_unsigned()))
+}
+
+impl From<rusqlite::Error> for StoreError {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::new(error.to_string())
+    }
+}
+
+/// How long an operation waits for the connection, and then for other processes.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+const TABLES: &str = "
+    CREATE TABLE regatta_store (format INTEGER NOT NULL, id INTEGER NOT NULL);
+    INSERT INTO regatta_store VALUES (1, random());
+    CREATE TABLE regatta_kinds (kind TEXT PRIMARY KEY, shards INTEGER NOT NULL);
+    CREATE TABLE regatta_shards (kind TEXT, shard INTEGER, epoch INTEGER NOT NULL, PRIMARY KEY (kind, shard));
+    CREATE TABLE regatta_entities (
+        kind TEXT, shard INTEGER, key BLOB, record BLOB NOT NULL, due_us INTEGER, PRIMARY KEY (kind, shard, key)
+    );
+    CREATE INDEX regatta_entities_due ON regatta_entities (kind, due_us) WHERE due_us IS NOT NULL;";
+const CLAIM: &str =
+    "INSERT INTO regatta_shards VALUES (?, ?, 1) ON CONFLICT DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
+const HAS_EPOCH: &str = "SELECT 1 FROM regatta_shards WHERE kind = ? AND shard = ? AND epoch = ?";
+const LOAD: &str = "SELECT record FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
+const PUT: &str = "
+    INSERT INTO regatta_entities VALUES (?, ?, ?, ?, ?)
+    ON CONFLICT DO UPDATE SET record = excluded.record, due_us = excluded.due_us";
+const DELETE: &str = "DELETE FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
+const DUE: &str = "
+    SELECT key FROM regatta_entities INDEXED BY regatta_entities_due
+    WHERE kind = ? AND due_us <= ? AND shard IN (SELECT value FROM json_each(?))
+    ORDER BY due_us LIMIT ?";

@@ -1,0 +1,172 @@
+//! Several nodes: shards spread and are handed over, nodes that disagree, and what operators see.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use regatta::{ClusterClient, ClusterNode};
+use regatta_console::{Command, Console};
+use regatta_entities::store::{Simulated, StoreId};
+use regatta_entities::{Entities, HostError};
+
+use super::world::{
+    Do, LONG, SHARDS, Tally, alone, builder, cluster, gauge, health, host, identity, run, until,
+};
+
+async fn ask(node: &ClusterNode, command: &str) -> String {
+    let command = Command::parse(command).expect("a command");
+    Console::new(node.attach(), node.name()).run(&command).await.to_string()
+}
+
+async fn until_spread(nodes: &[ClusterNode]) {
+    let even = u64::from(SHARDS) / nodes.len() as u64;
+    until(async || {
+        let shards = join_all(nodes.iter().map(|node| gauge(node, "shards"))).await;
+        shards.iter().sum::<u64>() == u64::from(SHARDS) && shards.iter().all(|shards| *shards >= even)
+    })
+    .await;
+}
+
+#[test]
+fn a_client_calls_entities_on_all_nodes_and_notices_nothing_when_one_leaves() {
+    run(async {
+        let identity = identity();
+        let nodes = cluster(3, &identity).await;
+        let store = Arc::default();
+        join_all(nodes.iter().map(|node| host(builder(&store), node))).await;
+        until_spread(&nodes).await;
+
+        let client = ClusterClient::connect(nodes[0].local_addr(), &identity).await.expect("it connects");
+        let tallies = Entities::<Tally>::new(client.runtime()).with_timeout(LONG);
+        let add_to_all = async |count| {
+            let keys: Vec<String> = (0..50).map(|key| key.to_string()).collect();
+            assert_eq!(
+                join_all(keys.iter().map(|key| tallies.call(key, Do::Add))).await,
+                vec![Ok(count); 50]
+            );
+        };
+        add_to_all(1).await;
+
+        let left = tokio::spawn(nodes[2].leave(LONG));
+        let mut count = 1;
+        while !left.is_finished() {
+            count += 1;
+            add_to_all(count).await;
+        }
+        assert!(left.await.expect("it leaves").is_complete());
+        add_to_all(count + 1).await;
+        until_spread(&nodes[..2]).await;
+
+        let listed = ask(&nodes[0], "nodes").await;
+        let rows: Vec<Vec<&str>> =
+            listed.lines().take(3).map(|line| line.split_whitespace().rev().take(2).collect()).collect();
+        let sum = |column: usize| {
+            rows[1..].iter().map(|row| row[column].parse::<u32>().expect("a number")).sum::<u32>()
+        };
+        assert_eq!(
+            (rows[0].join(" ").to_lowercase().as_str(), sum(1)),
+            ("entities shards", SHARDS),
+            "{listed}"
+        );
+        assert!((1..=50).contains(&sum(0)), "{listed}");
+        assert!(ask(&nodes[0], "names entities/tally/").await.contains("entities/tally/15"));
+    });
+}
+
+#[test]
+fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
+    run(async {
+        let nodes = cluster(2, &identity()).await;
+        let store = Arc::default();
+        let tallies = host(builder(&store), &nodes[0]).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+        until(async || !nodes[1].runtime().which_groups().is_empty()).await;
+
+        let refusal = async |builder: regatta_entities::EntitiesBuilder<Tally>| {
+            builder.host(&nodes[1]).await.expect_err("it is refused").to_string()
+        };
+        let other = Arc::<Simulated>::default();
+        other.set_id(StoreId(0xbeef));
+        assert_eq!(
+            refusal(builder(&other)).await,
+            "node `n0` hosts `tally` with 16 shards in the store 0000000000000000, and this node with 16 shards in the store \
+             000000000000beef; give all nodes the same"
+        );
+        assert!(
+            refusal(Entities::builder().shards(4)).await.contains("this node with 4 shards and no store")
+        );
+        assert_eq!(
+            refusal(builder(&store).shards(4)).await,
+            "the store has `tally` in 16 shards, and this node was given 4; use 16"
+        );
+        assert_eq!(refusal(builder(&store).shards(0)).await, "0 shards are not possible; use 1 to 4096");
+        assert_eq!(builder(&store).host(&nodes[0]).await.err(), Some(HostError::AlreadyHosted("tally")));
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(2));
+    });
+}
+
+#[test]
+fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_check_says_why() {
+    run(async {
+        let identity = identity();
+        let bind =
+            |name| ClusterNode::bind(name, regatta::Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+        let nodes = ["a", "b"].map(|name| bind(name).expect("it starts"));
+        let other = Arc::<Simulated>::default();
+        other.set_id(StoreId(1));
+        tokio::join!(host(builder(&Arc::default()), &nodes[0]), host(builder(&other), &nodes[1]));
+
+        nodes[1].connect(nodes[0].local_addr().expect("it runs")).await.expect("they connect");
+        until(async || !health(&nodes[1]).await.concerns.is_empty() && gauge(&nodes[1], "shards").await == 0)
+            .await;
+        until_spread(&nodes[..1]).await;
+        let findings = ask(&nodes[0], "check --window 50ms").await;
+        assert!(findings.contains("entities of b: node `a` hosts `tally` with"), "{findings}");
+    });
+}
+
+#[test]
+fn check_reports_a_shard_without_an_owner() {
+    run(async {
+        let nodes = cluster(2, &identity()).await;
+        host(builder(&Arc::default()), &nodes[0]).await;
+        until_spread(&nodes[..1]).await;
+
+        // The other one is no majority for as long as it counts this one as a voter, and it always expects two.
+        nodes[1].shutdown();
+        until(async || health(&nodes[0]).await.concerns.iter().any(|concern| concern.kind == "entities"))
+            .await;
+        let findings = ask(&nodes[0], "check --window 50ms").await;
+        assert!(
+            findings.contains("the shard entities/tally/") && findings.contains("no owner"),
+            "{findings}"
+        );
+    });
+}
+
+#[test]
+fn the_metrics_of_a_node_are_those_of_the_manual() {
+    run(async {
+        let node = alone();
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("it is bound");
+        node.serve_http(listener).expect("it is served");
+        assert_eq!(host(builder(&Arc::default()), &node).await.call("k", Do::Add).await, Ok(1));
+
+        let mut page = String::new();
+        let mut stream = TcpStream::connect(address).expect("it accepts");
+        stream
+            .write_all(b"GET /metrics HTTP/1.1\r\n\r\n")
+            .and_then(|()| stream.read_to_string(&mut page))
+            .expect("a page");
+        assert!(page.contains("regatta_entities_live{node=\"n0\",kind=\"tally\"} 1\n"), "{page}");
+
+        let served =
+            page.lines().filter_map(|line| line.strip_prefix("# HELP regatta_entities_")?.split_once(' '));
+        let rows: Vec<String> =
+            served.map(|(name, about)| format!("| `regatta_entities_{name}` | {about} |")).collect();
+        let manual = include_str!("../../../../docs/ENTITIES.md").lines();
+        assert_eq!(manual.filter(|line| line.starts_with("| `regatta_entities_")).collect::<Vec<_>>(), rows);
+    });
+}

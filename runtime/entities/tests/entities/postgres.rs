@@ -1,0 +1,73 @@
+//! A PostgreSQL server for one test, with its files and its socket in a temporary folder.
+
+use std::ffi::OsStr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+/// The server refuses to run as root.
+const NOBODY: u32 = 65_534;
+
+pub(crate) struct Server {
+    folder: TempDir,
+}
+
+impl Server {
+    pub(crate) fn start() -> Self {
+        let server = Self { folder: tempfile::tempdir_in("/tmp").expect("a folder") };
+        if rustix::process::geteuid().is_root() {
+            std::os::unix::fs::chown(&server.folder, Some(NOBODY), Some(NOBODY)).expect("root may");
+        }
+        server.run("initdb", ["--pgdata=data", "--username=test", "--auth=trust", "--no-sync"]);
+        server.resume();
+        server
+    }
+
+    /// What a client connects with.
+    pub(crate) fn url(&self) -> String {
+        format!("host={} user=test dbname=postgres", self.folder.path().display())
+    }
+
+    /// Ends the server without a checkpoint.
+    pub(crate) fn crash(&self) {
+        self.run("pg_ctl", ["stop", "--pgdata=data", "--mode=immediate"]);
+    }
+
+    pub(crate) fn resume(&self) {
+        let options = format!("--options=-c listen_addresses= -k {}", self.folder.path().display());
+        self.run("pg_ctl", ["start", "--pgdata=data", "--log=log", "--wait", &options]);
+    }
+
+    /// Runs a program of PostgreSQL, and returns its output.
+    pub(crate) fn run(&self, program: &str, arguments: impl IntoIterator<Item: AsRef<OsStr>>) -> String {
+        let output = self.command(program).args(arguments).output().expect("PostgreSQL is installed");
+        assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(find(program));
+        command.current_dir(&self.folder).env("LC_ALL", "C");
+        if rustix::process::geteuid().is_root() {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        command
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _may_be_down =
+            self.command("pg_ctl").args(["stop", "--pgdata=data", "--mode=immediate"]).output();
+    }
+}
+
+/// Debian keeps the programs of the server out of the `PATH`.
+fn find(program: &str) -> PathBuf {
+    let versions = Path::new("/usr/lib/postgresql").read_dir().into_iter().flatten().flatten();
+    let installed =
+        versions.map(|version| version.path().join("bin").join(program)).filter(|path| path.exists());
+    installed.max().unwrap_or_else(|| program.into())
+}

@@ -1,0 +1,221 @@
+//! What is stored: versions, timers, and records that expire.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use regatta::server::CodecError;
+use regatta_entities::store::{Change, Commit, Simulated, Store};
+use regatta_entities::{Cause, Entities, Entity, EntityContext, StoredState};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+
+use super::world::{Do, SHARDS, alone, alone_with_clock, builder, counts, gauge, host, run, until};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// The next version of `Tally`.
+#[derive(Default, Serialize, Deserialize)]
+struct Cents(u64);
+
+impl Entity for Cents {
+    const KIND: &'static str = "tally";
+    const VERSION: u32 = 2;
+    type Call = u64;
+    type Reply = u64;
+
+    async fn call(&mut self, more: u64, _: &mut EntityContext<'_>) -> u64 {
+        self.0 += more;
+        self.0
+    }
+
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        #[derive(Deserialize)]
+        struct First {
+            count: u64,
+        }
+        assert_eq!(stored.version(), 1);
+        Ok(Self(100 * stored.decode::<First>()?.count))
+    }
+}
+
+#[test]
+fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_it_by_name() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let [first, second, third] = [alone(), alone(), alone()];
+        let old = host(builder(&store), &first).await;
+        for key in ["read", "written"] {
+            assert_eq!(old.call(key, Do::Add).await, Ok(1));
+        }
+        first.shutdown();
+
+        let new = host(Entities::<Cents>::builder().shards(SHARDS).store(store.clone()), &second).await;
+        assert_eq!(new.call("read", 0).await, Ok(100));
+        assert_eq!(new.call("written", 5).await, Ok(105));
+        let other_type = Entities::<super::world::Tally>::new(second.runtime()).call("read", Do::Add).await;
+        assert!(other_type.is_err_and(|error| error.to_string().contains("cannot read the request")));
+        second.shutdown();
+
+        let old = host(builder(&store), &third).await;
+        assert_eq!(old.call("read", Do::Read).await, Ok(1));
+        assert_eq!(
+            old.call("written", Do::Add).await.expect_err("it is too new").to_string(),
+            "the tally `written` has state of version 2, and this build reads up to 1; the call has had no effect"
+        );
+    });
+}
+
+#[test]
+fn a_record_of_a_later_format_fails_its_calls_and_stays_as_it_is() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let epoch = store.claim("tally", 0).await.expect("a claim");
+        let change = Change { key: "k".into(), record: Some(vec![2, 7].into()), due_us: Some(1) };
+        store
+            .commit("tally", vec![Commit { shard: 0, epoch, changes: vec![change] }])
+            .await
+            .expect("a commit");
+
+        let tallies = host(builder(&store).shards(1), &alone()).await;
+        let error = tallies.call("k", Do::Add).await.expect_err("it cannot be read");
+        assert!(error.to_string().contains("it has format 2, and this release reads 1"), "{error}");
+
+        until(async || store.due("tally", vec![0], 1, 1).await == Ok(Vec::new())).await;
+        assert_eq!(store.load("tally", 0, "k").await, Ok(Some(vec![2, 7])));
+    });
+}
+
+#[test]
+fn a_timer_wakes_an_entity_that_has_stopped_on_another_node_unless_it_was_cancelled() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let first = alone();
+        let (second, clock) = alone_with_clock();
+        let tallies = host(builder(&store), &first).await;
+        for request in [
+            Do::AddIn("kept".into(), HOUR),
+            Do::AddIn("cancelled".into(), HOUR),
+            Do::Cancel("cancelled".into()),
+        ] {
+            assert_eq!(tallies.call("k", request).await, Ok(0));
+        }
+        assert_eq!(tallies.call("k", Do::AddIn("never".into(), Duration::MAX)).await, Ok(0));
+        first.shutdown();
+
+        let tallies = host(builder(&store), &second).await;
+        let mut feed = counts().subscribe(second.runtime());
+        until(async || gauge(&second, "shards").await == u64::from(SHARDS)).await;
+        assert_eq!(gauge(&second, "live").await, 0);
+
+        clock.skip(HOUR);
+        assert_eq!(feed.recv().await, Some(1));
+        assert_eq!(tallies.call("k", Do::Read).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_timer_that_panics_is_undone_and_fires_again_a_minute_later() {
+    run(async {
+        let (node, clock) = alone_with_clock();
+        let tries = Arc::new(AtomicU64::new(0));
+        let tallies = host(builder(&Arc::default()).extension(tries.clone()), &node).await;
+        let mut feed = counts().subscribe(node.runtime());
+
+        assert_eq!(tallies.call("k", Do::AddIn("panic".into(), Duration::ZERO)).await, Ok(0));
+        until(async || tries.load(Ordering::SeqCst) == 1).await;
+        assert_eq!(tallies.call("k", Do::Read).await, Ok(0));
+
+        clock.skip(Duration::from_secs(60));
+        assert_eq!(feed.recv().await, Some(1));
+    });
+}
+
+#[test]
+fn the_record_of_a_cleared_entity_is_deleted_and_a_retry_from_before_is_still_refused() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let (node, clock) = alone_with_clock();
+        let tallies = host(builder(&store).shards(1), &node).await;
+        let mut early = tallies.request("k", &Do::Add).expect("a request");
+        assert_eq!(early.send().await, Ok(1));
+        assert_eq!(tallies.call("k", Do::Clear).await, Ok(0));
+        assert_eq!(tallies.call("only read", Do::Read).await, Ok(0));
+        assert_eq!(store.load("tally", 0, "only read").await, Ok(None));
+
+        clock.skip(Duration::from_secs(600));
+        until(async || store.load("tally", 0, "k").await == Ok(None)).await;
+
+        // Another claim ends the term, so only the store can know of the request.
+        store.claim("tally", 0).await.expect("a claim");
+        assert_eq!(tallies.call("other", Do::Add).await, Ok(1));
+        assert_eq!(early.send().await.expect_err("it is too old").cause(), &Cause::Forgotten);
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_timer_that_takes_long_is_queued_once() {
+    run(async {
+        let node = alone();
+        let tallies = host(builder(&Arc::default()), &node).await;
+        assert_eq!(tallies.call("slow", Do::AddIn("hang".into(), Duration::ZERO)).await, Ok(0));
+
+        // Each of these takes another look at the store, which also returns the first.
+        let mut feed = counts().subscribe(node.runtime());
+        for count in 1..=3 {
+            tallies.call("k", Do::AddIn("quick".into(), Duration::ZERO)).await.expect("a reply");
+            assert_eq!(feed.recv().await, Some(count));
+        }
+        until(async || gauge(&node, "queued_bytes").await == 512).await;
+    });
+}
+
+/// Sets a timer for now once its gate opens, and notes the timers that fire.
+#[derive(Default, Serialize, Deserialize)]
+struct Charger;
+
+impl Entity for Charger {
+    const KIND: &'static str = "charger";
+    type Call = String;
+    type Reply = ();
+
+    async fn call(&mut self, timer: String, ctx: &mut EntityContext<'_>) {
+        let gate = ctx.extension::<Arc<Semaphore>>().expect("there is one");
+        gate.acquire().await.expect("it stays open").forget();
+        ctx.set_timer(&timer, if timer == "charge" { Duration::ZERO } else { HOUR });
+    }
+
+    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
+        ctx.extension::<UnboundedSender<String>>()
+            .expect("there is one")
+            .send(name.to_owned())
+            .expect("the test runs");
+    }
+}
+
+#[test]
+fn a_timer_does_not_fire_before_its_commit() {
+    run(async {
+        let (node, clock) = alone_with_clock();
+        let store = Arc::<Simulated>::default();
+        let gate = Arc::new(Semaphore::new(1));
+        let (fired, mut names) = unbounded_channel::<String>();
+        let builder = Entities::<Charger>::builder().shards(1).store(store.clone());
+        let chargers = host(builder.extension(gate.clone()).extension(fired), &node).await;
+        chargers.call("k", "earlier".to_owned()).await.expect("a reply");
+
+        // The wake-up for the earlier timer waits behind a call whose commit is going to be refused.
+        assert_eq!(chargers.call("k", "charge".to_owned()).now_or_never(), None);
+        clock.skip(HOUR);
+        until(async || gauge(&node, "queued_bytes").await > 1_024).await;
+        store.claim("charger", 0).await.expect("a claim");
+        gate.add_permits(100);
+
+        assert_eq!(names.recv().await.as_deref(), Some("earlier"));
+        chargers.call("k", "later".to_owned()).await.expect("a reply");
+        assert!(names.is_empty());
+    });
+}

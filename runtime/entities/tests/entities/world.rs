@@ -1,0 +1,166 @@
+//! Helpers: nodes on loopback, and an entity that does as it is told.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use regatta::attach::{GetHealth, Health};
+use regatta::topic::Topic;
+use regatta::{Clock, ClusterNode, Identity, Runtime, SystemClock};
+use regatta_entities::store::Simulated;
+use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
+use serde::{Deserialize, Serialize};
+
+pub(crate) const SHARDS: u32 = 16;
+/// Outlasts any pause of a busy machine.
+pub(crate) const LONG: Duration = Duration::from_secs(60);
+/// For calls that are meant to fail at their deadline.
+pub(crate) const SHORT: Duration = Duration::from_secs(2);
+
+/// Runs a test on two worker threads. The deadline only keeps a failed test from hanging.
+pub(crate) fn run(test: impl Future<Output = ()>) {
+    run_within(Duration::from_secs(150), test);
+}
+
+pub(crate) fn run_within(time: Duration, test: impl Future<Output = ()>) {
+    let tokio = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let outcome = tokio.expect("a tokio runtime").block_on(async { tokio::time::timeout(time, test).await });
+    outcome.expect("the test waits for something that does not happen");
+}
+
+/// Asks until a condition holds that no event announces.
+pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    while !holds().await {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Connected nodes `n0`, `n1`, … that are a whole cluster.
+pub(crate) async fn cluster(count: usize, identity: &Identity) -> Vec<ClusterNode> {
+    let mut nodes: Vec<ClusterNode> = Vec::new();
+    for index in 0..count {
+        let node = bind(&format!("n{index}"), Runtime::new(), identity, count);
+        if let Some(first) = nodes.first() {
+            node.connect(first.local_addr().expect("it runs")).await.expect("they connect");
+        }
+        nodes.push(node);
+    }
+    nodes
+}
+
+pub(crate) fn identity() -> Identity {
+    Identity::generate().expect("an identity")
+}
+
+/// A cluster of one node.
+pub(crate) fn alone() -> ClusterNode {
+    bind("n0", Runtime::new(), &identity(), 1)
+}
+
+/// The same, with a wall clock that the test sets.
+pub(crate) fn alone_with_clock() -> (ClusterNode, Arc<Ahead>) {
+    let clock = Arc::new(Ahead::default());
+    (bind("n0", Runtime::builder().clock(clock.clone()).build(), &identity(), 1), clock)
+}
+
+fn bind(name: &str, runtime: Runtime, identity: &Identity, expected: usize) -> ClusterNode {
+    let builder = ClusterNode::builder(name, runtime, identity).expect_nodes(expected);
+    builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts")
+}
+
+#[derive(Default)]
+pub(crate) struct Ahead(AtomicU64);
+
+impl Ahead {
+    pub(crate) fn skip(&self, time: Duration) {
+        self.0.fetch_add(time.as_micros() as u64, Ordering::SeqCst);
+    }
+}
+
+impl Clock for Ahead {
+    fn unix_us(&self) -> u64 {
+        SystemClock.unix_us() + self.0.load(Ordering::SeqCst)
+    }
+}
+
+pub(crate) fn builder(store: &Arc<Simulated>) -> EntitiesBuilder<Tally> {
+    Entities::builder().shards(SHARDS).store(store.clone())
+}
+
+pub(crate) async fn host<E: Entity>(builder: EntitiesBuilder<E>, node: &ClusterNode) -> Entities<E> {
+    builder.host(node).await.expect("the node hosts").with_timeout(LONG)
+}
+
+pub(crate) async fn health(node: &ClusterNode) -> Health {
+    node.attach().ask(node.name(), &GetHealth {}).await.expect("it answers").reply
+}
+
+pub(crate) async fn gauge(node: &ClusterNode, name: &str) -> u64 {
+    health(node).await.gauges.get(&format!("regatta_entities_{name}")).copied().unwrap_or_default()
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Tally {
+    count: u64,
+    ballast: String,
+}
+
+/// The reply to each is the count.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Do {
+    Read,
+    Add,
+    AddAndPanic,
+    AddAndGrow(usize),
+    AddAndPublish,
+    /// Adds the `u64` that the builder was given.
+    AddExtension,
+    /// Adds when the timer with this name fires. One that is called `panic` does that the first time, and `hang` always.
+    AddIn(String, Duration),
+    Cancel(String),
+    Clear,
+    /// Never replies.
+    Hang(String),
+}
+
+impl Entity for Tally {
+    const KIND: &'static str = "tally";
+    type Call = Do;
+    type Reply = u64;
+
+    async fn call(&mut self, request: Do, ctx: &mut EntityContext<'_>) -> u64 {
+        self.count +=
+            u64::from(matches!(request, Do::Add | Do::AddAndPanic | Do::AddAndGrow(_) | Do::AddAndPublish));
+        match request {
+            Do::Read | Do::Add => {}
+            Do::AddAndPanic => {
+                ctx.publish(&counts(), &self.count);
+                panic!("out of ink");
+            }
+            Do::AddAndGrow(bytes) => self.ballast = "x".repeat(bytes),
+            Do::AddAndPublish => ctx.publish(&counts(), &self.count),
+            Do::AddExtension => self.count += ctx.extension::<u64>().expect("there is one"),
+            Do::AddIn(name, delay) => ctx.set_timer(&name, delay),
+            Do::Cancel(name) => assert!(ctx.cancel_timer(&name)),
+            Do::Clear => *self = Self::default(),
+            Do::Hang(_) => std::future::pending().await,
+        }
+        self.count
+    }
+
+    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
+        self.count += 1;
+        if name == "hang" {
+            std::future::pending::<()>().await;
+        }
+        if name == "panic" {
+            let tries = ctx.extension::<Arc<AtomicU64>>().expect("there is one");
+            assert!(tries.fetch_add(1, Ordering::SeqCst) > 0, "not yet");
+        }
+        ctx.publish(&counts(), &self.count);
+    }
+}
+
+pub(crate) fn counts() -> Topic<u64> {
+    Topic::new("counts").expect("a name")
+}

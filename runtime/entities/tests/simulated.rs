@@ -1,0 +1,106 @@
+//! Entities in `sim`, on the simulated store. The files in `scenarios` are tests, and the starting points of `explore`:
+//!
+//! ```sh
+//! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios --seeds 0..1000
+//! ```
+//!
+//! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use regatta::always;
+use regatta_entities::store::Simulated;
+use regatta_entities::{Entities, Entity, EntityContext, HostError};
+use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
+use regatta_harness::linear::{self, Keyed};
+use serde::{Deserialize, Serialize};
+
+fn main() -> ExitCode {
+    let model = linear::from_fn(0, |count: &mut u64, operation: &Operation| operation.apply(count));
+    let mut behaviours = Behaviours::default();
+    behaviours.add("host", host);
+    behaviours.add_client("client", Keyed(model), draw, perform);
+    regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)
+}
+
+#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+enum Operation {
+    Read,
+    Add,
+    /// Changes nothing at one time and something at another, so a late attempt shows.
+    AddIfEven,
+}
+
+impl Operation {
+    fn apply(&self, count: &mut u64) -> u64 {
+        match self {
+            Self::Add => *count += 1,
+            Self::AddIfEven if count.is_multiple_of(2) => *count += 1,
+            Self::Read | Self::AddIfEven => {}
+        }
+        *count
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Counter {
+    count: u64,
+    has_timer: bool,
+}
+
+impl Entity for Counter {
+    const KIND: &'static str = "counter";
+    type Call = Operation;
+    type Reply = u64;
+
+    async fn call(&mut self, operation: Operation, ctx: &mut EntityContext<'_>) -> u64 {
+        if operation == Operation::Add {
+            self.has_timer = true;
+            ctx.set_timer("rest", Duration::from_millis(300));
+        }
+        operation.apply(&mut self.count)
+    }
+
+    async fn timer(&mut self, _: &str, _: &mut EntityContext<'_>) {
+        always!(self.has_timer, "a timer fires once");
+        self.has_timer = false;
+    }
+}
+
+/// Hosts, and leaves when it is told to.
+async fn host(mut inbox: Inbox, setup: Setup) {
+    let store = setup.shared::<Simulated>();
+    if std::env::var_os("IGNORE_EPOCHS").is_some() {
+        store.ignore_epochs();
+    }
+
+    let node = setup.cluster_node().expect("the node runs");
+    // Entities stop soon, so that they are often loaded.
+    let builder = || Entities::<Counter>::builder().shards(8).idle_timeout(Duration::from_millis(200));
+    while let Err(error) = builder().store(store.clone()).host(&node).await {
+        match error {
+            HostError::Store(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+            HostError::Leaving => return,
+            error => panic!("{error}"),
+        }
+    }
+
+    if inbox.next().await.is_some() {
+        node.leave(Duration::from_secs(2)).await;
+    }
+}
+
+fn draw(random: &mut Random) -> (String, Operation) {
+    let operation = match random.below(5) {
+        0 | 1 => Operation::Read,
+        2 | 3 => Operation::Add,
+        _ => Operation::AddIfEven,
+    };
+    (format!("key-{}", random.below(6)), operation)
+}
+
+async fn perform(client: Client, (key, operation): (String, Operation)) -> Result<u64, Failure> {
+    let replied = Entities::<Counter>::new(client.context.runtime()).call(&key, operation).await;
+    replied.map_err(|error| Failure::new(error.may_have_happened(), &error))
+}

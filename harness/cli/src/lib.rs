@@ -2,7 +2,7 @@
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
-//! `acl` checks access rights. `linear` checks linearizability.
+//! `acl` checks access rights. `linear` checks linearizability. `new` writes a service to start from.
 //! `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
 //! command lines of earlier releases working.
 //!
@@ -21,6 +21,7 @@ mod completions;
 mod gate;
 mod hand_over;
 mod linear;
+mod new;
 mod output;
 
 use std::ffi::OsString;
@@ -45,6 +46,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
+    New(new::NewArgs),
     #[command(flatten)]
     Suite(regatta_harness::cli::Verb),
     Explore(regatta_harness::cli::Explore),
@@ -93,6 +95,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
+            Verb::New(new) => return new.run(terminal),
             Verb::Linear(linear) => return linear.run(terminal),
             Verb::Node(node) => return node.run(),
             Verb::Attach(attach) => return attach.run(),

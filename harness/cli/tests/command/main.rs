@@ -15,6 +15,7 @@ mod files;
 mod folder;
 mod linear;
 mod manual;
+mod new;
 mod node;
 mod process;
 mod project;

@@ -1,0 +1,154 @@
+//! `regatta new`: writes the crate in `template` under another name. `source` says where it gets Regatta from.
+
+mod source;
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Args;
+use regatta_harness::cli::Terminal;
+use regatta_text::{exit, printable};
+
+use source::Source;
+
+/// Write a crate with a sharded, durable service, its tests and its deployment.
+#[derive(Debug, Args)]
+#[command(args = regatta_console::verb::without_suite_options())]
+#[command(after_help = "By default, the crate depends on the source that this command was built from.")]
+pub(super) struct NewArgs {
+    /// The name of the crate, of its new folder and of its nodes.
+    #[arg(value_parser = name)]
+    name: String,
+    /// Depend on Regatta in this git repository.
+    #[arg(long, value_name = "URL", value_parser = source::url)]
+    git: Option<String>,
+    /// Depend on Regatta in this clone.
+    #[arg(long, value_name = "FOLDER", conflicts_with = "git", value_parser = regatta_console::arguments::path())]
+    path: Option<PathBuf>,
+}
+
+impl NewArgs {
+    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+        let name = &self.name;
+        if let Err((code, error)) = self.create() {
+            writeln!(terminal.err, "error: {}", printable(&error));
+            return code;
+        }
+
+        writeln!(terminal.out, "Created the service `{name}`. Its first build takes some minutes.\n");
+        writeln!(terminal.out, "    cd {name}");
+        let commands = README.split("```").nth(1).and_then(|block| block.strip_prefix("sh\n"));
+        commands.unwrap_or_default().lines().for_each(|line| writeln!(terminal.out, "    {line}"));
+        exit::PASS
+    }
+
+    fn create(&self) -> Result<(), (u8, String)> {
+        let source = match (&self.git, &self.path) {
+            (Some(url), _) => Ok(Source::Git { url: url.clone(), revision: None }),
+            (None, Some(path)) => Source::clone_at(path),
+            (None, None) => Source::of_this_command(),
+        };
+        let source = source.map_err(|error| (exit::USAGE, error))?;
+
+        let name = &self.name;
+        let folder = Path::new(name);
+        fs::create_dir(folder).map_err(|error| match error.kind() {
+            io::ErrorKind::AlreadyExists => {
+                (exit::USAGE, format!("`{name}` exists, and was left as it is; choose another name"))
+            }
+            _ => (exit::BAD_FILE, format!("the folder `{name}` cannot be created: {error}")),
+        })?;
+        if let Err(error) = write_crate(folder, name, &source) {
+            let _may_stay = fs::remove_dir_all(folder);
+            return Err((exit::BAD_FILE, format!("`{name}` cannot be written: {error}")));
+        }
+
+        // As `cargo new` does. Only `gate --base` and `--previous` need it.
+        let git = |arguments: &[&str]| Command::new("git").args(arguments).current_dir(folder).output();
+        if git(&["rev-parse", "--git-dir"]).is_ok_and(|output| !output.status.success()) {
+            let _optional = git(&["init"]);
+        }
+        Ok(())
+    }
+}
+
+fn write_crate(folder: &Path, name: &str, source: &Source) -> io::Result<()> {
+    for (path, template) in FILES {
+        let name = if path.ends_with(".rs") { name.replace('-', "_") } else { name.to_owned() };
+        // The name first, because the source may contain that of the template.
+        let text = source.fill(&template.replace(TEMPLATE_NAME, &name));
+
+        let path = folder.join(path);
+        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
+        OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?.write_all(text.as_bytes())?;
+    }
+
+    // The crate starts with the versions that Regatta is tested with. Cargo drops those that it does not need.
+    match source.lock_file() {
+        Some(locked) => fs::write(folder.join("Cargo.lock"), locked),
+        None => Ok(()),
+    }
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let is_allowed = |character: char| matches!(character, 'a'..='z' | '0'..='9' | '-');
+    let starts_with_letter = text.starts_with(|first: char| first.is_ascii_lowercase());
+    if !starts_with_letter
+        || !text.chars().all(is_allowed)
+        || text.ends_with('-')
+        || text.contains("--")
+        || text.len() > 40
+    {
+        return Err(
+            "use up to 40 lower-case letters and digits, a letter first, and single `-` between them"
+                .to_owned(),
+        );
+    }
+    if text.starts_with("regatta") || TAKEN.split_whitespace().any(|taken| taken == text) {
+        return Err("Rust, Cargo or the crate itself uses this name; choose another".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+macro_rules! template {
+    ($file:literal) => {
+        include_str!(concat!("../../template/", $file))
+    };
+}
+
+const TEMPLATE_NAME: &str = "shop";
+const README: &str = template!("README.md");
+
+/// Files that Cargo or git would act on have other names in the template.
+const FILES: [(&str, &str); 19] = [
+    ("Cargo.toml", template!("manifest.toml")),
+    ("README.md", README),
+    ("local", template!("local")),
+    (".gitignore", template!("gitignore")),
+    (".config/nextest.toml", template!("nextest.toml")),
+    (".github/workflows/ci.yml", template!("workflow.yml")),
+    ("src/lib.rs", template!("src/lib.rs")),
+    ("src/main.rs", template!("src/main.rs")),
+    ("src/web.rs", template!("src/web.rs")),
+    ("tests/scenarios.rs", template!("tests/scenarios.rs")),
+    ("scenarios/carts/crash.toml", template!("scenarios/carts/crash.toml")),
+    ("scenarios/carts/partition.toml", template!("scenarios/carts/partition.toml")),
+    ("scenarios/carts/upgrade.toml", template!("scenarios/carts/upgrade.toml")),
+    ("scenarios/load/orders.toml", template!("scenarios/load/orders.toml")),
+    ("deploy/.dockerignore", template!("deploy/dockerignore")),
+    ("deploy/Dockerfile", template!("deploy/Dockerfile")),
+    ("deploy/compose.yaml", template!("deploy/compose.yaml")),
+    ("deploy/copy-to-secret", template!("deploy/copy-to-secret")),
+    ("deploy/kubernetes.yaml", template!("deploy/kubernetes.yaml")),
+];
+
+/// Keywords, built-in crates, folders of Cargo, and names in the template.
+const TAKEN: &str = "
+    abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen if impl in let
+    loop macro match mod move mut override priv pub ref return self static struct super trait true try type typeof unsafe unsized
+    use virtual where while yield alloc core proc-macro std test build deps examples incremental
+    axum database futures-util scenarios serde tokio tracing-subscriber";

@@ -1,0 +1,127 @@
+//! Where a new crate gets Regatta from.
+
+use std::fs;
+use std::path::Path;
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Source {
+    Git {
+        url: String,
+        revision: Option<String>,
+    },
+    /// The absolute path of a clone.
+    Clone(String),
+}
+
+impl Source {
+    pub(super) fn clone_at(path: &Path) -> Result<Self, String> {
+        let shown = path.display();
+        let folder = fs::canonicalize(path).map_err(|error| format!("{shown}: {error}"))?;
+        if !folder.join("runtime/entities/Cargo.toml").is_file() {
+            return Err(format!("{shown} is not the root of a clone of Regatta with `runtime/entities`"));
+        }
+
+        let text = folder.to_str().filter(|text| is_one_line(text));
+        Ok(Self::Clone(
+            text.ok_or(format!("the path of {shown} is not one line of UTF-8; use --git"))?.to_owned(),
+        ))
+    }
+
+    /// The repository that `cargo install` has noted for this program, or else the folder in which it was built.
+    pub(super) fn of_this_command() -> Result<Self, String> {
+        let program = std::env::current_exe().ok();
+        let list = program
+            .and_then(|program| fs::read_to_string(program.parent()?.with_file_name(".crates.toml")).ok());
+        let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+
+        let source = list.as_deref().and_then(Self::installed).or_else(|| Self::clone_at(&built_in).ok());
+        source.ok_or_else(|| {
+            "the source that this command was built from is gone; give --git URL or --path FOLDER".to_owned()
+        })
+    }
+
+    /// Reads a line such as `"regatta-cli 0.1.0 (git+URL?branch=main#COMMIT)" = ["regatta"]`.
+    fn installed(list: &str) -> Option<Self> {
+        let entry = list.lines().find_map(|line| line.strip_prefix("\"regatta-cli "))?;
+        let (place, _) = entry.split_once(" (git+")?.1.rsplit_once(")\"")?;
+        let (url, commit) = place.rsplit_once('#')?;
+        let url = url.split_once('?').map_or(url, |(url, _)| url);
+        Some(Self::Git { url: url.to_owned(), revision: Some(commit.to_owned()) })
+    }
+
+    /// Replaces `{{install}}` with arguments of `cargo install`, and the folder of a crate in braces with its source.
+    pub(super) fn fill(&self, template: &str) -> String {
+        let mut parts = template.split("{{");
+        let first = parts.next().unwrap_or_default().to_owned();
+        parts.fold(first, |text, part| match part.split_once("}}") {
+            Some(("install", rest)) => text + &self.install() + rest,
+            Some((folder, rest)) => text + &self.dependency(folder) + rest,
+            None => text + "{{" + part,
+        })
+    }
+
+    pub(super) fn lock_file(&self) -> Option<Vec<u8>> {
+        let Self::Clone(root) = self else { return None };
+        fs::read(Path::new(root).join("Cargo.lock")).ok()
+    }
+
+    fn dependency(&self, folder: &str) -> String {
+        // Without control characters, a string of JSON is one of TOML.
+        let quoted = |text: &str| serde_json::Value::from(text).to_string();
+        match self {
+            Self::Git { url, revision: None } => format!("git = {}", quoted(url)),
+            Self::Git { url, revision: Some(revision) } => {
+                format!("git = {}, rev = {}", quoted(url), quoted(revision))
+            }
+            Self::Clone(root) => format!("path = {}", quoted(&format!("{root}/{folder}"))),
+        }
+    }
+
+    fn install(&self) -> String {
+        let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+        match self {
+            Self::Git { url, revision: None } => format!("--git {} regatta-cli", quoted(url)),
+            Self::Git { url, revision: Some(revision) } => {
+                format!("--git {} --rev {} regatta-cli", quoted(url), quoted(revision))
+            }
+            Self::Clone(root) => format!("--path {}", quoted(&format!("{root}/harness/cli"))),
+        }
+    }
+}
+
+pub(super) fn url(text: &str) -> Result<String, String> {
+    if text.contains("://") && is_one_line(text) {
+        Ok(text.to_owned())
+    } else {
+        Err("Cargo needs a URL, such as https://HOST/PATH, ssh://git@HOST/PATH or file:///PATH".to_owned())
+    }
+}
+
+fn is_one_line(text: &str) -> bool {
+    !text.contains(char::is_control)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_of_installed_crates_names_the_repository_and_the_commit() {
+        let list = |source| {
+            format!(
+                "[v1]\n\"other 1.0.0 (git+file:///o#1)\" = [\"o\"]\n\"regatta-cli 0.1.0 ({source})\" = [\"regatta\"]\n"
+            )
+        };
+        let git = Source::Git { url: "file:///r".to_owned(), revision: Some("abc".to_owned()) };
+        assert_eq!(Source::installed(&list("git+file:///r#abc")).as_ref(), Some(&git));
+        assert_eq!(Source::installed(&list("git+file:///r?branch=main#abc")), Some(git));
+        assert_eq!(Source::installed(&list("path+file:///r/harness/cli")), None);
+    }
+
+    #[test]
+    fn a_path_stays_text_in_the_manifest_and_in_the_shell() {
+        let source = Source::Clone(r#"/it's "{{x}}"\"#.to_owned());
+        assert_eq!(source.fill("{ {{runtime}} }"), r#"{ path = "/it's \"{{x}}\"\\/runtime" }"#);
+        assert_eq!(source.fill("{{install}}"), r#"--path '/it'\''s "{{x}}"\/harness/cli'"#);
+    }
+}

@@ -1,0 +1,22 @@
+name: ci
+
+on: [push, pull_request]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      # The runner must be able to reach this source, as it must for the dependencies in Cargo.toml.
+      - run: |
+          cargo install --locked {{install}}
+      - run: cargo nextest run --locked
+      - run: regatta explore --seeds 0..50
+      - run: regatta gate

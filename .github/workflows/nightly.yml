@@ -75,6 +75,19 @@ jobs:
           path: explored
           if-no-files-found: ignore
 
+  entities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --release --locked -p regatta-entities --test simulated -- regatta explore tests/scenarios --for 20m
+      - run: cargo test --release --locked -p regatta-entities --test entities -- --ignored
+      - run: scripts/first-service --install
+
   kubernetes:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

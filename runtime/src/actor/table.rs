@@ -33,6 +33,18 @@ impl Cells {
         self.slots.binary_search_by_key(&serial, |(serial, _)| *serial)
     }
 
+    /// The slot of a serial. Those of a shard are at least [`SHARDS`] apart, so the first and the last one narrow the search.
+    /// Among many processes that have all stayed, that saves a dozen misses of the cache.
+    fn find(&self, serial: u64) -> Option<&Option<Arc<ProcessCell>>> {
+        let steps = |from: u64, to: u64| Some((to.checked_sub(from)? / SHARDS as u64) as usize);
+        let last = self.slots.len().checked_sub(1)?;
+        let highest = steps(self.slots[0].0, serial)?.min(last);
+        let lowest = last.saturating_sub(steps(serial, self.slots[last].0)?);
+
+        let near = self.slots.get(lowest..=highest)?;
+        Some(&near[near.binary_search_by_key(&serial, |(serial, _)| *serial).ok()?].1)
+    }
+
     fn insert(&mut self, cell: Arc<ProcessCell>) {
         let before = self.slots.iter().rposition(|(serial, _)| *serial < cell.serial());
         self.slots.insert(before.map_or(0, |at| at + 1), (cell.serial(), Some(cell)));
@@ -76,8 +88,7 @@ impl Table {
     }
 
     pub(crate) fn find(&self, serial: u64) -> Option<Arc<ProcessCell>> {
-        let cells = self.shard(serial).read();
-        cells.slots[cells.search(serial).ok()?].1.clone()
+        self.shard(serial).read().find(serial)?.clone()
     }
 
     /// Removes a cell. The caller drops it, after the shard is unlocked.
@@ -167,3 +178,20 @@ const SLICE_MAX: usize = 1_024;
 const SCAN_SLICE: usize = 64;
 /// So many that 64 threads rarely contend.
 const SHARDS: usize = 64;
+
+#[cfg(test)]
+#[cfg(not(feature = "model"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_narrowed_search_finds_exactly_the_serials_of_any_subset() {
+        let serial = |index: u32| 5 + u64::from(index) * SHARDS as u64;
+        for subset in 0..1_u32 << 10 {
+            let has = |index: &u32| subset & 1 << index != 0;
+            let cells =
+                Cells { slots: (0..10).filter(has).map(|index| (serial(index), None)).collect(), gaps: 0 };
+            assert!((0..11).all(|index| cells.find(serial(index)).is_some() == has(&index)), "{subset:b}");
+        }
+    }
+}

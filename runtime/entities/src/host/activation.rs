@@ -72,6 +72,7 @@ impl<E: Entity> Handler for Option<Live<E>> {
     }
 }
 
+/// What is rare is boxed, which keeps the future of a call small enough for the allocator's fast path.
 async fn step<E: Entity>(
     live: &mut Option<Live<E>>,
     resident: &Arc<Resident>,
@@ -87,7 +88,7 @@ async fn step<E: Entity>(
 
     let live = match live {
         Some(live) => live,
-        None => match load(resident).await? {
+        None => match Box::pin(load(resident)).await? {
             None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
             Some(bytes) => match Record::decode(&bytes) {
                 Ok(record) => live.insert(Live::stored(record)),
@@ -97,7 +98,7 @@ async fn step<E: Entity>(
     };
     match attempt {
         Some(attempt) => live.call(resident, attempt).await,
-        None if is_committed(resident).await => Ok(live.wake(resident).await),
+        None if Box::pin(is_committed(resident)).await => Ok(Box::pin(live.wake(resident)).await),
         None => Err(Answer::Moving),
     }
 }

@@ -115,7 +115,8 @@ impl StoreError {
                 text = format!("{text}: {source}");
             }
         }
-        Self(text)
+        // PostgreSQL puts details on lines of their own.
+        Self(text.replace('\n', "; "))
     }
 
     /// Refuses tables of another format than the one that this release has.

@@ -65,8 +65,10 @@ fn check_end(facts: &Facts<'_>, op: &Op, spawn: &Spawn, child: &Process, verdict
     } else {
         facts.actor(op).end.as_ref().map(|(at, _)| *at)
     };
+    let has_linked =
+        facts.ops_by(op.by).any(|it| matches!(it.act, Act::Link { .. }) && it.other() == Some(child.pid));
     let told = given_up
-        .filter(|_| spawn.link)
+        .filter(|_| spawn.link && !has_linked)
         .map(|at| facts.answer(there, here, born.max(at)))
         .filter(|told| facts.is_steady(here, there, Span::new(born, *told)));
     let due = if op.was_refused() { Some(born) } else { told };

@@ -705,14 +705,23 @@ fn the_calm_phase_ends_faults_and_repeats_the_dials_that_they_defeated() {
 }
 
 #[test]
-fn in_the_calm_phase_a_node_whose_seeds_have_stopped_dials_the_others() {
-    let text = "about = 'x'\ncalm = '1min'\nnode = [{ name = 'n', count = 3, start = 'manual' }]
-        step = [{ fault = { isolate = 'n2' } }, { start = { node = ['n1', 'n2', 'n3'] } }, { stop = { node = 'n1' } }]
-        expect = [{ id = 'together', finally = 'nodes[1].members.size() == 2' }]";
-    let mut cells =
-        load_str("x.toml", text, &Vocabulary::default()).unwrap_or_else(|problems| panic!("{problems}"));
-    let report = run(Arc::new(cells.remove(0)), World::Sim, &RunOptions::default());
-    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+fn in_the_calm_phase_nodes_meet_that_only_a_stopped_one_could_have_introduced() {
+    let apart = "{ fault = { isolate = 'n2' } }, { start = { node = ['n1', 'n2', 'n3'] } }, { heal = 'all' }";
+    for then in [
+        "{ stop = { node = 'n1' } }",
+        "{ kill = { node = 'n1' } }",
+        "{ stop = { node = 'n1' } }, { start = { node = 'n1' } }",
+        "{ stop = { node = 'n1' } }, { start = { node = 'n1' } }, { restart = { node = 'n2' } }",
+    ] {
+        let text = format!(
+            "about = 'x'\ncalm = '1min'\nnode = [{{ name = 'n', count = 3, start = 'manual' }}]\nstep = [{apart}, {then}]
+             expect = [{{ id = 'together', finally = \"'n3' in nodes[1].members\" }}]"
+        );
+        let cells = load_str("x.toml", &text, &Vocabulary::default());
+        let scenario = cells.unwrap_or_else(|problems| panic!("{problems}")).swap_remove(0);
+        let report = run(Arc::new(scenario), World::Sim, &RunOptions::default());
+        assert_eq!(report.outcome, Outcome::Pass, "{then}: {:#?}", report.findings);
+    }
 }
 
 #[test]

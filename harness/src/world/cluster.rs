@@ -53,6 +53,9 @@ struct State {
     started: Vec<String>,
     /// For each node, those that it was to dial at its last start, and has not reached.
     missed_dials: BTreeMap<String, Vec<String>>,
+    /// Whether any start has missed a dial, and whether any node was stopped.
+    has_missed: bool,
+    has_stopped: bool,
     /// How often each node was started.
     launches: BTreeMap<NodeIndex, u64>,
     /// The build that each node runs, or gets at its next start.
@@ -92,6 +95,8 @@ impl Cluster {
             stopping: BTreeMap::new(),
             started: Vec::new(),
             missed_dials: BTreeMap::new(),
+            has_missed: false,
+            has_stopped: false,
             launches: BTreeMap::new(),
             builds: scenario.nodes.iter().map(|node| (node.name.clone(), node.build)).collect(),
             network: Network { addresses: Vec::new(), rules },
@@ -232,21 +237,29 @@ impl Cluster {
                 break;
             }
         }
+        self.state.lock().has_missed |= !missed.is_empty();
         miss(missed);
     }
 
-    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do. A node that would dial
-    /// any node, and whose targets are all gone, dials the others.
+    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do. If a node has gone that was
+    /// to introduce them, those that would dial any node dial the first one that runs.
     pub(crate) async fn repeat_missed_dials(&self) {
-        let mut missed = std::mem::take(&mut self.state.lock().missed_dials);
-        let running: Vec<String> = self.state.lock().running.keys().cloned().collect();
-        let scenario = &self.context.scenario;
-        for (node, targets) in &mut missed {
-            let is_stranded = !targets.is_empty() && !targets.iter().any(|target| running.contains(target));
-            if is_stranded && scenario.nodes[index_of(scenario, node)].connect == Connect::First {
-                *targets = running.iter().filter(|other| *other != node).cloned().collect();
+        let missed = {
+            let state = &mut *self.state.lock();
+            let mut missed = std::mem::take(&mut state.missed_dials);
+            // A dial whose step was given up has not been noted.
+            let has_missed = state.has_missed || missed.values().any(|targets| !targets.is_empty());
+            let has_lost_a_seed = state.has_stopped || state.running.len() < state.started.len();
+
+            let scenario = &self.context.scenario;
+            let dials_any =
+                |node: &&String| scenario.nodes[index_of(scenario, node)].connect == Connect::First;
+            let mut nodes = state.running.keys().filter(dials_any);
+            if let Some(first) = nodes.next().filter(|_| has_missed && has_lost_a_seed) {
+                nodes.for_each(|node| missed.entry(node.clone()).or_default().push(first.clone()));
             }
-        }
+            missed
+        };
 
         let dials =
             missed.iter().flat_map(|(node, targets)| targets.iter().map(move |target| (node, target)));
@@ -300,6 +313,7 @@ impl Cluster {
         }
         self.remove(name)?;
         self.state.lock().stopping.insert(name.to_owned(), node.clone());
+        self.state.lock().has_stopped = true;
         if let Some(deadline) = drain {
             // If the node has ended, stopping it reports that.
             let _ended = node.ask::<()>(NodeCommand::Drain { deadline }).await;

@@ -86,6 +86,16 @@ impl Context {
     ///
     /// A timeout of zero takes an entry that is already in the mailbox, without setting a timer. Time is that of the
     /// runtime's clock.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # use std::time::Duration;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// assert_eq!(ctx.recv_timeout(Duration::from_millis(5)).await, None);
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
     pub fn recv_timeout(&mut self, timeout: Duration) -> impl Future<Output = Option<Received>> + Send {
         self.receiver.with_timeout(timeout, Receiver::poll_recv)
     }
@@ -95,6 +105,20 @@ impl Context {
     /// Each call looks at the whole mailbox from the front. To wait for the reply to a request while many other messages
     /// are queued, create a [`receive_marker`](Self::receive_marker) before the request and use
     /// [`recv_match_after`](Self::recv_match_after).
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// ctx.try_send(ctx.pid(), "routine").unwrap();
+    /// ctx.try_send(ctx.pid(), "urgent").unwrap();
+    ///
+    /// let is_urgent = |received: &Received| matches!(received, Received::Message(text) if text == "urgent");
+    /// assert_eq!(ctx.recv_match(is_urgent).await.message().unwrap(), "urgent");
+    /// assert_eq!(ctx.recv().await.message().unwrap(), "routine");
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
     pub async fn recv_match(&mut self, mut wanted: impl FnMut(&Received) -> bool) -> Received {
         let mut seen = 0;
         poll_fn(|poller| self.receiver.poll_match(&mut seen, &mut wanted, poller)).await
@@ -190,6 +214,17 @@ impl Context {
     /// `Ok` means that the message was accepted, not that it was handled. A send to another node waits while too much is
     /// queued for that node; a send within the node never waits.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// let parent = ctx.pid();
+    /// ctx.spawn(move |child| async move { child.send(parent, "done").await });
+    /// assert_eq!(ctx.recv().await.message().unwrap(), "done");
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
+    ///
     /// # Errors
     /// [`SendError`]; the message was not sent.
     pub fn send(
@@ -260,6 +295,20 @@ impl Context {
     ///
     /// Linking twice has no further effect. If `other` has ended, this process gets an exit with [`ExitReason::NoProc`];
     /// if its node cannot be reached, one with [`ExitReason::NoConnection`].
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// ctx.trap_exit(true);
+    /// let partner = ctx.spawn(|_| std::future::pending::<()>());
+    /// ctx.link(partner.pid());
+    ///
+    /// partner.kill();
+    /// assert_eq!(ctx.recv().await.exit(), Some((partner.pid(), ExitReason::Killed)));
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
     pub fn link(&self, other: Pid) {
         links::link(self.cell(), other);
     }
@@ -275,6 +324,19 @@ impl Context {
     ///
     /// The `Down` comes at once if `target` has already ended ([`ExitReason::NoProc`]) or its node cannot be reached
     /// ([`ExitReason::NoConnection`]).
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// let worker = ctx.spawn(|_| std::future::pending::<()>());
+    /// let monitor = ctx.monitor(worker.pid());
+    ///
+    /// ctx.exit(worker.pid(), ExitReason::Shutdown);
+    /// assert_eq!(ctx.recv().await.down(), Some((monitor, worker.pid(), ExitReason::Shutdown)));
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
     pub fn monitor(&self, target: Pid) -> Reference {
         let reference = self.runtime().new_reference();
         monitors::monitor(self.cell(), target, reference);

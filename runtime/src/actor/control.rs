@@ -131,6 +131,16 @@ impl Runtime {
 
     /// Ends all processes and tasks of the runtime, within 5 seconds: see
     /// [`shutdown_timeout`](Self::shutdown_timeout).
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let waiting = rt.spawn(|_| std::future::pending::<()>());
+    /// rt.shutdown().await;
+    /// assert_eq!(waiting.join().await, ExitReason::Shutdown);
+    /// # Ok(()) }
+    /// ```
     pub async fn shutdown(&self) -> ShutdownReport {
         self.shutdown_timeout(SHUTDOWN_GRACE).await
     }

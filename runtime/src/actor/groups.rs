@@ -216,6 +216,19 @@ impl Context {
 
     /// Notifies this process of every change to a group: see [`Runtime::monitor_group`]. Returns `None` if the name is not
     /// valid.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() {
+    /// # let process = Runtime::new().spawn(|mut ctx| async move {
+    /// let (_monitor, members) = ctx.monitor_group("workers").unwrap();
+    /// assert!(members.is_empty());
+    ///
+    /// ctx.join_group("workers").unwrap();
+    /// assert!(matches!(ctx.recv().await, Received::GroupJoined { pids, .. } if pids == [ctx.pid()]));
+    /// # });
+    /// # assert_eq!(process.join().await, ExitReason::Normal); }
+    /// ```
     pub fn monitor_group(&self, group: impl AsRef<str>) -> Option<(Reference, Vec<Pid>)> {
         self.runtime().monitor_group(self.pid(), group)
     }

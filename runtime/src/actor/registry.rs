@@ -86,6 +86,19 @@ impl Registry {
 impl Runtime {
     /// Registers a process under a name. A process may have many names. They are free again when it ends.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let printer = rt.spawn(|mut ctx| async move { assert_eq!(ctx.recv().await.message().unwrap(), "a page") });
+    /// rt.register("printer", printer.pid())?;
+    /// rt.send_named("printer", "a page")?;
+    ///
+    /// printer.join().await;
+    /// assert_eq!(rt.whereis("printer"), None);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`RegisterError`]; the name was not registered. Registering a name again for the process that has it
     /// fails with `Taken`.

@@ -198,6 +198,16 @@ impl Runtime {
 
     /// Ends a process with [`ExitReason::Killed`], which cannot be trapped. Returns the same as
     /// [`exit`](Self::exit).
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let stuck = rt.spawn(|_| std::future::pending::<()>());
+    /// rt.kill(stuck.pid());
+    /// assert_eq!(stuck.join().await, ExitReason::Killed);
+    /// # Ok(()) }
+    /// ```
     pub fn kill(&self, pid: Pid) -> bool {
         self.exit(pid, ExitReason::Killed)
     }

@@ -44,6 +44,15 @@ impl Runtime {
     /// `body` is called right away, on this thread. The future that it returns is polled by the runtime's
     /// schedulers. A panic in either ends the process with [`ExitReason::Panic`].
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let failing = rt.spawn(|_| async { Err("out of ink") });
+    /// assert_eq!(failing.join().await, ExitReason::custom("out of ink"));
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Panics
     /// If the runtime was built outside of tokio without a [`Spawner`](super::Spawner), and this is called
     /// outside of tokio.

@@ -59,6 +59,15 @@ impl ClusterNode {
 }
 
 /// Configures a [`ClusterNode`]. Created by [`ClusterNode::builder`].
+///
+/// ```
+/// # use regatta::prelude::*;
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?);
+/// let london = builder.expect_nodes(3).version("1.4.0").bind("127.0.0.1:0".parse()?)?;
+/// assert!(!london.readiness().is_ready());
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone)]
 pub struct ClusterNodeBuilder {
     name: String,

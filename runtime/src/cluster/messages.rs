@@ -22,6 +22,21 @@ impl ClusterNode {
     /// `Ok` means that the message was accepted for sending, not that it has been received. Waits while the
     /// queue to the node is above its high-water mark.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// # tokyo.connect(london.local_addr()?).await?;
+    /// let printer = london.runtime().spawn(|mut ctx| async move { drop(ctx.recv().await) });
+    /// london.runtime().register("printer", printer.pid())?;
+    ///
+    /// tokyo.send("london", "printer", b"a page").await?;
+    /// printer.join().await;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`SendError`]. The message was not sent.
     pub async fn send(&self, to_node: &str, to_name: &str, payload: &[u8]) -> Result<(), SendError> {

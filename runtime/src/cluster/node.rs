@@ -128,6 +128,18 @@ impl ClusterNode {
     /// [`Limits::handshake_timeout`](crate::Limits::handshake_timeout), 3 s by default. Names that have not
     /// arrived by then follow.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// let peer = tokyo.connect(london.local_addr()?).await?;
+    /// assert_eq!(peer.name(), "london");
+    /// assert_eq!(tokyo.peers(), ["london"]);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`ConnectError`], at the latest when the handshake times out.
     pub async fn connect(&self, addr: SocketAddr) -> Result<RemoteNode, ConnectError> {
@@ -213,6 +225,19 @@ impl ClusterNode {
     }
 
     /// Subscribes to events about other nodes: who comes, goes, or cannot be reached.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// # tokyo.connect(london.local_addr()?).await?;
+    /// let mut events = tokyo.node_events();
+    /// london.shutdown();
+    /// assert_eq!(events.next().await?.node.name.as_str(), "london");
+    /// # Ok(()) }
+    /// ```
     #[must_use]
     pub fn node_events(&self) -> NodeEvents {
         self.core().events.subscribe()

@@ -69,6 +69,26 @@ impl Outbound<'_> {
 impl Runtime {
     /// Calls a server on this or another node, and waits for its reply for at most [`CALL_TIMEOUT`].
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # struct Counter(u64);
+    /// # impl Server for Counter {
+    /// #     type Args = u64; type Call = (); type Reply = u64; type Cast = u64;
+    /// #     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(start)) }
+    /// #     async fn call(&mut self, (): (), to: ReplyTo<Self>, _: &mut Context) -> Next { to.reply(self.0); Next::Continue }
+    /// #     async fn cast(&mut self, more: u64, _: &mut Context) -> Next { self.0 += more; Next::Continue }
+    /// # }
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let counter = rt.start::<Counter>(40).await?;
+    /// rt.cast(&counter, 2).await?;
+    /// assert_eq!(rt.call(&counter, ()).await?, 42);
+    ///
+    /// rt.stop(&counter, ExitReason::Normal).await?;
+    /// assert!(!rt.call(&counter, ()).await.unwrap_err().may_have_happened());
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`CallError`], which tells whether the server may have acted on the request.
     pub fn call<S: Server>(

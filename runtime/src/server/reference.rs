@@ -15,6 +15,23 @@ use super::Server;
 /// call to a server of another type on this node fails with [`NoServer`](super::CallError::NoServer). On
 /// another node, the request is decoded as one of that server's type, or refused with
 /// [`BadRequest`](super::CallError::BadRequest).
+///
+/// ```
+/// # use regatta::prelude::*;
+/// # struct Counter(u64);
+/// # impl Server for Counter {
+/// #     type Args = u64; type Call = (); type Reply = u64; type Cast = u64;
+/// #     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(start)) }
+/// #     async fn call(&mut self, (): (), to: ReplyTo<Self>, _: &mut Context) -> Next { to.reply(self.0); Next::Continue }
+/// #     async fn cast(&mut self, more: u64, _: &mut Context) -> Next { self.0 += more; Next::Continue }
+/// # }
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let rt = Runtime::new();
+/// let by_pid = rt.start_with::<Counter>(ServerOptions::named("counter"), 7).await?;
+/// let by_name = ServerRef::<Counter>::named("counter")?;
+/// assert_eq!(rt.call(&by_pid, ()).await?, rt.call(&by_name, ()).await?);
+/// # Ok(()) }
+/// ```
 pub struct ServerRef<S> {
     address: ServerAddress,
     kind: PhantomData<fn() -> S>,

@@ -13,6 +13,30 @@ use crate::actor::typed_message::TypedMessage;
 
 /// Replies to a call to server `S`. It can be kept, moved to another process or task of the node, and used
 /// there. If it is dropped, the call fails at once with [`NoReply`](super::CallError::NoReply).
+///
+/// ```
+/// # use regatta::prelude::*;
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// /// Replies to all callers once two have come.
+/// struct Barrier(Vec<ReplyTo<Self>>);
+///
+/// impl Server for Barrier {
+/// #   type Args = (); type Call = (); type Reply = (); type Cast = ();
+/// #   async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(Vec::new())) }
+///     async fn call(&mut self, (): (), caller: ReplyTo<Self>, _: &mut Context) -> Next {
+///         self.0.push(caller);
+///         if self.0.len() == 2 {
+///             self.0.drain(..).for_each(|caller| caller.reply(()));
+///         }
+///         Next::Continue
+///     }
+/// }
+///
+/// let rt = Runtime::new();
+/// let barrier = rt.start::<Barrier>(()).await?;
+/// tokio::try_join!(rt.call(&barrier, ()), rt.call(&barrier, ()))?;
+/// # Ok(()) }
+/// ```
 #[must_use = "the caller waits for a reply"]
 pub struct ReplyTo<S: Server>(Option<Origin<S>>);
 

@@ -46,6 +46,22 @@ impl Runtime {
 
     /// Like [`start`](Self::start), with options.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # struct Counter(u64);
+    /// # impl Server for Counter {
+    /// #     type Args = u64; type Call = (); type Reply = u64; type Cast = u64;
+    /// #     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(start)) }
+    /// #     async fn call(&mut self, (): (), to: ReplyTo<Self>, _: &mut Context) -> Next { to.reply(self.0); Next::Continue }
+    /// #     async fn cast(&mut self, more: u64, _: &mut Context) -> Next { self.0 += more; Next::Continue }
+    /// # }
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// rt.start_with::<Counter>(ServerOptions::named("counter"), 40).await?;
+    /// assert_eq!(rt.call(&ServerRef::<Counter>::named("counter")?, ()).await?, 40);
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn start_with<S: Server>(

@@ -183,6 +183,27 @@ impl fmt::Debug for ChildSpec {
 }
 
 /// Describes a supervisor: its strategy, its restart intensity and its first children.
+///
+/// ```
+/// # use regatta::prelude::*;
+/// # use std::time::Duration;
+/// # struct Counter(u64);
+/// # impl Server for Counter {
+/// #     type Args = u64; type Call = (); type Reply = u64; type Cast = u64;
+/// #     async fn init(start: u64, _: &mut Context) -> Result<Self, ExitReason> { Ok(Self(start)) }
+/// #     async fn call(&mut self, (): (), to: ReplyTo<Self>, _: &mut Context) -> Next { to.reply(self.0); Next::Continue }
+/// #     async fn cast(&mut self, more: u64, _: &mut Context) -> Next { self.0 += more; Next::Continue }
+/// # }
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let rt = Runtime::new();
+/// let counter = ChildSpec::server::<Counter>("counter", ServerOptions::named("counter"), || 0);
+/// let warm_up = ChildSpec::process("warm-up", |_| async {}).restart(Restart::Temporary);
+/// let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(3, Duration::from_secs(10));
+///
+/// rt.start::<Supervisor>(spec.child(counter).child(warm_up)).await?;
+/// assert!(rt.whereis("counter").is_some());
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Clone, Default)]
 pub struct SupervisorSpec {
     pub(super) strategy: Strategy,

@@ -25,6 +25,20 @@ impl Runtime {
     /// The message is never sent early, and late by at most the resolution of the clock's timers, which is a
     /// millisecond on tokio. If it cannot be sent, there is no error.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # use std::time::Duration;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let rt = Runtime::new();
+    /// let sleeper = rt.spawn(|mut ctx| async move { assert_eq!(ctx.recv().await.message().unwrap(), "wake up") });
+    /// let too_late = rt.send_after(sleeper.pid(), "never", Duration::from_secs(3_600));
+    /// rt.send_after(sleeper.pid(), "wake up", Duration::from_millis(5));
+    ///
+    /// assert_eq!(sleeper.join().await, ExitReason::Normal);
+    /// assert!(rt.cancel_timer(too_late).is_some());
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Panics
     /// As [`Runtime::spawn`].
     pub fn send_after(&self, to: Pid, payload: impl Into<Bytes>, delay: Duration) -> TimerRef {

@@ -20,6 +20,21 @@ impl ClusterNode {
     /// The process is also registered locally under this name. Both registrations end with the process. If
     /// two nodes register the same name before they hear of each other, the earlier registration wins on all
     /// nodes, and the loser is notified.
+    ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// # tokyo.connect(london.local_addr()?).await?;
+    /// let leader = london.runtime().spawn(|_| std::future::pending::<()>());
+    /// assert!(london.register_global("leader", leader.pid()));
+    ///
+    /// tokyo.settled(|node| node.whereis_global("leader").is_some()).await;
+    /// assert_eq!(tokyo.whereis_global_pid("leader"), Some(leader.pid()));
+    /// # Ok(()) }
+    /// ```
     pub fn register_global(&self, name: impl Into<String>, pid: Pid) -> bool {
         self.try_register_global(name, pid).is_ok()
     }

@@ -69,6 +69,20 @@ impl ClusterNode {
     /// Starts a process on another node, with a factory that is registered there
     /// ([`register_spawnable`](Self::register_spawnable)). The returned pid works like a local one.
     ///
+    /// ```
+    /// # use regatta::prelude::*;
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let bind = |name| ClusterNode::bind(name, Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity);
+    /// # let [london, tokyo] = [bind("london")?, bind("tokyo")?];
+    /// # tokyo.connect(london.local_addr()?).await?;
+    /// london.register_spawnable("idler", |runtime, _args| runtime.spawn(|_| std::future::pending::<()>()).pid());
+    ///
+    /// let pid = tokyo.spawn_remote("london", "idler", Vec::new()).await?;
+    /// assert!(london.runtime().is_alive(pid));
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     /// [`SpawnError`], at the latest after [`Limits::call_timeout`](crate::Limits::call_timeout).
     /// [`may_have_happened`](SpawnError::may_have_happened) tells whether a process may have been started.

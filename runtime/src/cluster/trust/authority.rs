@@ -38,6 +38,15 @@ pub const BACKDATE: Duration = Duration::from_secs(5 * 60);
 ///
 /// Whoever has the CA's key decides which nodes belong to the cluster: keep it away from the nodes. Nodes
 /// need only the CA's certificate, and refuse peers whose certificate was signed by another CA.
+///
+/// ```
+/// # use regatta::prelude::*;
+/// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let ca = regatta::ClusterCa::generate()?;
+/// let identity = ca.issue("london")?;
+/// assert_eq!(identity.node_name().unwrap().as_str(), "london");
+/// # Ok(()) }
+/// ```
 pub struct ClusterCa {
     cluster: ClusterName,
     certificate: CertificateDer<'static>,

@@ -26,6 +26,9 @@ const LOSSY_FOR: Duration = Duration::from_secs(10);
 /// Congestion window of a closed connection: larger than any flight, and large enough that QUIC does not
 /// pace.
 const CLOSED_WINDOW: u64 = 1 << 40;
+/// The smallest congestion window, as in BBR. With CUBIC's two datagrams, a probe of the MTU that the path drops leaves no
+/// room for a heartbeat until the probe timeout, which takes seconds after a time of long delays.
+const WINDOW_DATAGRAMS_MIN: u64 = 4;
 /// How much the pings may exceed the congestion window.
 const PROBE_BYTES: u64 = PACKET_THRESHOLD as u64 * MTU_MAX as u64;
 /// Minimum time to wait for an acknowledgement.
@@ -147,7 +150,7 @@ pub(crate) struct ObservedControllerFactory {
 impl ControllerFactory for ObservedControllerFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         let inner = self.inner.clone().build(now, current_mtu);
-        Box::new(ObservedController { inner, observer: self.observer.clone() })
+        Box::new(ObservedController { inner, observer: self.observer.clone(), mtu: current_mtu })
     }
 }
 
@@ -155,6 +158,7 @@ impl ControllerFactory for ObservedControllerFactory {
 struct ObservedController {
     inner: Box<dyn Controller>,
     observer: Arc<PathObserver>,
+    mtu: u16,
 }
 
 impl Controller for ObservedController {
@@ -189,6 +193,7 @@ impl Controller for ObservedController {
     }
 
     fn on_mtu_update(&mut self, new_mtu: u16) {
+        self.mtu = new_mtu;
         self.inner.on_mtu_update(new_mtu);
     }
 
@@ -197,7 +202,7 @@ impl Controller for ObservedController {
             return CLOSED_WINDOW;
         }
         let more = if self.observer.probing.load(Ordering::Relaxed) { PROBE_BYTES } else { 0 };
-        self.inner.window() + more
+        self.inner.window().max(WINDOW_DATAGRAMS_MIN * u64::from(self.mtu)) + more
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -205,7 +210,7 @@ impl Controller for ObservedController {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { inner: self.inner.clone_box(), observer: self.observer.clone() })
+        Box::new(Self { inner: self.inner.clone_box(), observer: self.observer.clone(), mtu: self.mtu })
     }
 
     fn initial_window(&self) -> u64 {

@@ -1,3 +1,4 @@
+# Before the first push, run `regatta gate --accept`, and commit Cargo.lock and results/exact.
 name: ci
 
 on: [push, pull_request]
@@ -11,6 +12,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
+      # Another compiler may allocate differently, so name the one with which the gate's values were accepted.
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - uses: taiki-e/install-action@nextest

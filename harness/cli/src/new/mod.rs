@@ -33,19 +33,29 @@ pub(super) struct NewArgs {
 impl NewArgs {
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
         let name = &self.name;
-        if let Err((code, error)) = self.create() {
-            writeln!(terminal.err, "error: {}", printable(&error));
-            return code;
-        }
+        let source = match self.create() {
+            Ok(source) => source,
+            Err((code, error)) => {
+                writeln!(terminal.err, "error: {}", printable(&error));
+                return code;
+            }
+        };
 
         writeln!(terminal.out, "Created the service `{name}`. Its first build takes some minutes.\n");
         writeln!(terminal.out, "    cd {name}");
         let commands = README.split("```").nth(1).and_then(|block| block.strip_prefix("sh\n"));
         commands.unwrap_or_default().lines().for_each(|line| writeln!(terminal.out, "    {line}"));
+        if let Source::Clone(root) = source {
+            let root = printable(&root);
+            writeln!(
+                terminal.out,
+                "\nIt depends on Regatta in {root}. For CI and other machines, create it with --git URL."
+            );
+        }
         exit::PASS
     }
 
-    fn create(&self) -> Result<(), (u8, String)> {
+    fn create(&self) -> Result<Source, (u8, String)> {
         let source = match (&self.git, &self.path) {
             (Some(url), _) => Ok(Source::Git { url: url.clone(), revision: None }),
             (None, Some(path)) => Source::clone_at(path),
@@ -71,7 +81,7 @@ impl NewArgs {
         if git(&["rev-parse", "--git-dir"]).is_ok_and(|output| !output.status.success()) {
             let _optional = git(&["init"]);
         }
-        Ok(())
+        Ok(source)
     }
 }
 
@@ -109,7 +119,7 @@ fn name(text: &str) -> Result<String, String> {
         );
     }
     if text.starts_with("regatta") || TAKEN.split_whitespace().any(|taken| taken == text) {
-        return Err("Rust, Cargo or the crate itself uses this name; choose another".to_owned());
+        return Err("Rust, Cargo, the crate or its deployment uses this name; choose another".to_owned());
     }
     Ok(text.to_owned())
 }
@@ -146,9 +156,10 @@ const FILES: [(&str, &str); 19] = [
     ("deploy/kubernetes.yaml", template!("deploy/kubernetes.yaml")),
 ];
 
-/// Keywords, built-in crates, folders of Cargo, and names in the template.
+/// Keywords, built-in crates, folders of Cargo, names in the template and its containers, and what YAML reads as no text.
 const TAKEN: &str = "
     abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen if impl in let
     loop macro match mod move mut override priv pub ref return self static struct super trait true try type typeof unsafe unsized
     use virtual where while yield alloc core proc-macro std test build deps examples incremental
-    axum database futures-util scenarios serde tokio tracing-subscriber";
+    axum database futures-util linear scenarios serde tokio tracing-subscriber
+    bash kubernetes localhost sleep n no null off on y yes";

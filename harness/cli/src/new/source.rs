@@ -90,7 +90,9 @@ impl Source {
 }
 
 pub(super) fn url(text: &str) -> Result<String, String> {
-    if text.contains("://") && is_one_line(text) {
+    if text.split_once("://").is_some_and(|(scheme, place)| !scheme.is_empty() && !place.is_empty())
+        && is_one_line(text)
+    {
         Ok(text.to_owned())
     } else {
         Err("Cargo needs a URL, such as https://HOST/PATH, ssh://git@HOST/PATH or file:///PATH".to_owned())

@@ -1,6 +1,6 @@
 # Build the image as the Dockerfile says. Then, in this folder:
 #   regatta ca init shop-0 shop-1 shop-2 && chmod -R g+rX certs/nodes
-#   printf 'KEY_GROUP=%s\nPASSWORD=%s\n' "$(id -g)" "$(openssl rand -hex 16)" >.env
+#   [ -e .env ] || (umask 077; printf 'KEY_GROUP=%s\nPASSWORD=%s\n' "$(id -g)" "$(openssl rand -hex 16)" >.env)
 #   regatta ca renew --watch &     # certificates last 24 hours, so keep this running
 #   docker compose up --wait
 #   curl localhost:3001/carts/alice --data tea
@@ -19,7 +19,7 @@ x-node: &node
   networks: { default: { aliases: [shop] } }
   # A key that all users can read is refused, so the node reads its key through the group.
   group_add: ["${KEY_GROUP:?set it to the group of certs/nodes}"]
-  # More than the 25 s to leave and the 5 s for the other processes.
+  # More than the 25 s to leave and 5 s each for the other processes and the front.
   stop_grace_period: 40s
   restart: unless-stopped
   read_only: true

@@ -2,7 +2,9 @@
 #   kubectl create secret generic shop-database --from-literal url=postgres://USER:PASSWORD@HOST/DATABASE
 #   regatta ca init shop-0 shop-1 shop-2
 #   regatta ca renew --watch --copy ./copy-to-secret &     # certificates last 24 hours, so keep this running
-#   kubectl apply --filename kubernetes.yaml
+#   kubectl apply --filename kubernetes.yaml && kubectl rollout status statefulset/shop
+# To update, give the image a new tag, and repeat the last line. A fourth pod needs a certificate, and its Secret below.
+# The connection to PostgreSQL is not encrypted; for that, use `Postgres::with_tls` in src/main.rs.
 
 # The HTTP front of the ready pods.
 apiVersion: v1
@@ -39,14 +41,16 @@ metadata: { name: shop }
 spec:
   replicas: 3
   serviceName: shop
+  # A node that does not reach the database is ready for a moment before it exits. That must stop a rollout.
+  minReadySeconds: 10
   # By default, the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: shop } }
   template:
     metadata: { labels: { app: shop } }
     spec:
-      # More than the 25 s to leave and the 5 s for the other processes.
-      terminationGracePeriodSeconds: 40
+      # More than the pause below, the 25 s to leave, and 5 s each for the other processes and the front.
+      terminationGracePeriodSeconds: 45
       automountServiceAccountToken: false
       securityContext: { runAsNonRoot: true, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
       topologySpreadConstraints:
@@ -67,6 +71,8 @@ spec:
             - { name: front, containerPort: 3000 }
             - { name: cluster, containerPort: 4370, protocol: UDP }
             - { name: http, containerPort: 9370 }
+          # The front closes on SIGTERM, so the Service must have dropped the pod by then.
+          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           livenessProbe: { httpGet: { path: /live, port: http }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { path: /ready, port: http }, periodSeconds: 2 }
           resources: { requests: { cpu: 100m, memory: 256Mi } }

@@ -1,6 +1,6 @@
-//! One node. It reads `LISTEN`, `DATABASE` (a file, or a URL of PostgreSQL) and the `REGATTA_*` variables.
+//! One node. It reads `LISTEN`, `DATABASE` (a file, or PostgreSQL's URL) and the `REGATTA_*` variables.
 
-use std::{env, error::Error, process::ExitCode};
+use std::{error::Error, process::ExitCode, time::Duration};
 
 use regatta::{NodeSettings, Runtime, cluster::NotReady};
 use regatta_entities::Entities;
@@ -15,11 +15,11 @@ async fn main() -> ExitCode {
 }
 
 async fn serve() -> Result<(), Box<dyn Error>> {
-    let variable = |name| env::var(name).map_err(|_| format!("set {name}, or run ./local"));
+    let variable = |name| std::env::var(name).map_err(|_| format!("set {name}, or run ./local"));
     let listen = variable("LISTEN")?;
     let listener = tokio::net::TcpListener::bind(&listen).await.map_err(|why| format!("{listen}: {why}"))?;
     let carts = match variable("DATABASE")? {
-        url if url.contains("://") => Entities::builder().store(Postgres::new(&url)?),
+        url if url.contains([':', '=']) => Entities::builder().store(Postgres::new(&url)?),
         file => Entities::builder().store(Sqlite::open(file)?),
     };
 
@@ -30,7 +30,8 @@ async fn serve() -> Result<(), Box<dyn Error>> {
 
     // On SIGTERM, the front takes no new requests while the node hands its carts over.
     let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };
-    tokio::spawn(axum::serve(listener, routes).with_graceful_shutdown(leaves).into_future());
+    let front = tokio::spawn(axum::serve(listener, routes).with_graceful_shutdown(leaves).into_future());
     left.await;
+    let _slow_client = tokio::time::timeout(Duration::from_secs(5), front).await;
     Ok(())
 }

@@ -152,7 +152,7 @@ impl Keeper {
             ExitReason::Normal => return Ok(()),
             ExitReason::Shutdown => {}
             _ => {
-                tracing::error!(kind = self.host.kind, %from, %reason, "the node hosts these entities no more; restart it")
+                tracing::error!(kind = self.host.kind, %from, %reason, "the node hosts these entities no more; restart it");
             }
         }
         Err(reason)

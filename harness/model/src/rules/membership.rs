@@ -172,6 +172,11 @@ fn check_reconnect(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict:
 
     let by_name = || here.events.iter().filter(|it| it.name == peer.file.name);
     let losses = by_name().filter(|it| matches!(it.change, Change::Down | Change::Unreachable));
+    // It may have heard from another node that the one which it has lost, or a later start of it, has left.
+    let losses = losses.filter(|loss| {
+        let mut events = facts.nodes.iter().flat_map(|node| &node.events).filter(|it| it.name == loss.name);
+        !events.any(|it| it.change == Change::Left && it.peer >= loss.peer && it.at < due_from(loss.at))
+    });
     let redials = losses.map(|loss| (Rule::Reconnect, Span::new(loss.at, due_from(loss.at))));
     let redials =
         redials.filter(|(_, span)| !by_name().any(|it| it.change == Change::Left && it.at < span.until));

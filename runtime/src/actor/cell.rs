@@ -249,10 +249,12 @@ impl ProcessCell {
     /// Puts a typed message into the mailbox and wakes the receiver. A refused message is returned, so that its sender can
     /// be told why.
     pub(crate) fn post(self: &Arc<Self>, message: PendingMessage) -> Result<(), (SendError, PendingMessage)> {
+        let state = self.lock();
+        // Under the lock, or the request could land behind the one that ends the server.
         if self.has(TAKES_NO_REQUESTS) {
             return Err((SendError::NoProc, message));
         }
-        self.post_last(message)
+        self.put_typed(state, message)
     }
 
     /// [`post`](Self::post), also to a server that takes no more requests.
@@ -260,7 +262,16 @@ impl ProcessCell {
         self: &Arc<Self>,
         message: PendingMessage,
     ) -> Result<(), (SendError, PendingMessage)> {
-        self.put(self.lock(), None, Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
+        self.put_typed(self.lock(), message)
+    }
+
+    #[inline]
+    fn put_typed(
+        self: &Arc<Self>,
+        state: MutexGuard<'_, State>,
+        message: PendingMessage,
+    ) -> Result<(), (SendError, PendingMessage)> {
+        self.put(state, None, Envelope::Other(Other::Typed(message))).map_err(|(error, message)| {
             (error, message.received().expect_err("it is the typed message that was put"))
         })
     }
@@ -278,7 +289,12 @@ impl ProcessCell {
         if !state.mailbox.takes_slices(&self.own.handled) && body.len() < usize::from(MTU_MAX) {
             body = Bytes::copy_from_slice(&body);
         }
-        self.put(state, Some(from), wrap(body))
+
+        let entry = wrap(body);
+        if entry.is_typed() && self.has(TAKES_NO_REQUESTS) {
+            return Err((SendError::NoProc, entry));
+        }
+        self.put(state, Some(from), entry)
     }
 
     #[inline]

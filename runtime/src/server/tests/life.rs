@@ -1,10 +1,15 @@
 //! Starting and stopping servers.
 
+use bytes::Bytes;
 use regatta_proto::reason::ExitReason;
 use tokio::sync::mpsc;
 
 use super::world::{Clerk, Desk, clerk, echo};
+use crate::actor::cell::TAKES_NO_REQUESTS;
+use crate::actor::mailbox::{Envelope, Other};
+use crate::actor::typed_message::PendingMessage;
 use crate::actor::{Received, Runtime, SendError};
+use crate::server::local_call::LocalCast;
 use crate::server::{ServerOptions, ServerRef, StartError};
 
 fn desk(fails: Option<ExitReason>, panics: bool) -> Desk {
@@ -124,4 +129,32 @@ fn a_server_reference_survives_serialization() {
     }
     let nameless = postcard::to_allocvec(&(1_u8, "")).expect("it can be encoded");
     assert!(postcard::from_bytes::<ServerRef<Clerk>>(&nameless).is_err(), "an empty name is none");
+}
+
+#[tokio::test]
+async fn a_request_that_gets_the_mailbox_after_the_server_was_asked_to_end_is_refused() {
+    let rt = Runtime::new();
+    for is_remote in [false, true] {
+        let (clerk, _notes) = clerk(&rt, false).await;
+        let cell = rt.find_server(&clerk).expect("it runs");
+        let request = || PendingMessage::new(LocalCast::<Clerk>::new(String::new()));
+        let send = || match is_remote {
+            true => cell
+                .deliver(&rt.node_pid(), Bytes::new(), |_| Envelope::Other(Other::Typed(request())))
+                .err()
+                .map(|it| it.0),
+            false => cell.post(request()).err().map(|it| it.0),
+        };
+
+        let refusal = std::thread::scope(|scope| {
+            let mailbox = cell.lock();
+            let sender = scope.spawn(send);
+            // The sender gets to the lock in this time. If it does not, the test only proves less.
+            std::thread::sleep(std::time::Duration::from_millis(50));
+            cell.set(TAKES_NO_REQUESTS);
+            drop(mailbox);
+            sender.join().expect("it does not panic")
+        });
+        assert_eq!(refusal, Some(SendError::NoProc), "remote: {is_remote}");
+    }
 }

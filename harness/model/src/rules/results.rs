@@ -1,6 +1,6 @@
 //! The results of sends, calls and spawns: each error has its cause, and nothing impossible is accepted.
 
-use regatta::Pid;
+use regatta::{ExitReason, Pid};
 
 use super::{Rule, Verdict, addresses, mailboxes};
 use crate::facts::{Facts, MS, Node, Op, SECOND, Span};
@@ -50,7 +50,7 @@ fn has_cause(facts: &Facts<'_>, op: &Op, failure: &Failure) -> bool {
         Failure::NoConnection => {
             !is_reached(facts, op) && !can_be_dialled(facts, op) && !pid_of(op).is_some_and(is_stale)
         }
-        Failure::ConnectionLost => !is_reached(facts, op),
+        Failure::ConnectionLost => !is_reached(facts, op) || has_ended_without_connection(facts, op),
         Failure::StaleIncarnation => pid_of(op).is_some_and(|pid| {
             let is_successor = |other: &Node<'_>| {
                 other.id > pid.incarnation() && other.file.name == facts.node_of(pid).file.name
@@ -117,6 +117,17 @@ fn pid_of(op: &Op) -> Option<Pid> {
 
 fn is_local(facts: &Facts<'_>, op: &Op) -> bool {
     facts.destination(op) == Some(&facts.node_of(op.by).file.name)
+}
+
+/// A server that has ended with `NoConnection`, as by a link, looks like a lost connection to its callers.
+fn has_ended_without_connection(facts: &Facts<'_>, op: &Op) -> bool {
+    let mut servers = facts.processes.values().filter(|it| it.kind == Kind::Server);
+    matches!(op.act, Act::Call { .. })
+        && servers.any(|server| {
+            server.end.as_ref().is_some_and(|(at, reason)| {
+                *reason == ExitReason::NoConnection && op.span.from <= *at && *at <= op.span.until
+            })
+        })
 }
 
 /// Whether the node of an operation was its own, or certainly connected throughout.

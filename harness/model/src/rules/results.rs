@@ -121,7 +121,10 @@ fn is_local(facts: &Facts<'_>, op: &Op) -> bool {
 
 /// A server that has ended with `NoConnection`, as by a link, looks like a lost connection to its callers.
 fn has_ended_without_connection(facts: &Facts<'_>, op: &Op) -> bool {
-    let mut servers = facts.processes.values().filter(|it| it.kind == Kind::Server);
+    let mut servers = facts
+        .processes
+        .values()
+        .filter(|it| it.kind == Kind::Server && addresses::is_possible(facts, op, it));
     matches!(op.act, Act::Call { .. })
         && servers.any(|server| {
             server.end.as_ref().is_some_and(|(at, reason)| {

@@ -247,7 +247,7 @@ impl ClusterNodeBuilder {
     /// so that peers do not take this node for dead. Default `true`, or `false` if the runtime was built with
     /// its own spawner.
     ///
-    /// The thread checks ten times a second and takes over at the second check at the latest;
+    /// The thread takes over within about 200 ms;
     /// [`NodeStats::takeovers`] counts how often. It runs no processes: messages wait in their mailboxes.
     ///
     /// [`NodeStats::takeovers`]: super::NodeStats::takeovers

@@ -7,13 +7,15 @@
 //! millisecond until the task is polled again. Messages then reach their mailboxes and queued frames are
 //! sent, but no process runs here.
 //!
+//! On a node at rest it checks half as often, and does not wait for a second check: the longest delay is the same.
+//!
 //! A check costs one atomic read if the loop is busy, and a receive that finds nothing if it sleeps.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread::{self, Thread};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 
@@ -66,28 +68,33 @@ struct Worker<D, S> {
 
 impl<D: Driven, S: Socket> Worker<D, S> {
     fn run(&self) {
-        let mut seen = 0;
+        let (mut seen, mut is_at_rest) = (0, false);
         while !self.stop.load(Ordering::Acquire) {
-            thread::park_timeout(CHECK_EVERY);
+            thread::park_timeout(if is_at_rest { 2 * CHECK_EVERY } else { CHECK_EVERY });
             let Some(shared) = self.shared.upgrade() else { return };
             let polls = shared.polls.load(Ordering::Relaxed);
-            if polls == seen && self.turn(&shared) {
-                self.take_over(&shared, polls);
+            let looks = polls == seen || is_at_rest;
+            if looks && self.turn(&shared) {
+                // A task that was polled since the last check may only be a little late.
+                self.take_over(&shared, polls, if polls == seen { Duration::ZERO } else { CHECK_EVERY });
             }
-            seen = shared.polls.load(Ordering::Relaxed);
+
+            let now = shared.polls.load(Ordering::Relaxed);
+            is_at_rest = looks && now - seen <= RESTING_POLLS;
+            seen = now;
         }
     }
 
-    /// Does the loop's work until the loop is polled again.
-    fn take_over(&self, shared: &LoopState<D, S>, polls: u64) {
-        let mut is_reported = false;
+    /// Does the loop's work until the loop is polled again. Reports that if it takes longer than `grace`.
+    fn take_over(&self, shared: &LoopState<D, S>, polls: u64, grace: Duration) {
+        let mut report_at = Some(Instant::now() + grace);
         loop {
             thread::park_timeout(TURN_EVERY);
             if shared.polls.load(Ordering::Relaxed) != polls || self.stop.load(Ordering::Acquire) {
                 return;
             }
             // Not after the first turn: its datagrams may just have arrived and woken the task.
-            if !std::mem::replace(&mut is_reported, true) {
+            if report_at.take_if(|at| *at <= Instant::now()).is_some() {
                 shared.driven.fallback_started();
             }
             self.turn(shared);
@@ -111,5 +118,7 @@ impl<D: Driven, S: Socket> Worker<D, S> {
 
 /// How often the thread checks whether the loop is polled.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// A loop with no more polls between two checks is at rest: it has only the heartbeats of a few peers.
+const RESTING_POLLS: u64 = 32;
 /// How often it does a turn while the loop is not.
 const TURN_EVERY: Duration = Duration::from_millis(1);

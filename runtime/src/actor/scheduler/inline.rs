@@ -61,6 +61,11 @@ impl InlineScheduler<'_> {
             ran.more = true;
             return ran;
         }
+        if local::with(id, |local| local.queue.is_empty()) == Some(true) {
+            // A heartbeat wakes no process, and must not wake the watchdog.
+            local::with(id, |local| local.long_polls = false);
+            return ran;
+        }
         self.pool.watchdog.attend();
         let began = self.pool.has_many().then(Instant::now);
         // Reset, so that the next call tries again.

@@ -171,3 +171,19 @@ const IDLE_CHECKS: u32 = 50;
 const WARN_AFTER: Duration = Duration::from_millis(500);
 /// The thread calls nothing that needs much stack.
 const STACK_BYTES: usize = 128 * 1024;
+
+#[cfg(test)]
+#[cfg(not(feature = "model"))]
+mod tests {
+    use super::super::pool::Schedulers;
+    use super::*;
+
+    #[test]
+    fn a_turn_that_wakes_no_process_lets_the_watchdog_sleep() {
+        let schedulers = Schedulers::new(2);
+        let sleeps = &schedulers.pool().watchdog.sleeps;
+        sleeps.store(true, Ordering::SeqCst);
+        let ran = schedulers.inline_scheduler().run(1, Duration::MAX);
+        assert_eq!((ran.polls, sleeps.load(Ordering::SeqCst)), (0, true));
+    }
+}

@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 
 use super::cbor::{self, Source};
 use super::codec::{Cause, decode_postcard, encode_postcard};
-use super::{CallError, Codec, CodecError, Message, Server};
+use super::{CallError, Codec, CodecError, Message, Server, scratch};
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::{Encoded, TypedMessage};
@@ -115,10 +115,10 @@ pub(super) fn default_decode<S: Server, T: DeserializeOwned>(bytes: &[u8]) -> Re
 
 fn encode<S: Server, T: Serialize>(message: &T, encoding: Option<Encoding>) -> Result<Encoded, CodecError> {
     let bytes = match encoding {
-        Some(Encoding::Cbor) => cbor::encode(message).map_err(CodecError::new),
-        _ => S::encode(message),
+        Some(Encoding::Cbor) => scratch::encode_cbor(message)?,
+        _ => S::encode(message)?.into(),
     };
-    Ok(Encoded { encoding, bytes: bytes?.into() })
+    Ok(Encoded { encoding, bytes })
 }
 
 fn decode<S: Server, T: DeserializeOwned>(

@@ -13,6 +13,7 @@
 //! | File | Its job |
 //! |---|---|
 //! | `reference` | [`ServerRef`], and how a server is found |
+//! | `scratch` | the buffers of small encoded bodies |
 //! | `start`, `run` | starting and stopping a server, and its process |
 //! | `call`, `local_call` | the caller's side of calls and casts |
 //! | `timers` | casts that are sent later |
@@ -35,6 +36,7 @@ mod local_call;
 mod reference;
 mod reply;
 mod run;
+mod scratch;
 mod start;
 #[cfg(test)]
 #[cfg(not(feature = "model"))]

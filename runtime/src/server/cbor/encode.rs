@@ -18,8 +18,13 @@ use super::{DEPTH_MAX, tag};
 
 /// Encodes a value.
 pub(in crate::server) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
-    let mut encoder =
-        Encoder { out: Output(Vec::with_capacity(CAPACITY)), depth: 0, element_at: None, byte: None };
+    encode_into(Vec::new(), value)
+}
+
+/// Encodes a value into an empty buffer, and returns that.
+pub(in crate::server) fn encode_into<T: Serialize + ?Sized>(mut out: Vec<u8>, value: &T) -> Result<Vec<u8>> {
+    out.reserve(CAPACITY);
+    let mut encoder = Encoder { out: Output(out), depth: 0, element_at: None, byte: None };
     value.serialize(&mut encoder)?;
     Ok(encoder.out.0)
 }

@@ -22,7 +22,7 @@ mod error;
 mod item;
 
 pub(super) use decode::{Source, decode};
-pub(super) use encode::encode;
+pub(super) use encode::{encode, encode_into};
 
 /// Levels of nesting. Each list, map, struct, `Some` and variant with content is one.
 const DEPTH_MAX: usize = 128;

@@ -1,19 +1,23 @@
 //! Counts what a message between two nodes costs: `path [--workers N] [--connections N] [--in-flight N] [--messages N]
-//! [--near-ms MS] [--by-pid 1] [--grants N]`.
+//! [--near-ms MS] [--by-pid 1] [--grants N] [--calls 1]`.
 //!
 //! A node exchanges messages by name with one or more others in the same process. The program prints allocations and datagrams
 //! per one-way message. `scripts/path-cost` also runs it under callgrind and strace, each with two numbers of messages, so that
 //! the difference excludes start and end. These tools make round trips up to fifty times as long, so `--near-ms` raises the
 //! limit below which a connection counts as near. With `--grants`, all nodes have an ACL of that many grants, of which
-//! the last one matches.
+//! the last one matches. With `--calls`, the messages are typed calls to one server for each node, and their replies.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use regatta::cluster::Acl;
-use regatta::{ClusterNode, Identity, Limits, Runtime};
+use regatta::server::ServerOptions;
+use regatta::{
+    ClusterNode, Context, ExitReason, Identity, Limits, Next, ReplyTo, Runtime, Server, ServerRef,
+};
 use regatta_harness::load::allocation::{Counting, allocations};
+use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 #[global_allocator]
@@ -30,6 +34,7 @@ struct Arguments {
     near_ms: u64,
     by_pid: bool,
     grants: u64,
+    calls: bool,
 }
 
 impl Arguments {
@@ -42,6 +47,7 @@ impl Arguments {
             near_ms: 1_000,
             by_pid: false,
             grants: 0,
+            calls: false,
         };
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
@@ -55,9 +61,10 @@ impl Arguments {
                 "--near-ms" => read.near_ms = number,
                 "--by-pid" => read.by_pid = number > 0,
                 "--grants" => read.grants = number,
+                "--calls" => read.calls = number > 0,
                 _ => {
                     return Err(format!(
-                        "{word}: one of --workers (0: single-threaded) --connections --in-flight --messages --near-ms --by-pid --grants"
+                        "{word}: one of --workers (0: single-threaded) --connections --in-flight --messages --near-ms --by-pid --grants --calls"
                     ));
                 }
             }
@@ -110,6 +117,43 @@ fn start_echo(
     node.runtime().register(own, process.pid()).expect("the name is free");
 }
 
+#[derive(Serialize, Deserialize)]
+struct Put {
+    id: u64,
+    name: String,
+    price: f64,
+    in_stock: bool,
+}
+
+/// Answers with the id, and keeps nothing.
+struct Store;
+
+impl Server for Store {
+    type Args = ();
+    type Call = Put;
+    type Reply = u64;
+    type Cast = ();
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn call(&mut self, put: Put, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply(put.id);
+        Next::Continue
+    }
+}
+
+/// Starts a process that calls `store` and counts the replies, until the store's node has shut down.
+fn start_caller(node: &ClusterNode, store: ServerRef<Store>, received: Arc<Received>) {
+    let put = || Put { id: 1_000, name: "a pound of apples".to_owned(), price: 2.5, in_stock: true };
+    node.runtime().spawn(move |context| async move {
+        while context.call(&store, put()).await.is_ok() {
+            received.add_one();
+        }
+    });
+}
+
 fn acl(grants: u64) -> Acl {
     let targets =
         (1..grants).map(|number| format!("'other-{number}/*'")).chain(["['near-*', 'far-*']".to_owned()]);
@@ -137,7 +181,7 @@ impl Received {
 }
 
 async fn measure(arguments: Arguments) -> Result<(), String> {
-    let Arguments { connections, in_flight, messages, near_ms, by_pid, grants, .. } = arguments;
+    let Arguments { connections, in_flight, messages, near_ms, by_pid, grants, calls, .. } = arguments;
     let limits = Limits { near_rtt: Duration::from_millis(near_ms), ..Limits::default() };
     let identity = Identity::generate().map_err(|error| error.to_string())?;
     let bind = |name: String| {
@@ -156,6 +200,9 @@ async fn measure(arguments: Arguments) -> Result<(), String> {
         let address = far.local_addr().map_err(|error| error.to_string())?;
         near.connect(address).await.map_err(|error| error.to_string())?;
         far.settled(|far| !far.peers().is_empty()).await;
+        if calls {
+            far.runtime().spawn_server::<Store>(ServerOptions::named("store"), ());
+        }
         fars.push(far);
     }
     for pair in 0..in_flight {
@@ -176,7 +223,12 @@ async fn measure(arguments: Arguments) -> Result<(), String> {
     let began = Instant::now();
     for pair in 0..in_flight {
         let (node, name) = (format!("far-{}", pair % connections), format!("far-{pair}"));
-        near.send(&node, &name, &BODY).await.map_err(|error| error.to_string())?;
+        if calls {
+            let store = ServerRef::on(node, "store").map_err(|error| error.to_string())?;
+            start_caller(&near, store, received.clone());
+        } else {
+            near.send(&node, &name, &BODY).await.map_err(|error| error.to_string())?;
+        }
     }
     received.all.notified().await;
     let seconds = began.elapsed().as_secs_f64();

@@ -20,6 +20,7 @@ mod protocol {
     mod hostile;
     mod lanes;
     mod leaving;
+    mod long_paths;
     mod loss;
     mod names;
     mod paths;

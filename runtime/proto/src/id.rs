@@ -55,6 +55,7 @@ macro_rules! text {
             ///
             /// # Errors
             /// [`ParseIdError`] if the text is not valid for this type.
+            #[inline]
             pub fn check(text: &str) -> Result<(), ParseIdError> {
                 let check: fn(&str) -> Result<(), ParseIdError> = $check;
                 check(text)
@@ -117,24 +118,47 @@ text! {
 text! {
     /// The name of a process, group or factory: 1 to [`NAME_BYTES_MAX`] bytes without control characters.
     Name, |text| {
-        // Fast path: most names are printable ASCII.
-        let is_clean = || is_plain(text.as_bytes()) || !text.chars().any(char::is_control);
-        let fits = (1..=NAME_BYTES_MAX).contains(&text.len()) && is_clean();
-        if fits { Ok(()) } else { Err(ParseIdError::Name(text.chars().take(64).collect())) }
+        if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain(text.as_bytes()) { Ok(()) } else { unusual_name(text) }
     }
 }
 
+/// Checks a name that is not printable ASCII of a valid length.
+#[cold]
+fn unusual_name(text: &str) -> Result<(), ParseIdError> {
+    let fits = (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control);
+    if fits { Ok(()) } else { Err(ParseIdError::Name(text.chars().take(64).collect())) }
+}
+
+/// The bytes as text, if they are UTF-8. For a short name in ASCII, this is much faster than `from_utf8`.
+#[inline]
+pub(crate) fn name_text(bytes: &[u8]) -> Option<&str> {
+    if !is_plain(bytes) {
+        return str::from_utf8(bytes).ok();
+    }
+    // SAFETY: no byte has its top bit set, and ASCII is UTF-8.
+    Some(unsafe { str::from_utf8_unchecked(bytes) })
+}
+
 /// Whether all bytes are printable ASCII (0x20 to 0x7e). Checks eight bytes at a time.
+#[inline]
 fn is_plain(bytes: &[u8]) -> bool {
     const EACH: u64 = u64::from_le_bytes([1; 8]);
     const TOPS: u64 = EACH << 7;
     // The top bit of a byte is set here if the byte is below 0x20 (the subtraction borrows), is 0x7f (adding
     // 1 sets it), or is above 0x7f. A carry or borrow into the next byte only comes from a byte that is
     // itself bad.
-    let bad = |word: u64| (word.wrapping_sub(EACH * 0x20) | word.wrapping_add(EACH) | word) & TOPS;
-    let (words, rest) = bytes.as_chunks::<8>();
-    let words = words.iter().fold(0, |all, word| all | bad(u64::from_le_bytes(*word)));
-    words == 0 && rest.iter().all(|byte| (b' '..=b'~').contains(byte))
+    let is_good = |word: u64| (word.wrapping_sub(EACH * 0x20) | word.wrapping_add(EACH) | word) & TOPS == 0;
+    let half = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes));
+
+    // The last word or half overlaps those before it, so that no single bytes are left.
+    if let Some(last) = bytes.last_chunk::<8>() {
+        bytes.as_chunks::<8>().0.iter().all(|word| is_good(u64::from_le_bytes(*word)))
+            && is_good(u64::from_le_bytes(*last))
+    } else if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        is_good(half(first) << 32 | half(last))
+    } else {
+        bytes.iter().all(|byte| (b' '..=b'~').contains(byte))
+    }
 }
 
 fn label(text: &str) -> Result<(), ParseIdError> {
@@ -350,6 +374,7 @@ mod tests {
         ) {
             let one_by_one = bytes.iter().all(|byte| (b' '..=b'~').contains(byte));
             proptest::prop_assert_eq!(is_plain(&bytes), one_by_one);
+            proptest::prop_assert_eq!(name_text(&bytes), str::from_utf8(&bytes).ok());
         }
     }
 

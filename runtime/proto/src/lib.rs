@@ -43,7 +43,7 @@
 //! use regatta_proto::host::Host;
 //!
 //! fn drive(engine: &mut Engine, host: &mut impl Host, socket: &UdpSocket) -> io::Result<()> {
-//!     let mut received = [0; 4_096];
+//!     let mut received = [0; regatta_proto::limits::MTU_MAX as usize];
 //!     let mut to_send = Vec::new();
 //!     loop {
 //!         let now = Instant::now();

@@ -22,9 +22,11 @@ pub const DATAGRAM_BYTES_MAX: usize = 1_150;
 pub const UNORDERED_BYTES_MAX: usize = 1_100;
 /// Bytes that a lane may send behind a large body that has not arrived yet. The receiver has to hold them.
 pub const BEHIND_BULK_BYTES_MAX: usize = 1024 * 1024;
-/// Large bodies that a connection sends at the same time; a larger one is sent alone. Half of the default
-/// window, so that the lanes and the control stream have the other half.
+/// Large bodies that a connection may always send at the same time; a larger one is sent alone. It sends more if the windows of
+/// both ends and the peer's [`Limits::reassembly_bytes_max`] have room: 6 MiB with the defaults.
 pub const BULK_IN_FLIGHT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Buffers of large bodies that a node keeps for the next ones. They are freed after one or two heartbeats without any.
+pub const SPARE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Requested acknowledgements per peer whose messages have not arrived yet; mostly for large bodies.
 pub const PENDING_ACKS_MAX: usize = 65_536;
 /// Largest frame on a control stream or in a query.
@@ -201,6 +203,18 @@ impl Limits {
             .saturating_add(LONG_ANSWERS_BYTES_MAX)
     }
 
+    /// The large bodies that this node sends at a time. A quarter of the window is left for the lanes and the control stream.
+    pub(crate) fn bodies_sent_bytes_max(&self) -> u64 {
+        self.send_window_bytes / 4 * 3
+    }
+
+    /// The large bodies that this node takes at a time. They need room beside the frames that wait behind them,
+    /// and as much again for complete bodies that wait for a lost packet.
+    pub(crate) fn bodies_received_bytes_max(&self) -> u64 {
+        let room = self.reassembly_bytes_max.saturating_sub(LANES * BEHIND_BULK_BYTES_MAX) as u64;
+        (u64::from(self.connection_window_bytes) / 4 * 3).min(room / 2)
+    }
+
     /// The same limits with times that can be added to the current time.
     pub(crate) fn bounded(self) -> Self {
         Self {
@@ -231,9 +245,9 @@ pub struct TooLarge {
     pub max: usize,
 }
 
-/// Largest datagram that path MTU discovery tries: one page, which loopback and jumbo frames carry. Larger
-/// ones are slower on loopback.
-pub const MTU_MAX: u16 = 4_096;
+/// Largest datagram that path MTU discovery tries: what a jumbo frame of 9,000 bytes carries over IPv6. Larger ones
+/// are no faster on loopback.
+pub const MTU_MAX: u16 = 8_952;
 
 /// Longest acknowledgement delay of the peer: the minimum that QUIC allows. It bounds how late the loss of a
 /// last packet is noticed.

@@ -278,7 +278,7 @@ impl ProcessCell {
 
     /// Puts a body from another node into the mailbox, as the entry that `wrap` makes of it. If the mailbox is long, a
     /// small body is copied out of its packet, so that it holds no more memory than it counts for.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn deliver(
         self: &Arc<Self>,
         from: &Pid,
@@ -297,7 +297,7 @@ impl ProcessCell {
         self.put(state, Some(from), entry)
     }
 
-    #[inline]
+    #[inline(always)]
     fn put(
         self: &Arc<Self>,
         mut state: MutexGuard<'_, State>,

@@ -27,6 +27,7 @@ impl Runtime {
     ///
     /// # Errors
     /// [`SendError::NoProc`], or [`SendError::MailboxFull`] for a message that the mailbox refuses.
+    #[inline(always)]
     pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
             Signal::Message(payload) => self.deliver_message(&from, to, payload),
@@ -43,11 +44,12 @@ impl Runtime {
     ///
     /// # Errors
     /// As [`Runtime::deliver`]. If the name is not registered, the sender is notified by serial 0.
+    #[inline(always)]
     pub fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
         let cell = self.inner.registry.find(to);
         if let Signal::Message(payload) = signal {
-            return self
-                .count(cell.map_or(Err(SendError::NoProc), |cell| take_message(&cell, &from, payload)));
+            let Some(cell) = cell else { return self.count(Err(SendError::NoProc)) };
+            return self.count(take_message(&cell, &from, payload));
         }
         let serial = cell.as_ref().map_or(0, |cell| cell.serial());
         self.take(from, serial, cell, signal, None)
@@ -240,7 +242,7 @@ impl Runtime {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn take_message(cell: &Arc<ProcessCell>, from: &Pid, payload: Bytes) -> Result<(), SendError> {
     cell.deliver(from, payload, Envelope::Message).map_err(|(error, _)| error)
 }

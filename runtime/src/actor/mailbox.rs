@@ -10,6 +10,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use regatta_proto::limits::MTU_MAX;
 
 #[cfg(doc)]
 use super::error::SendError;
@@ -18,8 +19,8 @@ use super::received::Received;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
-/// Entries of a mailbox that may be slices of received packets. Each keeps up to 4 KiB in memory.
-const PACKET_SLICES_MAX: u64 = 4_096;
+/// Entries of a mailbox that may be slices of received packets. Together they keep at most 16 MiB in memory.
+const PACKET_SLICES_MAX: u64 = (16 << 20) / MTU_MAX as u64;
 /// From this many entries in the inbox on, one in [`SAMPLE_EVERY`] arrivals is noted.
 const BACKLOG_MIN: usize = 8;
 const SAMPLE_EVERY: u64 = 128;
@@ -95,6 +96,7 @@ impl Envelope {
     }
 
     /// The entry as the body sees it. A typed message is an error.
+    #[inline]
     pub(crate) fn received(self) -> Result<Received, PendingMessage> {
         match self {
             Self::Message(payload) => Ok(Received::Message(payload)),
@@ -146,6 +148,7 @@ impl Handled {
     }
 
     /// Entries.
+    #[inline]
     pub(crate) fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }
@@ -194,7 +197,7 @@ impl Mailbox {
     }
 
     /// Adds a message if it is within the limits. Returns it if not.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, message: Envelope, handled: &Handled) -> Result<(), Envelope> {
         let bytes = message.bytes();
         if !self.has_room(bytes) {
@@ -281,7 +284,7 @@ impl Mailbox {
 
     /// Moves all entries to the end of the receiver's queue, or one entry with
     /// [`OverflowPolicy::DropOldest`]. Returns whether there was any.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, queue: &mut VecDeque<Envelope>) -> bool {
         if self.inbox.is_empty() {
             return false;

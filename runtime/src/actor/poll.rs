@@ -110,7 +110,7 @@ impl ProcessTask {
         self.poll_body()
     }
 
-    #[inline]
+    #[inline(always)]
     fn poll_body(&mut self) -> Poll<ExitReason> {
         let running = self.0.as_mut().project();
         let cell: &Arc<ProcessCell> = running.cell;

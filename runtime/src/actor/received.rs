@@ -84,6 +84,7 @@ impl Received {
 
     /// The message, if this is one.
     #[must_use]
+    #[inline]
     pub fn message(self) -> Option<Bytes> {
         match self {
             Self::Message(payload) => Some(payload),

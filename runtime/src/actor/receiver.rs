@@ -254,7 +254,7 @@ impl Receiver {
         self.budget = RECEIVE_BUDGET;
     }
 
-    #[inline]
+    #[inline(always)]
     fn hand_over(&mut self, envelope: Envelope) -> Received {
         self.count(&envelope);
         envelope.received().expect("typed messages are skipped")

@@ -26,6 +26,7 @@ pub(crate) struct Registry {
 
 impl Registry {
     /// The process that has the name.
+    #[inline]
     pub(crate) fn find(&self, name: &str) -> Option<Arc<ProcessCell>> {
         self.names.read().get(name).cloned()
     }

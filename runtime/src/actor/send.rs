@@ -95,6 +95,7 @@ impl Runtime {
     }
 
     /// Counts a message that was refused.
+    #[inline]
     pub(crate) fn count(&self, sent: Result<(), SendError>) -> Result<(), SendError> {
         match &sent {
             Err(SendError::NoProc) => self.inner.drops.no_proc.fetch_add(1, Ordering::Relaxed),

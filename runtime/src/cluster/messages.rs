@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::id::Name;
-use regatta_proto::limits::{NEVER, TooLarge};
+use regatta_proto::limits::{BULK_BYTES_MIN, NEVER, TooLarge};
 use regatta_proto::signal::TargetRef;
 use tokio::time::{Instant, timeout_at};
 
@@ -39,6 +39,7 @@ impl ClusterNode {
     ///
     /// # Errors
     /// [`SendError`]. The message was not sent.
+    #[inline]
     pub async fn send(&self, to_node: &str, to_name: &str, payload: &[u8]) -> Result<(), SendError> {
         match self.core().send_at_once(to_node, to_name, payload) {
             Some(sent) => sent,
@@ -166,10 +167,21 @@ impl Core {
         self.send_by_name(&outbox, name, body)
     }
 
+    #[inline(always)]
     fn send_by_name(&self, outbox: &Arc<Outbox>, name: &str, body: &[u8]) -> Result<(), SendError> {
         let from = self.caller();
         self.trace_message(outbox, from, TargetRef::Name(name), body);
+        if body.len() > BULK_BYTES_MIN {
+            return self.send_large(outbox, from, name, body);
+        }
         self.push(outbox, |outgoing| outgoing.message(from, TargetRef::Name(name), body))
+    }
+
+    /// Copies the body before the queue is locked, so that other senders and the network loop need not wait.
+    #[inline(never)]
+    fn send_large(&self, outbox: &Arc<Outbox>, from: u64, name: &str, body: &[u8]) -> Result<(), SendError> {
+        let body = self.body_buffers.copy(body);
+        self.push(outbox, |outgoing| outgoing.message_owned(from, TargetRef::Name(name), body))
     }
 
     /// The queue to `node`, which is connected if necessary. `None` if it is this node.

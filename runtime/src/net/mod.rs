@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `socket`, `udp` | the [`Socket`] trait, and UDP on tokio |
 //! | `buffer` | the size of a socket's receive buffer, and what has not fitted into it |
+//! | `segments` | the buffers of datagrams that arrive in bulk |
 //! | `no_tokio` | a tokio runtime without I/O or time, as an error |
 //! | `driven` | what the loop drives: an engine, seen from the loop |
 //! | `turn` | one turn: receive, deliver, send |
@@ -22,6 +23,7 @@ pub mod driver;
 mod fallback;
 mod handoff;
 mod no_tokio;
+mod segments;
 pub mod socket;
 mod spin;
 mod spinner;

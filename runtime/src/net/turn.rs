@@ -158,6 +158,9 @@ impl<S: Socket> IoState<S> {
         let mut drained = false;
         if self.datagrams.is_empty() {
             for _ in 0..RECEIVE_BATCHES {
+                if self.datagrams.iter().map(|datagram| datagram.data.len()).sum::<usize>() >= RECEIVE_BYTES {
+                    break;
+                }
                 match caller.receive(&mut self.socket, &mut self.datagrams) {
                     Poll::Ready(result) => result?,
                     Poll::Pending => {
@@ -226,6 +229,8 @@ impl<S: Socket> IoState<S> {
 
 /// Batches that one turn receives.
 const RECEIVE_BATCHES: usize = 4;
+/// Bytes from which on a turn receives no further batch: more would push the first out of the cache.
+const RECEIVE_BYTES: usize = 192 * 1024;
 /// Transmits that one turn makes before it receives again.
 const TRANSMITS: usize = 64;
 /// Room for the largest transmit.

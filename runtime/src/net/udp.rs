@@ -21,6 +21,7 @@ use tokio::time::Sleep;
 
 use super::buffer::ReceiveBuffer;
 use super::no_tokio::NoTokio;
+use super::segments::SegmentBuffers;
 use super::socket::{Received, Socket, Transmit};
 
 /// Room for the largest datagram, or for as many as the system coalesces into one.
@@ -28,6 +29,8 @@ const RECEIVE_BYTES: usize = 64 * 1024;
 /// Buffers passed to one receive on a quiet socket. One more than needed: a batch that is not full has
 /// drained the socket.
 const QUIET_BATCH: usize = 2;
+/// Buffers passed to one receive while they come back well filled, so that their content is still cached when it is decrypted.
+const BULK_BATCH: usize = 4;
 /// Requested size of the socket's send and receive buffers. With the system's defaults, bursts on loopback
 /// are lost.
 const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;
@@ -100,6 +103,7 @@ impl UdpSocket {
         let inbound = Inbound {
             state,
             buffer,
+            segments: SegmentBuffers::default(),
             batch: QUIET_BATCH,
             pinned: !addr.ip().is_unspecified(),
             is_v6: addr.is_ipv6(),
@@ -127,6 +131,7 @@ fn register(socket: &Arc<std::net::UdpSocket>) -> io::Result<Readiness> {
 struct Inbound {
     state: UdpSocketState,
     buffer: Box<[u8]>,
+    segments: SegmentBuffers,
     /// How many buffers the next receive passes.
     batch: usize,
     /// Bound to a single address, so datagrams need not carry the one that they were sent to.
@@ -153,14 +158,17 @@ impl Inbound {
             result => result?,
         };
         let full = count == batch;
-        self.batch = if full { BATCH_SIZE } else { QUIET_BATCH };
+        self.batch = match full {
+            false => QUIET_BATCH,
+            true if metas[..count].iter().any(|meta| meta.len > RECEIVE_BYTES / 4) => BULK_BATCH,
+            true => BATCH_SIZE,
+        };
         for (meta, slice) in metas[..count].iter().zip(&slices) {
             let ecn = meta.ecn.and_then(|ecn| EcnCodepoint::from_bits(ecn as u8));
             let from = if self.is_v6 { canonical(meta.addr) } else { meta.addr };
-            // One buffer per datagram: a message that is kept for long then pins 1.5 kB, not a whole
-            // coalesced batch.
             for datagram in slice[..meta.len].chunks(meta.stride.max(1)) {
-                let data = BytesMut::from(datagram);
+                let is_segment = datagram.len() == meta.stride && meta.len > meta.stride;
+                let data = if is_segment { self.segments.copy(datagram) } else { BytesMut::from(datagram) };
                 let to = if self.pinned { None } else { meta.dst_ip };
                 received.push_back(Received { from, to, ecn, data });
             }

@@ -157,6 +157,7 @@ mod tests {
             id,
             principal: crate::access::Principal::Shared,
             certified,
+            bodies_bytes_max: 0,
             message_bytes_max: 1,
             features: None,
             application_version: String::new(),

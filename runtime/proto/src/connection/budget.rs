@@ -38,6 +38,7 @@ impl SendBudget {
     /// What the peer understands. `None` while a peer that announces no features is asked for them;
     /// [`Event::Introduced`](crate::host::Event::Introduced) follows its answer.
     #[must_use]
+    #[inline]
     pub fn peer_features(&self) -> Option<Features> {
         self.peer_features.get().copied()
     }
@@ -56,6 +57,7 @@ impl SendBudget {
     /// [`Event::Writable`](crate::host::Event::Writable) once it may. Start to wait for that event before you
     /// ask again, or you may miss it.
     #[must_use]
+    #[inline]
     pub fn has_room(&self) -> bool {
         if self.queued.load(Ordering::Acquire) < self.high {
             return true;
@@ -66,6 +68,7 @@ impl SendBudget {
     }
 
     /// Counts queued bytes.
+    #[inline]
     pub fn add(&self, bytes: usize) {
         self.queued.fetch_add(bytes, Ordering::AcqRel);
     }

@@ -23,6 +23,8 @@ pub struct VerifiedPeer {
     pub(crate) certified: bool,
     /// The largest message that the peer accepts, in bytes.
     pub(crate) message_bytes_max: usize,
+    /// The bytes of large bodies that it takes at a time.
+    pub(crate) bodies_bytes_max: u64,
     /// `None` if its hello announces none.
     pub(crate) features: Option<Features>,
     /// Empty if its hello announces none.
@@ -94,6 +96,7 @@ pub fn verify(
         principal: proven.clone(),
         certified,
         message_bytes_max,
+        bodies_bytes_max: hello.bodies_bytes_max,
         features,
         application_version,
     })
@@ -124,6 +127,7 @@ mod tests {
             node: "n2".into(),
             incarnation: 2,
             message_bytes_max: 1 << 20,
+            bodies_bytes_max: 0,
         }
     }
 

@@ -26,8 +26,9 @@ const LOSSY_FOR: Duration = Duration::from_secs(10);
 /// Congestion window of a closed connection: larger than any flight, and large enough that QUIC does not
 /// pace.
 const CLOSED_WINDOW: u64 = 1 << 40;
-/// The smallest congestion window, as in BBR. With CUBIC's two datagrams, a probe of the MTU that the path drops leaves no
-/// room for a heartbeat until the probe timeout, which takes seconds after a time of long delays.
+/// The smallest congestion window, as in BBR. It also has room for a datagram beside a probe of the MTU, which is at most halfway to
+/// [`MTU_MAX`]. Otherwise a probe that the path drops holds up heartbeats until the probe timeout, which takes seconds after a time
+/// of long delays.
 const WINDOW_DATAGRAMS_MIN: u64 = 4;
 /// How much the pings may exceed the congestion window.
 const PROBE_BYTES: u64 = PACKET_THRESHOLD as u64 * MTU_MAX as u64;
@@ -202,7 +203,9 @@ impl Controller for ObservedController {
             return CLOSED_WINDOW;
         }
         let more = if self.observer.probing.load(Ordering::Relaxed) { PROBE_BYTES } else { 0 };
-        self.inner.window().max(WINDOW_DATAGRAMS_MIN * u64::from(self.mtu)) + more
+        let mtu = u64::from(self.mtu);
+        let min = (WINDOW_DATAGRAMS_MIN * mtu).max(u64::from(MTU_MAX) / 2 + 2 * mtu);
+        self.inner.window().max(min) + more
     }
 
     fn metrics(&self) -> ControllerMetrics {

@@ -3,6 +3,7 @@
 //! `quic` always names quinn-proto's connection, which ours is built on.
 
 pub mod budget;
+pub mod buffers;
 pub mod close;
 mod fallback;
 pub mod handshake;

@@ -153,6 +153,7 @@ impl Outgoing {
     }
 
     /// The lane of a sender. It stays the same until [`set_lanes`](Self::set_lanes) changes it.
+    #[inline]
     fn lane_of(&self, serial: u64) -> usize {
         serial as usize & (self.lanes_used - 1)
     }
@@ -173,6 +174,7 @@ impl Outgoing {
     ///
     /// # Errors
     /// [`TooLarge`] if the peer does not accept a body of this size.
+    #[inline]
     pub fn message(&mut self, from: u64, to: TargetRef<'_>, body: &[u8]) -> Result<usize, TooLarge> {
         if body.len() > BULK_BYTES_MIN {
             return self.bulk(from, to, Bytes::copy_from_slice(body), BulkKind::Message);
@@ -453,6 +455,7 @@ impl Outgoing {
         Ok(self.put(from, |lane| frame::put_bulk(lane, from, to, id, len as u64, bulk_kind)) + len)
     }
 
+    #[inline]
     fn put(&mut self, from: u64, write: impl FnOnce(&mut BytesMut)) -> usize {
         let index = self.lane_of(if planted!(OrderBreak) { self.frames } else { from });
         let lane = &mut self.lanes[index];
@@ -463,6 +466,7 @@ impl Outgoing {
         lane.len() - before
     }
 
+    #[inline]
     fn fits(&self, len: usize) -> Result<(), TooLarge> {
         let max = self.message_bytes_max;
         if len > max { Err(TooLarge { len, max }) } else { Ok(()) }

@@ -9,6 +9,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use rustc_hash::FxHashMap;
 use thiserror::Error;
 
+use super::buffers::BodyBuffers;
 use super::held::{HeldFrames, SENDER_BYTES, frame_bytes};
 use super::streams::{STREAM_BULK, STREAM_LANE, STREAM_UNORDERED};
 use crate::limits::{BULK_BYTES_MIN, FRAME_OVERHEAD_BYTES_MAX, LANES};
@@ -75,7 +76,7 @@ pub(crate) enum Stream {
     Bulk {
         id: u64,
         len: u64,
-        body: BytesMut,
+        body: Vec<u8>,
     },
     /// Unordered messages.
     Unordered(Deframer),
@@ -123,10 +124,11 @@ pub(crate) struct Receiver {
     message_bytes_max: usize,
     /// The longest frame on a lane. Larger bodies have streams of their own.
     lane_frame_max: usize,
+    buffers: BodyBuffers,
 }
 
 impl Receiver {
-    pub(crate) fn new(message_bytes_max: usize, held_bytes_max: usize) -> Self {
+    pub(crate) fn new(message_bytes_max: usize, held_bytes_max: usize, buffers: BodyBuffers) -> Self {
         Self {
             lanes_seen: [false; LANES],
             fenced: 0,
@@ -138,6 +140,7 @@ impl Receiver {
             held_bytes_max,
             message_bytes_max,
             lane_frame_max: message_bytes_max.min(BULK_BYTES_MIN) + FRAME_OVERHEAD_BYTES_MAX,
+            buffers,
         }
     }
 
@@ -163,11 +166,22 @@ impl Receiver {
             Stream::Preface(_) => unreachable!("replaced above"),
             Stream::Lane { lane, deframer } => {
                 let max = self.lane_frame_max;
+                if !deframer.is_empty() {
+                    // Completes the frame that began in an earlier chunk, so that the others can take the fast path.
+                    deframer.push(chunk);
+                    let Some(frame) = deframer.next(max)? else { return Ok(()) };
+                    if frame::is_fence(&frame) {
+                        self.fence(*lane);
+                        return Ok(());
+                    }
+                    self.frame(frame, ready)?;
+                    chunk = deframer.take_rest();
+                }
+
                 let mut at = 0;
                 // Fast path: most chunks contain whole message frames and no body is awaited, so each message
                 // costs one slice.
                 while self.held.is_empty()
-                    && deframer.is_empty()
                     && let Some(frame) = codec::whole(&chunk, &mut at, max)?
                 {
                     let bytes = &chunk[frame.clone()];
@@ -259,7 +273,7 @@ impl Receiver {
             Stream::Lane { deframer, .. } | Stream::Unordered(deframer) if deframer.is_empty() => Ok(()),
             Stream::Lane { .. } | Stream::Unordered(_) => Err(ReceiveError::Cut),
             Stream::Bulk { id, len, body } if body.len() as u64 == len => {
-                if self.whole.insert(id, body.freeze()).is_some() {
+                if self.whole.insert(id, self.buffers.share(body)).is_some() {
                     return Err(ReceiveError::Twice(id));
                 }
                 if let Some(from) = self.expected.remove(&id) { self.resume(from, ready) } else { Ok(()) }
@@ -290,7 +304,7 @@ impl Receiver {
                 let fits = usize::try_from(len).ok().filter(|len| *len <= max);
                 let bytes = fits.ok_or(ReceiveError::Message { len, max })?;
                 self.hold(body_bytes(bytes))?;
-                Ok(Some((Stream::Bulk { id, len, body: BytesMut::with_capacity(bytes) }, BULK_PREFACE_BYTES)))
+                Ok(Some((Stream::Bulk { id, len, body: self.buffers.take(bytes) }, BULK_PREFACE_BYTES)))
             }
             [STREAM_UNORDERED, ..] => Ok(Some((Stream::Unordered(Deframer::default()), 1))),
             [] | [STREAM_LANE | STREAM_BULK, ..] => Ok(None),

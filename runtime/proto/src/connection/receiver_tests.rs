@@ -40,7 +40,7 @@ fn a_large_body_delays_only_its_own_sender() {
         out.message(from, TargetRef::Serial(1), &vec![0; len]).expect("fits");
     }
     let (lane, bodies) = wire(&mut out, 0);
-    let mut receiver = Receiver::new(1 << 20, 1 << 22);
+    let mut receiver = Receiver::new(1 << 20, 1 << 22, BodyBuffers::default());
     let mut seen = Vec::new();
     let mut ready = |r: Ready<'_>| {
         seen.push(describe(&r));
@@ -63,7 +63,7 @@ fn a_body_that_arrives_before_its_stub_waits() {
     let mut out = Outgoing::new(1 << 20);
     out.message(3, TargetRef::Serial(1), &vec![7; 100_000]).expect("fits");
     let (lane, bodies) = wire(&mut out, 3);
-    let mut receiver = Receiver::new(1 << 20, 1 << 22);
+    let mut receiver = Receiver::new(1 << 20, 1 << 22, BodyBuffers::default());
     let mut seen = Vec::new();
     let mut ready = |r: Ready<'_>| {
         seen.push(describe(&r));
@@ -80,7 +80,7 @@ fn a_body_that_arrives_before_its_stub_waits() {
 
 #[test]
 fn held_bytes_are_limited_before_they_are_allocated() {
-    let mut receiver = Receiver::new(1 << 20, 1 << 20);
+    let mut receiver = Receiver::new(1 << 20, 1 << 20, BodyBuffers::default());
     let mut none = |_: Ready<'_>| Ok(());
     let preface = |len: u64| {
         let mut bytes = vec![STREAM_BULK];
@@ -95,7 +95,7 @@ fn held_bytes_are_limited_before_they_are_allocated() {
     assert_eq!(more, Err(ReceiveError::Held { max: 1 << 20 }));
     assert!(more.unwrap_err().is_limit());
     // The start of a 512 KiB frame, on several streams.
-    let mut receiver = Receiver::new(1 << 20, 1 << 20);
+    let mut receiver = Receiver::new(1 << 20, 1 << 20, BodyBuffers::default());
     let start = Bytes::from_static(&[STREAM_UNORDERED, 0, 0, 8, 0, 1]);
     let mut streams = [(); 3].map(|()| Stream::default());
     let results = streams.each_mut().map(|stream| receiver.chunk(stream, start.clone(), &mut none));
@@ -115,7 +115,7 @@ impl Lanes {
     fn new() -> Self {
         let preface = |lane: usize| BytesMut::from(&[STREAM_LANE, lane as u8][..]);
         Self {
-            receiver: Receiver::new(1 << 20, 1 << 22),
+            receiver: Receiver::new(1 << 20, 1 << 22, BodyBuffers::default()),
             streams: (0..LANES).map(|_| Stream::default()).collect(),
             waiting: (0..LANES).map(preface).collect(),
             seen: Vec::new(),
@@ -197,7 +197,7 @@ proptest! {
 
 #[test]
 fn a_truncated_or_unknown_stream_is_an_error() {
-    let mut receiver = Receiver::new(1 << 20, 1 << 20);
+    let mut receiver = Receiver::new(1 << 20, 1 << 20, BodyBuffers::default());
     let mut none = |_: Ready<'_>| Ok(());
     let mut push = |bytes: &'static [u8]| {
         let mut stream = Stream::default();

@@ -37,6 +37,8 @@ struct Lane {
 struct BulkStream {
     lane: usize,
     len: usize,
+    /// The bytes of all earlier bodies.
+    offset: u64,
     writer: Writer,
     /// Whether everything was written, including the end of the stream.
     finished: bool,
@@ -57,6 +59,10 @@ pub(crate) struct Sender {
     waiting: VecDeque<BulkBody>,
     streams: FxHashMap<StreamId, BulkStream>,
     in_flight_bytes: usize,
+    /// The bytes of all bodies that have had a stream.
+    opened_bytes: u64,
+    /// What both ends allow of large bodies at a time.
+    pub(crate) bodies_bytes_max: u64,
     unordered: Unordered,
     datagrams: Vec<Bytes>,
     /// Messages dropped because QUIC's datagram buffer was full; reset when they are counted.
@@ -76,6 +82,8 @@ impl Sender {
             waiting: VecDeque::new(),
             streams: FxHashMap::default(),
             in_flight_bytes: 0,
+            opened_bytes: 0,
+            bodies_bytes_max: 0,
             unordered: Unordered::default(),
             datagrams: Vec::new(),
             datagrams_dropped: 0,
@@ -207,11 +215,20 @@ impl Sender {
         released
     }
 
+    fn has_room_for_body(&self, len: usize) -> bool {
+        if self.in_flight_bytes == 0 || self.in_flight_bytes + len <= BULK_IN_FLIGHT_BYTES_MAX {
+            return true;
+        }
+
+        // Complete bodies count while an earlier one is not: the peer may have to hold them.
+        let oldest = || self.streams.values().map(|bulk| bulk.offset).min().unwrap_or(self.opened_bytes);
+        self.opened_bytes - oldest() + len as u64 <= self.bodies_bytes_max
+    }
+
     fn write_bulk(&mut self, quic: &mut Connection) -> usize {
         while !self.streams_exhausted
             && let Some(next) = self.waiting.front()
-            && (self.in_flight_bytes == 0
-                || self.in_flight_bytes + next.body.len() <= BULK_IN_FLIGHT_BYTES_MAX)
+            && self.has_room_for_body(next.body.len())
         {
             let Some(stream) = quic.streams().open(Dir::Uni) else {
                 self.streams_exhausted = true;
@@ -228,7 +245,9 @@ impl Sender {
             writer.push(body);
             writer.opened_with(stream, preface.freeze());
             self.in_flight_bytes += len;
-            self.streams.insert(stream, BulkStream { lane, len, writer, finished: false });
+            let offset = self.opened_bytes;
+            self.opened_bytes += len as u64;
+            self.streams.insert(stream, BulkStream { lane, len, offset, writer, finished: false });
         }
         let mut released = 0;
         // In the order of the stream numbers: the map's order would make runs differ.

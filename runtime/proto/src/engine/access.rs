@@ -52,9 +52,14 @@ type Checked = Result<(), DenialReason>;
 
 impl Authorizer<'_> {
     /// Checks the right that a request needs.
-    #[inline]
+    #[inline(always)]
     pub(super) fn check(&mut self, request: Request, target: TargetRef<'_>, host: &mut impl Host) -> Checked {
-        request.right().map_or(Ok(()), |verb| self.check_verb(request, verb, target, host))
+        match request.right() {
+            Some(verb) if !self.peer.rights.allows_everywhere(verb) => {
+                self.check_verb(request, verb, target, host)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks the right that a request needs, and then counts the request against a rate limit.

@@ -14,6 +14,7 @@ use super::path::PathChange;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
+use crate::connection::buffers::BodyBuffers;
 use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::handshake::VerifiedPeer;
 use crate::connection::lane_count::LaneCount;
@@ -182,6 +183,7 @@ impl PeerConnection {
         addr: SocketAddr,
         side: Side,
         limits: &Limits,
+        buffers: BodyBuffers,
         now: Instant,
     ) -> Self {
         let budget = Arc::new(SendBudget::new(limits.queue_bytes_high, limits.queue_bytes_low));
@@ -197,7 +199,7 @@ impl PeerConnection {
             certificates: Certificates::default(),
             access: PeerAccess::default(),
             sender: Sender::new(budget),
-            receiver: Receiver::new(limits.message_bytes_max, limits.reassembly_bytes_max),
+            receiver: Receiver::new(limits.message_bytes_max, limits.reassembly_bytes_max, buffers),
             control: Deframer::default(),
             streams: FxHashMap::default(),
             exchanges: FxHashMap::default(),
@@ -271,7 +273,7 @@ impl PeerConnection {
     /// Frees the buffers of a connection that has ended. QUIC lingers for a time that the peer can stretch.
     pub(crate) fn free_buffers(&mut self) {
         self.sender = Sender::new(self.sender.budget.clone());
-        self.receiver = Receiver::new(0, 0);
+        self.receiver = Receiver::new(0, 0, BodyBuffers::default());
         self.streams.clear();
         self.exchanges.clear();
     }

@@ -73,8 +73,15 @@ impl Engine {
         if self.connections.len() <= handle.0 {
             self.connections.resize_with(handle.0 + 1, || None);
         }
-        self.connections[handle.0] =
-            Some(Box::new(PeerConnection::new(id, quic, addr, side, &self.limits, now)));
+        self.connections[handle.0] = Some(Box::new(PeerConnection::new(
+            id,
+            quic,
+            addr,
+            side,
+            &self.limits,
+            self.buffers.clone(),
+            now,
+        )));
         self.mark_dirty(id.index);
         id.index
     }

@@ -243,6 +243,7 @@ impl Engine {
         }
         connection.phase = Phase::Live;
         connection.open_by = None;
+        connection.sender.bodies_bytes_max = peer.bodies_bytes_max.min(self.limits.bodies_sent_bytes_max());
         self.stats.connections_up += 1;
         host.event(Event::Connected {
             peer: peer.id.clone(),
@@ -374,6 +375,7 @@ impl Engine {
             node: self.me.name.to_string(),
             incarnation: self.me.incarnation.raw(),
             message_bytes_max: self.limits.message_bytes_max as u64,
+            bodies_bytes_max: self.limits.bodies_received_bytes_max(),
         }
     }
 }

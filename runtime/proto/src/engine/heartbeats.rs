@@ -36,6 +36,7 @@ impl Engine {
         let heartbeat = self.limits.heartbeat_interval;
         let next = if due + heartbeat > now { due + heartbeat } else { now + heartbeat };
         self.heartbeat_due = (!live.is_empty()).then_some(next);
+        self.buffers.trim(live.is_empty());
         for index in live {
             let Some(Some(connection)) = self.connections.get_mut(index as usize) else { continue };
             connection.streams_idle += heartbeat;

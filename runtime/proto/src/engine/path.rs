@@ -19,8 +19,8 @@ use crate::host::{Event, Host};
 
 /// Authentic packets from other addresses that a connection takes at once.
 const BUDGET_PACKETS: u32 = 8;
-/// The budget grows by one packet in this time.
-const REFILL: Duration = Duration::from_millis(500);
+/// The budget grows by one packet in this time. Each may be answered with a challenge and a probe of the MTU, about 6 kB.
+const REFILL: Duration = Duration::from_secs(1);
 
 /// How far a connection is in following its peer.
 #[derive(Debug, Default)]

@@ -189,16 +189,21 @@ struct Inbox<'a, H> {
 }
 
 impl<H: Host> Inbox<'_, H> {
+    #[inline(always)]
     fn ready(&mut self, ready: Ready<'_>) -> Result<(), ReceiveError> {
-        let (frame, body) = match ready {
+        match ready {
             Ready::Message { from, to, body, ordered } => {
                 let from = Pid::new(self.peer.incarnation, from);
                 self.message(from, to, body, ordered);
-                return Ok(());
+                Ok(())
             }
-            Ready::Frame { frame, body } => (frame, body),
-        };
-        let Frame { from, body: content } = frame::read(&frame)?;
+            Ready::Frame { frame, body } => self.frame(&frame, body),
+        }
+    }
+
+    #[inline(never)]
+    fn frame(&mut self, frame: &Bytes, body: Option<Bytes>) -> Result<(), ReceiveError> {
+        let Frame { from, body: content } = frame::read(frame)?;
         let from = Pid::new(self.peer.incarnation, from);
         match content {
             FrameBody::Signal { to, signal } => self.signal(from, to, signal, None),
@@ -232,6 +237,7 @@ impl<H: Host> Inbox<'_, H> {
         Ok(())
     }
 
+    #[inline(always)]
     fn message(&mut self, from: Pid, to: TargetRef<'_>, body: Bytes, ordered: bool) {
         self.signals += 1;
         let delivery = match self.authorizer.check(Request::Message, to, self.host) {

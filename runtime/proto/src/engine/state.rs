@@ -21,6 +21,7 @@ use crate::cluster::names::Names;
 use crate::cluster::peers::{ConnectionIndex, PeerTable};
 use crate::cluster::topology::Topology;
 use crate::cluster::watch::PendingSpawns;
+use crate::connection::buffers::BodyBuffers;
 use crate::id::{ClusterName, NodeId, NodeName};
 use crate::limits::{Limits, MTU_MAX};
 use crate::wire::control;
@@ -51,6 +52,7 @@ pub struct Engine {
     pub(super) packet: Range<usize>,
     /// The sum of [`PeerConnection::held_bytes`].
     pub(super) held_bytes: usize,
+    pub(super) buffers: BodyBuffers,
     pub(super) peers: PeerTable,
     pub(super) members: Members,
     pub(super) topology: Topology,
@@ -168,6 +170,7 @@ impl Engine {
             sent_stateless: false,
             packet: 0..0,
             held_bytes: 0,
+            buffers: BodyBuffers::default(),
             calls: PendingCalls::default(),
             pending_spawns: PendingSpawns::default(),
             superseded_dials: BTreeMap::new(),
@@ -188,6 +191,12 @@ impl Engine {
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.limits
+    }
+
+    /// The buffers of large bodies, which the host may use for those that it sends.
+    #[must_use]
+    pub fn body_buffers(&self) -> BodyBuffers {
+        self.buffers.clone()
     }
 
     /// Counters since the engine was created.

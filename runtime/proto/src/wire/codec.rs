@@ -72,6 +72,11 @@ impl Deframer {
         Ok(Some(frame))
     }
 
+    /// Takes back what is left of the chunk. That begins with a frame if [`next`](Self::next) has just returned one.
+    pub(crate) fn take_rest(&mut self) -> Bytes {
+        std::mem::take(&mut self.chunk)
+    }
+
     /// Bytes allocated for an incomplete frame.
     #[must_use]
     pub fn held_bytes(&self) -> usize {

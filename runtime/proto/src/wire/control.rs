@@ -47,6 +47,9 @@ pub struct Hello {
     /// The version of the node's application, for people. Empty if it has not set one.
     #[prost(string, tag = "8")]
     pub application_version: String,
+    /// The bytes of large bodies that the node takes at a time; 0 if it does not announce them.
+    #[prost(uint64, tag = "9")]
+    pub bodies_bytes_max: u64,
 }
 
 /// The acceptor's reply to a hello.
@@ -426,6 +429,7 @@ mod tests {
             node: "n1".into(),
             incarnation: 0x0102,
             message_bytes_max: 1 << 20,
+            bodies_bytes_max: 0,
         };
         let control = Control { body: Some(ControlBody::Hello(hello)), required: true };
         let mut out = BytesMut::new();

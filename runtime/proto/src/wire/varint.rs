@@ -1,6 +1,6 @@
 //! Variable-length integers as in QUIC (RFC 9000, section 16): 1, 2, 4 or 8 bytes, at most 2^62 - 1.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BytesMut;
 
 /// The largest value.
 pub(super) const MAX: u64 = (1 << 62) - 1;
@@ -19,17 +19,27 @@ pub(super) fn encode(value: u64) -> ([u8; 8], usize) {
 }
 
 /// Appends `value`, at most [`MAX`].
+#[inline]
 pub(super) fn put(out: &mut BytesMut, value: u64) {
     let (bytes, len) = encode(value);
-    out.put_slice(&bytes[..len]);
+    // Copying a constant length and truncating is faster than copying a variable length.
+    let end = out.len() + len;
+    out.extend_from_slice(&bytes);
+    out.truncate(end);
 }
 
 /// Takes a number from the front of `data`; `None` if it is truncated.
+#[inline]
 pub(super) fn take(data: &mut &[u8]) -> Option<u64> {
     let first = *data.first()?;
     if first < 0x40 {
         *data = &data[1..];
         return Some(u64::from(first));
+    }
+    if first < 0x80 {
+        let (bytes, rest) = data.split_first_chunk()?;
+        *data = rest;
+        return Some(u64::from(u16::from_be_bytes(*bytes) & 0x3fff));
     }
     let len = 1usize << (first >> 6);
     let (bytes, rest) = data.split_at_checked(len)?;

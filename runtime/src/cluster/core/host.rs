@@ -69,6 +69,7 @@ impl<'a> NodeHost<'a> {
 }
 
 impl Host for NodeHost<'_> {
+    #[inline(always)]
     fn deliver(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal) -> Delivery {
         let may_be_marked = self.core.runtime.is_tracing() && !matches!(signal, Signal::TraceMark { .. });
         let delivered = match to {

@@ -144,10 +144,7 @@ impl Remote for RemoteNodes {
         if core.id.name == *name {
             return Some(core.id.incarnation);
         }
-        if let Some(outbox) = core.peers.by_name(name.as_str()) {
-            return Some(outbox.peer.incarnation);
-        }
-        core.dialable(name)
+        core.peers.with(name.as_str(), |outbox| outbox.peer.incarnation).or_else(|| core.dialable(name))
     }
 
     fn whereis_global(&self, name: &Name) -> Option<Pid> {

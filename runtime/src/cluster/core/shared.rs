@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
+use regatta_proto::connection::buffers::BodyBuffers;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::Engine;
 use regatta_proto::id::{Name, NodeId, Pid};
@@ -50,6 +51,7 @@ pub(crate) struct Core {
     pub(crate) receive_buffer: OnceLock<ReceiveBuffer>,
     pub(crate) awaited: Awaited,
     pub(crate) peers: Peers,
+    pub(crate) body_buffers: BodyBuffers,
     /// Whether there may be members that are dialled only when a message is sent to them.
     pub(super) is_sparse: AtomicBool,
 
@@ -104,6 +106,7 @@ impl Core {
             guard,
             awaited: Awaited::new(engine.limits()),
             is_sparse: AtomicBool::new(engine.is_sparse()),
+            body_buffers: engine.body_buffers(),
             engine: Mutex::new(engine),
             queues: Queues::default(),
             worker,

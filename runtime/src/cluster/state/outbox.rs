@@ -26,7 +26,7 @@ pub(crate) struct Outbox {
     pub(crate) budget: Arc<SendBudget>,
     /// `None` once the connection has ended.
     outgoing: Mutex<Option<Outgoing>>,
-    /// Whether the loop knows that there is something to take.
+    /// Whether the loop knows that there is something to take. Used only under the lock of `outgoing`.
     scheduled: AtomicBool,
     /// Notified when there is room, or the connection has ended.
     room: Notify,
@@ -59,14 +59,15 @@ impl Outbox {
         let bytes = put(queue).map_err(|TooLarge { len, max }| SendError::TooLarge { len, max })?;
         // Counted under the lock, so that the engine cannot take it before.
         self.budget.add(bytes);
-        drop(outgoing);
-        Ok(!self.scheduled.swap(true, Ordering::AcqRel))
+        let is_first = !self.scheduled.load(Ordering::Relaxed);
+        self.scheduled.store(true, Ordering::Relaxed);
+        Ok(is_first)
     }
 
     /// Passes the queue to the engine.
     pub(crate) fn take(&self, take: impl FnOnce(&mut Outgoing)) {
-        self.scheduled.store(false, Ordering::Release);
         if let Some(queue) = self.outgoing.lock().as_mut() {
+            self.scheduled.store(false, Ordering::Relaxed);
             take(queue);
         }
     }

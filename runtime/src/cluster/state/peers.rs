@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use regatta_proto::host::PeerConnectionId;
-use regatta_proto::id::{Incarnation, NodeName};
+use regatta_proto::id::{Incarnation, NodeId, NodeName};
 use rustc_hash::FxHashMap;
 
 use super::outbox::Outbox;
@@ -129,22 +129,36 @@ impl Peers {
     /// Calls `act` with the queue to a node, if it is connected. Each thread caches the last one that it
     /// used, because busy senders mostly send to one node.
     pub(crate) fn with<T>(&self, name: &str, act: impl FnOnce(&Arc<Outbox>) -> T) -> Option<T> {
+        self.cached(|peer| peer.name.as_str() == name, || self.by_name(name).ok_or(()), act).ok()
+    }
+
+    #[inline]
+    fn cached<T, E>(
+        &self,
+        is_it: impl FnOnce(&NodeId) -> bool,
+        find: impl FnOnce() -> Result<Arc<Outbox>, E>,
+        act: impl FnOnce(&Arc<Outbox>) -> T,
+    ) -> Result<T, E> {
         // Read before the view, so that a cached queue is never older than its version.
         let version = self.version.load(Ordering::Acquire);
+        // A reply may be sent while the thread's locals are destroyed.
+        if LAST.try_with(|_| ()).is_err() {
+            return find().map(|outbox| act(&outbox));
+        }
         LAST.with(|place| {
             if let Ok(last) = place.try_borrow()
                 && let Some(Last { version: seen, outbox }) = &*last
                 && *seen == version
-                && outbox.peer.name.as_str() == name
+                && is_it(&outbox.peer)
             {
-                return Some(act(outbox));
+                return Ok(act(outbox));
             }
-            let outbox = self.by_name(name)?;
+            let outbox = find()?;
             let result = act(&outbox);
             if let Ok(mut last) = place.try_borrow_mut() {
                 *last = Some(Last { version, outbox });
             }
-            Some(result)
+            Ok(result)
         })
     }
 
@@ -158,11 +172,12 @@ impl Peers {
     /// [`SendError::StaleIncarnation`] if the node has been restarted since, otherwise
     /// [`SendError::NoConnection`].
     pub(crate) fn find(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
-        match self.view.load().by_incarnation.get(&incarnation) {
+        let find = || match self.view.load().by_incarnation.get(&incarnation) {
             Some(outbox) => Ok(outbox.clone()),
             None if self.retired.lock().contains(&incarnation) => Err(SendError::StaleIncarnation),
             None => Err(SendError::NoConnection),
-        }
+        };
+        self.cached(|peer| peer.incarnation == incarnation, find, Arc::clone)
     }
 
     /// Whether a node is connected that is no client.

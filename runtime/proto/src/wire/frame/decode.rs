@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes};
 
 use super::content::{BulkKind, Frame, FrameBody, FrameError};
 use super::kind::{self, GROUP, NAMED, OPTIONAL, target_flags};
-use crate::id::{Name, Reference};
+use crate::id::{Name, Reference, name_text};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::{SpawnRefusal, SpawnRequest};
@@ -38,7 +38,7 @@ pub fn read(frame: &Bytes) -> Result<Frame<'_>, FrameError> {
 
 /// The sender and the target of a message, and the offset of its body in the frame; `None` if the frame is
 /// not a valid message.
-#[inline]
+#[inline(always)]
 pub(crate) fn read_message(frame: &[u8]) -> Option<(u64, TargetRef<'_>, usize)> {
     let mut data = frame;
     let (kind, from, to) = take_head(&mut data).ok()?;
@@ -154,7 +154,7 @@ fn may_go_to_name(body: &FrameBody<'_>, is_group: bool) -> bool {
 }
 
 /// Decodes the kind, the sender and the target.
-#[inline]
+#[inline(always)]
 fn take_head<'a>(data: &mut &'a [u8]) -> Result<(u8, u64, TargetRef<'a>), FrameError> {
     let kind = take_u8(data, "kind")?;
     let from = take_number(data, "sender")?;
@@ -164,7 +164,7 @@ fn take_head<'a>(data: &mut &'a [u8]) -> Result<(u8, u64, TargetRef<'a>), FrameE
     let len = take_u8(data, "target")? as usize;
     let (name, rest) = data.split_at_checked(len).ok_or(FrameError::Short("target"))?;
     *data = rest;
-    let name = std::str::from_utf8(name).map_err(|_| FrameError::Name)?;
+    let name = name_text(name).ok_or(FrameError::Name)?;
     Ok((kind, from, if kind & GROUP == 0 { TargetRef::Name(name) } else { TargetRef::Group(name) }))
 }
 
@@ -265,10 +265,12 @@ fn take_reference(data: &mut &[u8]) -> Result<Reference, FrameError> {
     take_number(data, "reference").map(Reference::from_raw)
 }
 
+#[inline]
 fn take_number(data: &mut &[u8], what: &'static str) -> Result<u64, FrameError> {
     varint::take(data).ok_or(FrameError::Short(what))
 }
 
+#[inline]
 fn take_u8(data: &mut &[u8], what: &'static str) -> Result<u8, FrameError> {
     let (first, rest) = data.split_first().ok_or(FrameError::Short(what))?;
     *data = rest;

@@ -13,6 +13,7 @@ use crate::wire::mark::{CAUSE_BYTES_MAX, Encoding};
 use crate::wire::varint;
 
 /// Appends a message. A name in `to` has at most `NAME_BYTES_MAX` bytes.
+#[inline]
 pub fn put_message(out: &mut BytesMut, from: u64, to: TargetRef<'_>, body: &[u8]) {
     let name = name_of(to);
     let mut head = Head::new(kind::MESSAGE, from, to);

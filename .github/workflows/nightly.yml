@@ -123,8 +123,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@stable
-      - name: the tests that need the remote actors of other systems
-        run: cargo test --locked --no-default-features --features remote-actors
+      - name: the tests that need zenoh and the remote actors of other systems
+        run: cargo test --locked --no-default-features --features zenoh,remote-actors
         working-directory: benches/peers
 
   long-scenarios:

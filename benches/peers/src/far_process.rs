@@ -34,6 +34,8 @@ pub(crate) enum Request {
     Sink(u32),
     /// Allow [`System::spawn_remote`](crate::workload::System::spawn_remote).
     OfferSpawn,
+    /// Start the server of typed calls on each node.
+    ServeCalls,
     /// What the sinks have counted, with the time.
     Counts,
 }

@@ -46,7 +46,7 @@ impl Mailbox for HydraMailbox {
 
 impl System for Hydra {
     const NAME: &'static str = "hydra";
-    const FEATURES: Features = Features { spawn: false, handshake: false, bulk: true, reliable: false };
+    const FEATURES: Features = Features { bulk: true, ..Features::MESSAGES };
     type Authority = ();
     type Identity = ();
     type Mailbox = HydraMailbox;

@@ -35,6 +35,10 @@ pub(crate) enum Layout {
     #[value(name = "two-processes-1w")]
     #[serde(rename = "two-processes-1w")]
     TwoProcesses1w,
+    /// Like `two-processes`, in a network namespace whose loopback has the MTU of Ethernet.
+    #[value(name = "two-processes-mtu1500")]
+    #[serde(rename = "two-processes-mtu1500")]
+    TwoProcessesMtu1500,
 }
 
 impl Layout {
@@ -45,6 +49,7 @@ impl Layout {
             Self::RuntimePerNode => "runtime-per-node",
             Self::TwoProcesses => "two-processes",
             Self::TwoProcesses1w => "two-processes-1w",
+            Self::TwoProcessesMtu1500 => "two-processes-mtu1500",
         }
     }
 
@@ -92,7 +97,7 @@ impl<S: System> Nodes<S> {
                 let far = FarSide::start(identities, single_threaded)?;
                 (single_threaded(NEAR)?, Far::Here(far), Vec::new())
             }
-            Layout::TwoProcesses => {
+            Layout::TwoProcesses | Layout::TwoProcessesMtu1500 => {
                 let far = FarProcess::fork(|| {
                     let runtime = workers()?;
                     let mut far = FarSide::<S>::start(identities, |_| Ok(runtime.handle().clone()))?;
@@ -214,6 +219,7 @@ impl<S: System> FarSide<S> {
             }
             Request::Counts => return Ok(Response::Counts(self.counts())),
             Request::OfferSpawn => self.distribute(connections, |_, node| node.offer_spawn())?,
+            Request::ServeCalls => self.distribute(connections, |_, node| node.serve_calls())?,
             Request::ProbeEcho => {
                 self.distribute(connections, |connection, node| workload::probe_echo(node, connection))?;
             }

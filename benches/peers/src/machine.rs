@@ -17,6 +17,8 @@ const CRATES: &[&str] = &[
     "rusm-cluster",
     "rusm-otp",
     "hydra",
+    #[cfg(feature = "zenoh")]
+    "zenoh",
     #[cfg(feature = "remote-actors")]
     "ractor_cluster",
     #[cfg(feature = "remote-actors")]
@@ -42,6 +44,8 @@ pub(crate) struct Machine {
     pub(crate) virtual_machine: bool,
     /// Operating system and kernel release.
     pub(crate) kernel: String,
+    /// The congestion control of TCP, which the systems over TCP get from the kernel.
+    pub(crate) tcp_congestion_control: Option<String>,
     /// The compiler.
     pub(crate) rustc: &'static str,
     /// Commit of the source tree, with `-dirty` if there are uncommitted changes; none outside a checkout.
@@ -65,6 +69,7 @@ impl Machine {
             governor: line("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             virtual_machine: field("flags").is_some_and(|f| f.split(' ').any(|flag| flag == "hypervisor")),
             kernel: format!("Linux {}", line("/proc/sys/kernel/osrelease").unwrap_or_default()),
+            tcp_congestion_control: line("/proc/sys/net/ipv4/tcp_congestion_control"),
             rustc: env!("PEERS_RUSTC"),
             revision: revision(),
             crates: CRATES.iter().filter_map(|name| locked(name)).collect(),

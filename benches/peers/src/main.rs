@@ -4,11 +4,16 @@
 //! other in random order, so that a slow phase of the machine affects them all. Each trial is a separate process
 //! ([`trial_process`]), which runs [`trial`] and [`workload`].
 
+mod calls;
+mod clients;
 mod erlang;
 mod far_process;
 mod hydra;
 mod layout;
 mod machine;
+mod namespace;
+mod pem;
+mod plan;
 mod process;
 mod raw;
 mod regatta;
@@ -16,12 +21,14 @@ mod relay;
 #[cfg(feature = "remote-actors")]
 mod remote;
 mod report;
-mod seed;
+mod rusm;
 mod stats;
 mod systems;
 mod trial;
 mod trial_process;
 mod workload;
+#[cfg(feature = "zenoh")]
+mod zenoh;
 
 use std::fs;
 use std::io::Write;
@@ -29,10 +36,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, ValueEnum};
 
 use crate::layout::Layout;
 use crate::machine::{Interference, Machine, Neighbours};
+use crate::plan::Plan;
 use crate::report::{FailedTrial, Report, SCHEMA};
 use crate::stats::{Cell, Results};
 use crate::trial::{Outcome, Probe, Trial};
@@ -43,11 +52,14 @@ struct Options {
     /// Run fewer and shorter rounds, in less than two minutes.
     #[arg(long)]
     quick: bool,
+    /// Measure what docs/PERFORMANCE.md shows, with Regatta as the base.
+    #[arg(long, conflicts_with_all = ["systems", "base", "connections", "layouts", "measures"])]
+    published: bool,
     /// Write the result as JSON; `-` is the standard output, and the table then goes to standard error.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
     /// Systems to measure, or `all` that are installed.
-    #[arg(long, value_delimiter = ',', value_name = "A,B", default_values = ["seed", "regatta"], value_parser = system_names(&["all"]))]
+    #[arg(long, value_delimiter = ',', value_name = "A,B", default_values = ["rusm-cluster", "regatta"], value_parser = system_names(&["all"]))]
     systems: Vec<String>,
     /// Compare the others with this system [default: the first of --systems].
     #[arg(long, value_name = "NAME", value_parser = system_names(&[]))]
@@ -84,12 +96,24 @@ impl Options {
         if all { here().collect() } else { given() }
     }
 
-    /// Each layout with each number of connections.
-    fn cells(&self) -> Vec<(Layout, u32)> {
-        self.layouts
-            .iter()
-            .flat_map(|layout| self.connections.iter().map(|connections| (*layout, *connections)))
-            .collect()
+    fn plan(&self) -> Result<Plan, String> {
+        if self.published {
+            return Plan::published();
+        }
+        let probes: Vec<Probe> = self.measures.iter().flat_map(|measure| measure.probes()).collect();
+        let mut plan = Plan::default();
+        for &layout in &self.layouts {
+            for &connections in &self.connections {
+                plan.add(layout, connections, &probes, &self.systems());
+            }
+        }
+        Ok(plan)
+    }
+
+    /// The name of the system that the others are compared with.
+    fn base(&self) -> &'static str {
+        let given = if self.published { Some("regatta") } else { self.base.as_deref() };
+        given.and_then(systems::named).unwrap_or_else(|| self.systems()[0]).name
     }
 }
 
@@ -110,18 +134,21 @@ enum Measure {
     Spawn,
     /// Connecting to another node.
     Handshake,
+    /// Typed calls: the time of one, and the rate of 64 callers.
+    Calls,
 }
 
 impl Measure {
     fn probes(self) -> Vec<Probe> {
         match self {
             Self::Rtt => vec![Probe::RoundTrip],
-            Self::Saturation => [16, 64, 256, 1024].map(Probe::Saturation).to_vec(),
+            Self::Saturation => plan::SATURATION.to_vec(),
             Self::Loss => vec![Probe::Loss],
             Self::Flood => vec![Probe::Flood],
             Self::Bulk => vec![Probe::Bulk],
             Self::Spawn => vec![Probe::Spawn],
             Self::Handshake => vec![Probe::Handshake],
+            Self::Calls => vec![Probe::Call, Probe::Calls],
         }
     }
 }
@@ -139,7 +166,13 @@ fn main() -> ExitCode {
         trial_process::print_outcome(&outcome);
         return if outcome.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    let report = run(&options);
+    let report = match options.plan() {
+        Ok(plan) => run(&options, &plan),
+        Err(problem) => {
+            eprintln!("regatta-peers: {problem}");
+            return ExitCode::FAILURE;
+        }
+    };
     match print(&options, &report) {
         Ok(()) if report.failures.is_empty() => ExitCode::SUCCESS,
         Ok(()) => ExitCode::FAILURE,
@@ -151,19 +184,23 @@ fn main() -> ExitCode {
 }
 
 /// The values of `--systems` and `--base`.
-fn system_names(more: &[&'static str]) -> clap::builder::PossibleValuesParser {
-    let names = systems::SYSTEMS.iter().map(|entry| entry.name);
-    clap::builder::PossibleValuesParser::new(names.chain(more.iter().copied()).collect::<Vec<_>>())
+fn system_names(more: &[&'static str]) -> PossibleValuesParser {
+    let names = systems::SYSTEMS.iter().map(|entry| entry.name).chain(more.iter().copied());
+    let alias = PossibleValue::new(systems::RUSM_ALIAS).hide(true);
+    PossibleValuesParser::new(names.map(PossibleValue::new).chain([alias]))
 }
 
 /// Runs one trial in this process.
 fn run_here(trial: &Trial) -> Result<Outcome, String> {
+    if trial.layout == Layout::TwoProcessesMtu1500 {
+        namespace::enter_with_mtu_1500().map_err(|failure| failure.to_string())?;
+    }
     let system = systems::named(&trial.system).ok_or(format!("this build has no system {:?}", trial.system));
     system?.run(trial).map_err(|failure| failure.to_string())
 }
 
 /// Runs all rounds, each trial in a separate process.
-fn run(options: &Options) -> Report {
+fn run(options: &Options, plan: &Plan) -> Report {
     let rounds = options.rounds.unwrap_or(if options.quick { 3 } else { 7 });
     let window = Duration::from_millis(options.window_ms.unwrap_or(if options.quick { 500 } else { 1000 }));
     let warm_up = window * 2 / 5;
@@ -174,43 +211,39 @@ fn run(options: &Options) -> Report {
     let mut random = fastrand::Rng::with_seed(order_seed);
     let (begin, neighbours) = (Instant::now(), Neighbours::watch());
     let mut worst = Interference { other_cores: 0.0, stolen_cores: 0.0 };
-    let chosen = options.systems();
-    let base = options.base.clone().unwrap_or_else(|| chosen[0].name.to_owned());
-    let (mut results, mut failures) = (Results::new(base), Vec::new());
-    let cells = options.cells();
+    let (mut results, mut failures) = (Results::new(options.base()), Vec::new());
     for round in 1..=rounds {
-        for (layout, connections) in shuffled(&mut random, &cells) {
+        for (cell, systems) in shuffled(&mut random, &plan.0) {
+            let Cell { layout, connections, probe } = cell;
             eprint!("\rround {round} of {rounds}: {:<30}", layout.with_connections(connections));
-            let probes: Vec<Probe> = options.measures.iter().flat_map(|measure| measure.probes()).collect();
-            for probe in shuffled(&mut random, &probes) {
-                for system in shuffled(&mut random, &chosen)
-                    .into_iter()
-                    .filter(|system| system.can(layout, connections, probe))
-                {
-                    let system = system.name.to_owned();
-                    let trial = Trial { system: system.clone(), layout, connections, probe, warm_up, window };
-                    let watch = Neighbours::watch();
-                    let outcome = trial_process::run(&trial, warm_up + window + GRACE);
-                    let now = watch.since();
-                    worst.other_cores = worst.other_cores.max(now.other_cores);
-                    worst.stolen_cores = worst.stolen_cores.max(now.stolen_cores);
-                    if let Err(reason) = &outcome {
-                        let (reason, probe) = (reason.clone(), format!("{probe:?}"));
-                        let system = system.clone();
-                        failures.push(FailedTrial { round, system, layout, connections, probe, reason });
-                    }
-                    results.add(Cell { layout, connections, probe }, &system, outcome.ok());
+            for system in shuffled(&mut random, &systems) {
+                let system = system.name.to_owned();
+                let trial = Trial { system: system.clone(), layout, connections, probe, warm_up, window };
+                let watch = Neighbours::watch();
+                let outcome = trial_process::run(&trial, warm_up + window + GRACE);
+                let now = watch.since();
+                worst.other_cores = worst.other_cores.max(now.other_cores);
+                worst.stolen_cores = worst.stolen_cores.max(now.stolen_cores);
+                if let Err(reason) = &outcome {
+                    let (reason, probe) = (reason.clone(), format!("{probe:?}"));
+                    let system = system.clone();
+                    failures.push(FailedTrial { round, system, layout, connections, probe, reason });
                 }
+                results.add(cell, &system, outcome.ok());
             }
         }
     }
     eprintln!("\r{:<50}", "");
     let (rows, extra) = results.rows();
     let mut machine = Machine::read();
-    machine.crates.extend(chosen.iter().find_map(|system| system.version()));
+    machine.crates.extend(plan.version());
     Report {
         schema: SCHEMA,
-        command: std::env::args().collect::<Vec<_>>().join(" "),
+        command: ["regatta-peers".into()]
+            .into_iter()
+            .chain(std::env::args().skip(1))
+            .collect::<Vec<_>>()
+            .join(" "),
         order_seed,
         rounds,
         warm_up_ms: warm_up.as_millis(),
@@ -245,4 +278,22 @@ fn shuffled<T: Clone>(random: &mut fastrand::Rng, items: &[T]) -> Vec<T> {
     let mut items = items.to_vec();
     random.shuffle(&mut items);
     items
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seed_is_a_hidden_name_of_rusm_cluster() {
+        let options = Options::parse_from(["peers", "--systems", "regatta,seed", "--base", "seed"]);
+        let names: Vec<_> = options.systems().iter().map(|system| system.name).collect();
+        assert_eq!((names, options.base()), (vec!["regatta", "rusm-cluster"], "rusm-cluster"));
+
+        let help = Options::try_parse_from(["peers", "--help"]).expect_err("it is the help").to_string();
+        assert!(
+            help.contains("rusm-cluster") && !help.contains("seed,") && !help.contains(", seed"),
+            "{help}"
+        );
+    }
 }

@@ -1,11 +1,17 @@
 //! The crate `regatta`, with its defaults except for `connect_all(false)`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::regatta::actor::SpawnOptions;
-use ::regatta::{Bytes, ClusterCa, ClusterNode, Context, Identity, Runtime};
+use ::regatta::server::ServerOptions;
+use ::regatta::{
+    Bytes, ClusterCa, ClusterNode, Context, ExitReason, Identity, Next, ReplyTo, Runtime, Server, ServerRef,
+};
 
+use crate::calls::{self, Put};
+use crate::clients::Client;
 use crate::workload::{Failure, Features, Mailbox, System};
 
 /// Spins only on a runtime with one worker, the default.
@@ -33,13 +39,33 @@ impl Mailbox for RegattaMailbox {
     }
 }
 
+/// Keeps nothing, so that the calls are all that is measured.
+struct Store;
+
+impl Server for Store {
+    type Args = ();
+    type Call = Put;
+    type Reply = u64;
+    type Cast = ();
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn call(&mut self, put: Put, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply(put.id);
+        Next::Continue
+    }
+}
+
 impl<const IDLE: u8> System for Regatta<IDLE> {
     const NAME: &'static str = match IDLE {
         SLEEPS => "regatta-sleeps",
         SPINS => "regatta-spins",
         _ => "regatta",
     };
-    const FEATURES: Features = Features { spawn: true, handshake: true, bulk: true, reliable: true };
+    const FEATURES: Features =
+        Features { spawn: true, handshake: true, bulk: true, reliable: true, calls: true };
     type Authority = ClusterCa;
     type Identity = Identity;
     type Mailbox = RegattaMailbox;
@@ -102,6 +128,25 @@ impl<const IDLE: u8> System for Regatta<IDLE> {
     async fn spawn_remote(&self, to: &str) -> Result<(), Failure> {
         let pid = self.0.spawn_remote(to, "brief", Vec::new()).await;
         pid.map(drop).map_err(|error| Failure::system("spawn_remote", error))
+    }
+
+    fn serve_calls(&self) -> Result<(), Failure> {
+        self.0.runtime().spawn_server::<Store>(ServerOptions::named(calls::SERVER), ());
+        Ok(())
+    }
+
+    fn caller(&self, to: &str, client: Arc<Client>) -> Result<(), Failure> {
+        let store = ServerRef::<Store>::on(to, calls::SERVER);
+        let store = store.map_err(|error| Failure::system("name the server", error))?;
+        self.0.runtime().spawn(move |context| async move {
+            loop {
+                let reply = context.call(&store, Put::next(&client)).await;
+                if !calls::replied(&client, reply.map_err(|error| Failure::system("call", error))) {
+                    break;
+                }
+            }
+        });
+        Ok(())
     }
 
     async fn shutdown(self) {

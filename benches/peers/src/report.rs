@@ -9,7 +9,7 @@ use crate::machine::{Interference, Machine};
 use crate::stats::Row;
 
 /// The version of the JSON document. Every change that affects readers increments it.
-pub(crate) const SCHEMA: &str = "regatta-peers/2";
+pub(crate) const SCHEMA: &str = "regatta-peers/3";
 /// The table warns if interference exceeds this number of processors.
 const NOISY_CORES: f64 = 0.1;
 

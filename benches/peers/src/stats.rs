@@ -51,6 +51,8 @@ pub(crate) struct Row {
     /// Median over the rounds of this figure divided by that of the base in the same round. None if no round has both, or the
     /// base has zero.
     pub(crate) ratio: Option<f64>,
+    /// The figure of each round; none where it failed.
+    pub(crate) values: Vec<Option<f64>>,
 }
 
 /// All outcomes so far, by round.
@@ -136,6 +138,7 @@ impl Results {
             rounds: values.len(),
             failed: rounds.len() - values.len(),
             ratio: median(&ratios),
+            values: rounds.iter().map(|outcome| outcome.as_ref()?.get(figure).copied()).collect(),
         }
     }
 
@@ -159,10 +162,12 @@ fn figures(probe: Probe, rounds: &[Option<Outcome>]) -> BTreeSet<String> {
         Probe::RoundTrip => &["rtt_p50_us", "rtt_p99_us"],
         Probe::Saturation(_) => &[SATURATION],
         Probe::Loss => &["loss_rt_per_s", "loss_p50_us", "loss_p99_us"],
-        Probe::Flood => &["flood_msgs_per_s", "out_of_order"],
+        Probe::Flood => &["flood_msgs_per_s"],
         Probe::Bulk => &["bulk_mib_per_s"],
         Probe::Spawn => &["spawn_p50_us"],
         Probe::Handshake => &["handshake_p50_us"],
+        Probe::Call => &["call_p50_us"],
+        Probe::Calls => &["calls_per_s"],
     };
     let seen = rounds.iter().flatten().flat_map(|outcome| outcome.keys().cloned());
     seen.chain(expected.iter().map(ToString::to_string)).collect()
@@ -171,6 +176,7 @@ fn figures(probe: Probe, rounds: &[Option<Outcome>]) -> BTreeSet<String> {
 fn unit(figure: &str) -> &'static str {
     match figure {
         SATURATION | "loss_rt_per_s" => "round trips/s",
+        "calls_per_s" => "calls/s",
         "flood_msgs_per_s" => "messages/s",
         "out_of_order" | "flood_lost" => "share",
         "bulk_mib_per_s" => "MiB/s",
@@ -183,7 +189,7 @@ fn unit(figure: &str) -> &'static str {
 }
 
 const SATURATION: &str = "saturation_rt_per_s";
-const MAIN: [&str; 11] = [
+const MAIN: [&str; 13] = [
     "rtt_p50_us",
     "rtt_p99_us",
     SATURATION,
@@ -193,6 +199,8 @@ const MAIN: [&str; 11] = [
     "flood_msgs_per_s",
     "out_of_order",
     "bulk_mib_per_s",
+    "call_p50_us",
+    "calls_per_s",
     "spawn_p50_us",
     "handshake_p50_us",
 ];
@@ -211,10 +219,10 @@ mod tests {
 
     #[test]
     fn a_ratio_is_taken_round_by_round() {
-        let mut results = Results::new("seed");
+        let mut results = Results::new("peer");
         // The machine is twice as slow in each later round; the median of ratios stays 0.5.
-        for (seed, ours) in [(10.0, 5.0), (20.0, 10.0), (40.0, 20.0)] {
-            results.add(cell(Layout::TwoProcesses, Probe::RoundTrip), "seed", outcome("rtt_p50_us", seed));
+        for (peer, ours) in [(10.0, 5.0), (20.0, 10.0), (40.0, 20.0)] {
+            results.add(cell(Layout::TwoProcesses, Probe::RoundTrip), "peer", outcome("rtt_p50_us", peer));
             results.add(cell(Layout::TwoProcesses, Probe::RoundTrip), "regatta", outcome("rtt_p50_us", ours));
         }
         let rows = results.rows().0;
@@ -225,9 +233,9 @@ mod tests {
 
     #[test]
     fn a_failed_round_is_counted_and_its_partner_is_not_compared() {
-        let mut results = Results::new("seed");
-        for (seed, ours) in [(Some(4.0), Some(8.0)), (Some(1.0), None), (None, Some(100.0))] {
-            for (system, value) in [("seed", seed), ("regatta", ours)] {
+        let mut results = Results::new("peer");
+        for (peer, ours) in [(Some(4.0), Some(8.0)), (Some(1.0), None), (None, Some(100.0))] {
+            for (system, value) in [("peer", peer), ("regatta", ours)] {
                 let outcome = value.and_then(|value| outcome("flood_msgs_per_s", value));
                 results.add(cell(Layout::OneProcess2w, Probe::Flood), system, outcome);
             }
@@ -236,13 +244,14 @@ mod tests {
         let ours = rows.iter().find(|row| row.system == "regatta" && row.measure == "flood_msgs_per_s");
         let ours = ours.expect("the row is there");
         assert_eq!((ours.rounds, ours.failed, ours.ratio), (2, 1, Some(2.0)));
+        assert_eq!(ours.values, [Some(8.0), None, Some(100.0)]);
     }
 
     #[test]
     fn a_cell_whose_every_round_failed_still_has_its_rows() {
-        let mut results = Results::new("seed");
-        results.add(cell(Layout::OneProcess2w, Probe::RoundTrip), "seed", None);
-        results.add(cell(Layout::OneProcess2w, Probe::Saturation(16)), "seed", None);
+        let mut results = Results::new("peer");
+        results.add(cell(Layout::OneProcess2w, Probe::RoundTrip), "peer", None);
+        results.add(cell(Layout::OneProcess2w, Probe::Saturation(16)), "peer", None);
         let rows = results.rows().0;
         let names: Vec<_> = rows.iter().map(|row| (row.measure.as_str(), row.median, row.failed)).collect();
         let expected = ["rtt_p50_us", "rtt_p99_us", "saturation_rt_per_s"].map(|name| (name, None, 1));
@@ -251,12 +260,12 @@ mod tests {
 
     #[test]
     fn saturation_compares_the_best_of_each_system() {
-        let mut results = Results::new("seed");
-        for (k, seed, ours) in [(16, 50.0, 10.0), (64, 40.0, 200.0)] {
+        let mut results = Results::new("peer");
+        for (k, peer, ours) in [(16, 50.0, 10.0), (64, 40.0, 200.0)] {
             results.add(
                 cell(Layout::RuntimePerNode, Probe::Saturation(k)),
-                "seed",
-                outcome(SATURATION, seed),
+                "peer",
+                outcome(SATURATION, peer),
             );
             results.add(
                 cell(Layout::RuntimePerNode, Probe::Saturation(k)),

@@ -3,14 +3,17 @@
 use crate::erlang;
 use crate::hydra::{self, Hydra};
 use crate::layout::Layout;
+use crate::raw::cipher;
 use crate::raw::quinn::Quinn;
 use crate::raw::udp::Udp;
 use crate::regatta::{DEFAULT, Regatta, SLEEPS, SPINS};
 #[cfg(feature = "remote-actors")]
 use crate::remote::{self, Kameo, Ractor};
-use crate::seed::Seed;
+use crate::rusm::Rusm;
 use crate::trial::{self, Outcome, Probe, Trial};
 use crate::workload::{Failure, Features, System};
+#[cfg(feature = "zenoh")]
+use crate::zenoh::{self, Link};
 
 /// One system under test.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +23,8 @@ pub(crate) struct Entry {
     features: Features,
     /// The layouts that it supports; all if empty.
     layouts: &'static [Layout],
+    /// Which of the probes that its features allow are meant for it.
+    only: fn(Probe) -> bool,
     /// Most far nodes.
     connections_max: u32,
     /// Most pairs of client and echo.
@@ -33,7 +38,7 @@ pub(crate) struct Entry {
 
 /// All systems.
 pub(crate) const SYSTEMS: &[Entry] = &[
-    entry::<Seed>(),
+    entry::<Rusm>(),
     entry::<Regatta<DEFAULT>>(),
     entry::<Regatta<SLEEPS>>(),
     entry::<Regatta<SPINS>>(),
@@ -47,18 +52,35 @@ pub(crate) const SYSTEMS: &[Entry] = &[
     Entry { in_flight_max: remote::IN_FLIGHT_MAX, ..alone::<Kameo>(remote::LAYOUTS) },
     erlang::<false>("erlang"),
     erlang::<true>("erlang-tls"),
+    #[cfg(feature = "zenoh")]
+    zenoh("zenoh-quic", |trial| zenoh::run(trial, Link::Quic)),
+    #[cfg(feature = "zenoh")]
+    zenoh("zenoh-tls", |trial| zenoh::run(trial, Link::Tls)),
+    Entry {
+        only: |probe| probe == Probe::Bulk,
+        ..other("cipher", Features { bulk: true, ..Features::MESSAGES }, cipher::run)
+    },
 ];
 
+/// The earlier name of rusm-cluster on the command line.
+pub(crate) const RUSM_ALIAS: &str = "seed";
+
 const fn entry<S: System>() -> Entry {
+    Entry { connections_max: u32::MAX, ..other(S::NAME, S::FEATURES, trial::run::<S>) }
+}
+
+/// A system that runs its trials itself, over one connection.
+const fn other(name: &'static str, features: Features, run: fn(&Trial) -> Result<Outcome, Failure>) -> Entry {
     Entry {
-        name: S::NAME,
-        features: S::FEATURES,
+        name,
+        features,
         layouts: &[],
-        connections_max: u32::MAX,
+        only: |_| true,
+        connections_max: 1,
         in_flight_max: u32::MAX,
         installed: || true,
         version: None,
-        run: trial::run::<S>,
+        run,
     }
 }
 
@@ -69,19 +91,21 @@ const fn alone<S: System>(layouts: &'static [Layout]) -> Entry {
 
 const fn erlang<const TLS: bool>(name: &'static str) -> Entry {
     Entry {
-        name,
-        features: erlang::FEATURES,
         layouts: erlang::LAYOUTS,
-        connections_max: 1,
-        in_flight_max: u32::MAX,
         installed: erlang::installed,
         version: Some(erlang::version),
-        run: erlang::run::<TLS>,
+        ..other(name, erlang::FEATURES, erlang::run::<TLS>)
     }
+}
+
+#[cfg(feature = "zenoh")]
+const fn zenoh(name: &'static str, run: fn(&Trial) -> Result<Outcome, Failure>) -> Entry {
+    Entry { layouts: zenoh::LAYOUTS, ..other(name, zenoh::FEATURES, run) }
 }
 
 /// The system with this name.
 pub(crate) fn named(name: &str) -> Option<Entry> {
+    let name = if name == RUSM_ALIAS { Rusm::NAME } else { name };
     SYSTEMS.iter().copied().find(|entry| entry.name == name)
 }
 
@@ -102,14 +126,16 @@ impl Entry {
         {
             return false;
         }
-        match probe {
-            Probe::RoundTrip | Probe::Flood => true,
-            Probe::Saturation(in_flight) => in_flight <= self.in_flight_max,
-            Probe::Loss => self.features.reliable,
-            Probe::Bulk => self.features.bulk,
-            Probe::Spawn => self.features.spawn,
-            Probe::Handshake => self.features.handshake,
-        }
+        (self.only)(probe)
+            && match probe {
+                Probe::RoundTrip | Probe::Flood => true,
+                Probe::Saturation(in_flight) => in_flight <= self.in_flight_max,
+                Probe::Loss => self.features.reliable,
+                Probe::Bulk => self.features.bulk,
+                Probe::Spawn => self.features.spawn,
+                Probe::Handshake => self.features.handshake,
+                Probe::Call | Probe::Calls => self.features.calls,
+            }
     }
 
     /// Runs a trial in this process.

@@ -11,6 +11,8 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
+use crate::calls::CALLERS;
+use crate::clients::Clients;
 use crate::far_process::{Counts, Request};
 use crate::layout::{Layout, Nodes};
 use crate::process;
@@ -44,6 +46,22 @@ pub(crate) enum Probe {
     Spawn,
     /// The time to connect to another node.
     Handshake,
+    /// The time of a typed call, one in flight.
+    Call,
+    /// Typed calls per second of [`CALLERS`] callers to one server.
+    Calls,
+}
+
+impl Probe {
+    /// How many requests wait for their answers at a time, in the probes that send requests.
+    pub(crate) const fn in_flight(self) -> u32 {
+        match self {
+            Self::Saturation(in_flight) => in_flight,
+            Self::Loss => LOSS_IN_FLIGHT,
+            Self::Calls => CALLERS,
+            _ => 1,
+        }
+    }
 }
 
 /// One trial.
@@ -69,7 +87,7 @@ pub(crate) type Outcome = BTreeMap<String, f64>;
 /// Runs the trial on system `S`, in this process.
 pub(crate) fn run<S: System>(trial: &Trial) -> Result<Outcome, Failure> {
     let loss_per_mille = if trial.probe == Probe::Loss { LOSS_PER_MILLE } else { 0 };
-    let nodes = Nodes::<S>::start(trial.layout, trial.connections, loss_per_mille)?;
+    let mut nodes = Nodes::<S>::start(trial.layout, trial.connections, loss_per_mille)?;
     // Not earlier: this starts a thread, and the far nodes are forked while there is one.
     process::end_with_stdin();
     match trial.probe {
@@ -80,7 +98,18 @@ pub(crate) fn run<S: System>(trial: &Trial) -> Result<Outcome, Failure> {
         Probe::Bulk => flood(nodes, trial, BULK_BYTES),
         Probe::Spawn => spawn(nodes, trial),
         Probe::Handshake => handshake(nodes, trial),
+        Probe::Call => callers(&mut nodes, 1)?.latency(trial, "call"),
+        Probe::Calls => callers(&mut nodes, CALLERS)?.rate(trial, "calls_per_s"),
     }
+}
+
+/// Starts the servers, and callers that take the connections in turn.
+fn callers<S: System>(nodes: &mut Nodes<S>, count: u32) -> Result<Clients, Failure> {
+    nodes.request(Request::ServeCalls)?;
+    let clients = Clients::new(count);
+    let callers = (0..nodes.connections).cycle().map(workload::far).zip(clients.each());
+    nodes.on_near(move |near| callers.into_iter().try_for_each(|(far, client)| near.caller(&far, client)))?;
+    Ok(clients)
 }
 
 fn round_trip<S: System>(mut nodes: Nodes<S>, trial: &Trial) -> Result<Outcome, Failure> {

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use thiserror::Error;
 
+use crate::clients::Client;
+
 /// Bytes in each message.
 pub(crate) const PAYLOAD_BYTES: usize = 64;
 /// Bytes of a large message.
@@ -66,6 +68,14 @@ pub(crate) struct Features {
     pub(crate) bulk: bool,
     /// Retransmission of lost datagrams.
     pub(crate) reliable: bool,
+    /// Typed calls.
+    pub(crate) calls: bool,
+}
+
+impl Features {
+    /// Nothing but sending.
+    pub(crate) const MESSAGES: Self =
+        Self { spawn: false, handshake: false, bulk: false, reliable: false, calls: false };
 }
 
 /// The mailbox of a process, on the receiving side.
@@ -114,6 +124,14 @@ pub(crate) trait System: Clone + Send + Sync + 'static {
     fn offer_spawn(&self) -> Result<(), Failure>;
     /// Starts a process that ends at once on node `to`, and waits for its pid.
     fn spawn_remote(&self, to: &str) -> impl Future<Output = Result<(), Failure>> + Send;
+    /// Starts the server that answers typed calls.
+    fn serve_calls(&self) -> Result<(), Failure> {
+        Err(Failure::Missing("typed calls"))
+    }
+    /// Starts a process that calls the server on node `to`, one call at a time, for as long as `client` goes on.
+    fn caller(&self, _to: &str, _client: Arc<Client>) -> Result<(), Failure> {
+        Err(Failure::Missing("typed calls"))
+    }
     /// Shuts the node down.
     fn shutdown(self) -> impl Future<Output = ()> + Send;
 }
@@ -125,7 +143,7 @@ pub(crate) struct Counter(AtomicU64);
 
 impl Counter {
     /// Adds one. Each counter is written by one process only, so this needs no atomic read-modify-write.
-    fn one_more(&self) {
+    pub(crate) fn one_more(&self) {
         self.0.store(self.0.load(Relaxed) + 1, Relaxed);
     }
 
@@ -145,7 +163,7 @@ impl Default for Times {
 }
 
 impl Times {
-    fn record(&self, ns: u64) {
+    pub(crate) fn record(&self, ns: u64) {
         self.0.lock().expect("no holder panics").saturating_record(ns);
     }
 
@@ -173,11 +191,11 @@ impl Control {
         self.failure.get().map_or(Ok(()), |failure| Err(Failure::Process(failure.to_string())))
     }
 
-    fn runs(&self) -> bool {
+    pub(crate) fn runs(&self) -> bool {
         !self.stop.load(Relaxed)
     }
 
-    fn fail(&self, failure: Failure) {
+    pub(crate) fn fail(&self, failure: Failure) {
         let _ = self.failure.set(failure);
         self.stop();
     }

@@ -18,9 +18,10 @@ use crate::trial::{self, Outcome, Probe, Trial};
 use crate::workload::{self, Failure, Features};
 
 /// The relay for the lossy path works for UDP only, and the handshake is not measured.
-pub(crate) const FEATURES: Features = Features { spawn: true, handshake: false, bulk: true, reliable: false };
+pub(crate) const FEATURES: Features = Features { spawn: true, bulk: true, calls: true, ..Features::MESSAGES };
 /// The layouts with one node per process.
-pub(crate) const LAYOUTS: &[Layout] = &[Layout::TwoProcesses, Layout::TwoProcesses1w];
+pub(crate) const LAYOUTS: &[Layout] =
+    &[Layout::TwoProcesses, Layout::TwoProcesses1w, Layout::TwoProcessesMtu1500];
 
 const WORKLOAD: &str = include_str!("workload.erl");
 const NEAR: &str = "near@localhost";
@@ -71,7 +72,7 @@ pub(crate) fn run<const TLS: bool>(trial: &Trial) -> Result<Outcome, Failure> {
     let call = format!(
         "workload:near(['{FAR}', {}, {}, {}, {}])",
         probe(trial.probe)?,
-        if let Probe::Saturation(in_flight) = trial.probe { in_flight } else { 1 },
+        trial.probe.in_flight(),
         trial.warm_up.as_millis(),
         trial.window.as_millis(),
     );
@@ -107,6 +108,8 @@ fn probe(probe: Probe) -> Result<&'static str, Failure> {
         Probe::Flood => Ok("flood"),
         Probe::Bulk => Ok("bulk"),
         Probe::Spawn => Ok("spawn"),
+        Probe::Call => Ok("call"),
+        Probe::Calls => Ok("calls"),
         Probe::Loss | Probe::Handshake => {
             Err(Failure::system("choose a workload", "Erlang does not support it"))
         }
@@ -147,12 +150,16 @@ impl<'a> Figures<'a> {
         let seconds = self.get("ns")? / Duration::from_secs(1).as_nanos() as f64;
         let each = |name| self.get(name).map(|count| count / seconds);
         Ok(match probe {
-            Probe::RoundTrip | Probe::Spawn => {
+            Probe::RoundTrip | Probe::Spawn | Probe::Call => {
                 let mut times = workload::nanoseconds();
                 for (_, ns) in self.0.iter().filter(|(name, _)| *name == "sample") {
                     times.saturating_record(*ns);
                 }
-                let name = if probe == Probe::Spawn { "spawn" } else { "rtt" };
+                let name = match probe {
+                    Probe::Spawn => "spawn",
+                    Probe::Call => "call",
+                    _ => "rtt",
+                };
                 let mut outcome = trial::quantiles(name, &times)?;
                 if probe == Probe::RoundTrip {
                     outcome.insert("rtt_near_cpu_cores".into(), self.get("cpu_ns")? / self.get("ns")?);
@@ -171,6 +178,7 @@ impl<'a> Figures<'a> {
                 ]
                 .into()
             }
+            Probe::Calls => [("calls_per_s".into(), each("round_trips")?)].into(),
             _ => [("saturation_rt_per_s".into(), each("round_trips")?)].into(),
         })
     }

@@ -4,6 +4,8 @@
 %% ends. Messages are binaries of the same length as on the other systems, and numbered like theirs.
 -module(workload).
 -export([far/0, near/1, echo/1, sink/3, nothing/0]).
+-behaviour(gen_server).
+-export([init/1, handle_call/3, handle_cast/2]).
 
 -define(PAYLOAD, 64).
 -define(BULK, 1048576).
@@ -26,6 +28,9 @@ far_loop(Received, Late) ->
             From ! done;
         {From, {sink, Count}} ->
             [register(name("sink", I), spawn(?MODULE, sink, [I, Received, Late])) || I <- lists:seq(1, Count)],
+            From ! done;
+        {From, serve} ->
+            {ok, _} = gen_server:start({local, store}, ?MODULE, [], []),
             From ! done;
         {From, mark} ->
             From ! {mark, erlang:monotonic_time(nanosecond), total(Received), total(Late), rss_peak_kib()}
@@ -53,6 +58,11 @@ sink_loop(Next, Index, Received, Late) ->
     sink_loop(max(Next, Sequence + 1), Index, Received, Late).
 
 nothing() -> ok.
+
+%% The server of typed calls.
+init([]) -> {ok, []}.
+handle_call({put, Id, _Name, _Price, _InStock}, _From, State) -> {reply, Id, State}.
+handle_cast(_, State) -> {noreply, State}.
 
 %% The near node: [Far, Probe, InFlight, WarmUpMs, WindowMs].
 near([Far, Probe, InFlight, WarmUp, Window]) ->
@@ -90,18 +100,37 @@ run(saturation, Far, InFlight, WarmUp, Window) ->
         receive go -> ok end,
         client({name("echo", I), Far}, Body, Done, I) end)) || I <- lists:seq(1, InFlight)],
     [name("client", I) ! go || I <- lists:seq(1, InFlight)],
-    timer:sleep(WarmUp),
-    {Before, Begin} = {total(Done), erlang:monotonic_time(nanosecond)},
-    timer:sleep(Window),
-    {After, End} = {total(Done), erlang:monotonic_time(nanosecond)},
-    figure("round_trips", After - Before),
-    figure("ns", End - Begin);
+    rate(Done, WarmUp, Window);
+run(call, Far, _, WarmUp, Window) ->
+    ask(Far, serve),
+    samples(fun() -> call(Far, 7) end, WarmUp, Window);
+run(calls, Far, InFlight, WarmUp, Window) ->
+    ask(Far, serve),
+    Done = counters:new(InFlight, [write_concurrency]),
+    [spawn_link(fun() -> caller(Far, 0, Done, I) end) || I <- lists:seq(1, InFlight)],
+    rate(Done, WarmUp, Window);
 run(flood, Far, _, WarmUp, Window) ->
     Rest = body(?PAYLOAD - 8),
     flood(fun(S) -> <<S:64/little, Rest/binary>> end, Far, WarmUp, Window);
 run(bulk, Far, _, WarmUp, Window) ->
     Body = body(?BULK),
     flood(fun(S) -> {S, Body} end, Far, WarmUp, Window).
+
+rate(Done, WarmUp, Window) ->
+    timer:sleep(WarmUp),
+    {Before, Begin} = {total(Done), erlang:monotonic_time(nanosecond)},
+    timer:sleep(Window),
+    {After, End} = {total(Done), erlang:monotonic_time(nanosecond)},
+    figure("round_trips", After - Before),
+    figure("ns", End - Begin).
+
+call(Far, Id) ->
+    Id = gen_server:call({store, Far}, {put, Id, <<"a pound of apples">>, 2.5, true}).
+
+caller(Far, Id, Done, Index) ->
+    call(Far, Id),
+    counters:add(Done, Index, 1),
+    caller(Far, Id + 1, Done, Index).
 
 client(To, Body, Done, Index) ->
     To ! Body,

@@ -90,7 +90,7 @@ impl Results {
             .map(|(probe, row)| {
                 json!({
                     "probe": probe.name(), "system": row.system, "unit": probe.unit(), "median": row.median,
-                    "min": row.min, "max": row.max, "ratio": row.ratio,
+                    "min": row.min, "max": row.max, "ratio": row.ratio, "values": self.0[&probe][row.system],
                 })
             })
             .collect();

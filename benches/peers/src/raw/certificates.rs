@@ -12,6 +12,8 @@ use crate::workload::Failure;
 
 /// The name in all certificates; raw QUIC does not verify the identity of a node.
 pub(super) const SERVER_NAME: &str = "node";
+/// The largest datagram, as in Regatta.
+pub(super) const MTU_MAX: u16 = 8_952;
 
 /// A certificate authority.
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -62,9 +64,18 @@ impl Authority {
             .with_protocol_versions(&[&TLS13])?
             .with_root_certificates(roots)
             .with_client_auth_cert(vec![leaf.clone()], key())?;
-        Ok(Identity {
-            server: quinn::ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server)?)),
-            client: quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(client)?)),
-        })
+        let mut server = quinn::ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server)?));
+        let mut client = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(client)?));
+        server.transport_config(transport());
+        client.transport_config(transport());
+        Ok(Identity { server, client })
     }
+}
+
+fn transport() -> Arc<quinn::TransportConfig> {
+    let mut discovery = quinn::MtuDiscoveryConfig::default();
+    discovery.upper_bound(MTU_MAX);
+    let mut transport = quinn::TransportConfig::default();
+    transport.mtu_discovery_config(Some(discovery));
+    Arc::new(transport)
 }

@@ -4,6 +4,7 @@
 //! must be as fast as possible, otherwise it shows no limit.
 
 pub(crate) mod certificates;
+pub(crate) mod cipher;
 pub(crate) mod names;
 pub(crate) mod quinn;
 pub(crate) mod udp;

@@ -17,7 +17,7 @@ use quinn::{Connection, Endpoint, RecvStream, SendStream, VarInt};
 use socket2::SockRef;
 use tokio::sync::Notify;
 
-use super::certificates::{Authority, Identity, SERVER_NAME};
+use super::certificates::{Authority, Identity, MTU_MAX, SERVER_NAME};
 use super::names::{ChannelMailbox, Deliveries, Names};
 use crate::workload::{Failure, Features, System};
 
@@ -54,7 +54,7 @@ struct Outbox {
 
 impl<const YIELDS: bool> System for Quinn<YIELDS> {
     const NAME: &'static str = if YIELDS { "quinn-yield" } else { "quinn" };
-    const FEATURES: Features = Features { spawn: false, handshake: true, bulk: true, reliable: true };
+    const FEATURES: Features = Features { handshake: true, bulk: true, reliable: true, ..Features::MESSAGES };
     type Authority = Authority;
     type Identity = Identity;
     type Mailbox = ChannelMailbox;
@@ -73,7 +73,11 @@ impl<const YIELDS: bool> System for Quinn<YIELDS> {
         SockRef::from(&socket).set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
         let server = Some(identity.server.clone());
         let runtime = Arc::new(quinn::TokioRuntime);
-        let endpoint = Endpoint::new(quinn::EndpointConfig::default(), server, socket, runtime)?;
+        let mut config = quinn::EndpointConfig::default();
+        config
+            .max_udp_payload_size(MTU_MAX)
+            .map_err(|error| Failure::system("set the datagram size", error))?;
+        let endpoint = Endpoint::new(config, server, socket, runtime)?;
         let node = Self(Arc::new(Node {
             name: name.into(),
             endpoint,

@@ -47,7 +47,7 @@ impl Mailbox for UdpMailbox {
 
 impl System for Udp {
     const NAME: &'static str = "udp";
-    const FEATURES: Features = Features { spawn: false, handshake: false, bulk: false, reliable: false };
+    const FEATURES: Features = Features::MESSAGES;
     /// The process id of the trial, which the forked nodes inherit.
     type Authority = u32;
     type Identity = u32;

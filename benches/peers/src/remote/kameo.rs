@@ -93,7 +93,7 @@ impl Message<Hello> for Process {
 
 impl System for Kameo {
     const NAME: &'static str = "kameo";
-    const FEATURES: Features = Features { spawn: false, handshake: false, bulk: false, reliable: false };
+    const FEATURES: Features = Features::MESSAGES;
     type Authority = ();
     type Identity = ();
     type Mailbox = SlotMailbox;

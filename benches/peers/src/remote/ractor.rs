@@ -88,7 +88,7 @@ impl Actor for Process {
 
 impl System for Ractor {
     const NAME: &'static str = "ractor-cluster";
-    const FEATURES: Features = Features { spawn: false, handshake: false, bulk: false, reliable: false };
+    const FEATURES: Features = Features::MESSAGES;
     type Authority = ();
     type Identity = ();
     type Mailbox = SlotMailbox;

@@ -1,4 +1,4 @@
-//! rusm-cluster 0.7.0 on rusm-otp 0.7.0, with its ordinary API and defaults. Results call it `seed`.
+//! rusm-cluster 0.7.0 on rusm-otp 0.7.0, with its ordinary API and defaults.
 
 use std::net::SocketAddr;
 
@@ -9,12 +9,12 @@ use crate::workload::{Failure, Features, Mailbox, System};
 
 /// A node of rusm-cluster.
 #[derive(Clone)]
-pub(crate) struct Seed(ClusterNode);
+pub(crate) struct Rusm(ClusterNode);
 
 /// A mailbox of rusm-otp.
-pub(crate) struct SeedMailbox(Context);
+pub(crate) struct RusmMailbox(Context);
 
-impl Mailbox for SeedMailbox {
+impl Mailbox for RusmMailbox {
     type Message = Vec<u8>;
 
     async fn recv(&mut self) -> Option<Vec<u8>> {
@@ -22,12 +22,13 @@ impl Mailbox for SeedMailbox {
     }
 }
 
-impl System for Seed {
-    const NAME: &'static str = "seed";
-    const FEATURES: Features = Features { spawn: true, handshake: true, bulk: true, reliable: true };
+impl System for Rusm {
+    const NAME: &'static str = "rusm-cluster";
+    const FEATURES: Features =
+        Features { spawn: true, handshake: true, bulk: true, reliable: true, ..Features::MESSAGES };
     type Authority = ClusterCa;
     type Identity = Identity;
-    type Mailbox = SeedMailbox;
+    type Mailbox = RusmMailbox;
 
     fn authority() -> Result<ClusterCa, Failure> {
         ClusterCa::generate().map_err(|error| Failure::system("generate a CA", error))
@@ -57,11 +58,11 @@ impl System for Seed {
 
     fn process<F, Fut>(&self, name: &str, body: F) -> Result<(), Failure>
     where
-        F: FnOnce(SeedMailbox) -> Fut + Send + 'static,
+        F: FnOnce(RusmMailbox) -> Fut + Send + 'static,
         Fut: Future<Output = ()> + Send + 'static,
     {
         let runtime = self.0.runtime();
-        let handle = runtime.spawn(|context| body(SeedMailbox(context)));
+        let handle = runtime.spawn(|context| body(RusmMailbox(context)));
         match runtime.register(name, handle.pid()) {
             true => Ok(()),
             false => Err(Failure::system("register", name)),

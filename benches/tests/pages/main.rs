@@ -1,0 +1,61 @@
+//! The figures of the README and of `docs/PERFORMANCE.md` are those of the stored run. `UPDATE_MANUAL=1` writes them.
+//!
+//! A page has a generated part between `<!-- figures: NAME -->` and `<!-- end -->`.
+
+mod chart;
+mod run;
+mod tables;
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::run::Run;
+
+fn path(in_project: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(in_project)
+}
+
+fn read(in_project: &str) -> String {
+    fs::read_to_string(path(in_project)).unwrap_or_else(|error| panic!("{in_project}: {error}"))
+}
+
+fn assert_current(file: &str, expected: &str) {
+    if std::env::var_os("UPDATE_MANUAL").is_some() {
+        fs::write(path(file), expected).expect("the file is writable");
+    }
+    assert!(read(file) == expected, "{file} differs from results/peers. Run this test with UPDATE_MANUAL=1");
+}
+
+#[test]
+fn the_pages_show_the_stored_run() {
+    let run = Run::stored();
+    for file in ["README.md", "docs/PERFORMANCE.md"] {
+        let page = read(file);
+        let mut parts = page.split("<!-- figures: ");
+        let mut expected = parts.next().expect("a split has a first part").to_owned();
+        assert_ne!(expected, page, "{file} has no figures");
+
+        for part in parts {
+            let (name, _) = part.split_once(" -->").expect("the comment ends");
+            let (_, rest) = part.split_once("<!-- end -->").expect("the figures end");
+            expected += &format!("<!-- figures: {name} -->\n{}<!-- end -->{rest}", tables::named(name, &run));
+        }
+        assert_current(file, &expected);
+    }
+}
+
+#[test]
+fn the_chart_shows_the_stored_run() {
+    assert_current("docs/performance.svg", &chart::draw(&Run::stored()));
+}
+
+#[test]
+fn the_stored_run_has_seven_complete_rounds_and_no_other_is_kept() {
+    let run = Run::stored();
+    assert!(run.rounds >= 7 && run.failures.is_empty());
+
+    let files = fs::read_dir(path("results/peers")).expect("the folder is there");
+    let mut names: Vec<_> = files.map(|file| file.expect("it is listed").file_name()).collect();
+    names.sort();
+    assert_eq!(names, ["cluster.json", "local.json"]);
+}

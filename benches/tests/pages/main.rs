@@ -9,7 +9,7 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::run::Run;
+use crate::run::{Failure, REGATTA, Run};
 
 fn path(in_project: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(in_project)
@@ -50,9 +50,15 @@ fn the_chart_shows_the_stored_run() {
 }
 
 #[test]
-fn the_stored_run_has_seven_complete_rounds_and_no_other_is_kept() {
+fn the_stored_run_has_seven_complete_rounds_of_the_peers_and_no_other_is_kept() {
     let run = Run::stored();
-    assert!(run.rounds >= 7 && run.failures.is_empty());
+    assert!(run.rounds >= 7);
+    for Failure { system } in &run.failures {
+        assert!(
+            system != REGATTA && tables::PEERS.iter().all(|(peer, _)| peer != system),
+            "a trial of {system} failed"
+        );
+    }
 
     let files = fs::read_dir(path("results/peers")).expect("the folder is there");
     let mut names: Vec<_> = files.map(|file| file.expect("it is listed").file_name()).collect();

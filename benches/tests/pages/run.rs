@@ -22,7 +22,7 @@ pub(crate) struct Run {
     pub(crate) rounds: usize,
     pub(crate) window_ms: u64,
     pub(crate) machine: Machine,
-    pub(crate) failures: Vec<serde_json::Value>,
+    pub(crate) failures: Vec<Failure>,
     rows: Vec<Row>,
 }
 
@@ -35,6 +35,12 @@ pub(crate) struct Machine {
     pub(crate) tcp_congestion_control: String,
     pub(crate) rustc: String,
     pub(crate) crates: Vec<String>,
+}
+
+/// A trial without a figure.
+#[derive(Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) system: String,
 }
 
 #[derive(Deserialize)]
@@ -53,9 +59,9 @@ pub(crate) struct Row {
     #[serde(alias = "probe")]
     measure: String,
     unit: String,
-    median: f64,
-    /// By round.
-    values: Vec<f64>,
+    median: Option<f64>,
+    /// By round; `None` where the trial failed.
+    values: Vec<Option<f64>>,
 }
 
 /// Regatta's figure divided by that of another system, over the rounds.
@@ -85,8 +91,12 @@ impl Run {
 
     pub(crate) fn ratio(&self, setting: Setting, system: &str, measure: &str) -> Option<Ratio> {
         let (ours, theirs) = (self.row(setting, REGATTA, measure)?, self.row(setting, system, measure)?);
-        let ratios: Vec<f64> =
-            ours.values.iter().zip(&theirs.values).map(|(ours, theirs)| ours / theirs).collect();
+        let ratios: Vec<f64> = ours
+            .values
+            .iter()
+            .zip(&theirs.values)
+            .filter_map(|(ours, theirs)| Some((*ours)? / (*theirs)?))
+            .collect();
         let extreme = |pick: fn(f64, f64) -> f64| ratios.iter().copied().reduce(pick);
         Some(Ratio { median: median(&ratios)?, min: extreme(f64::min)?, max: extreme(f64::max)? })
     }
@@ -97,15 +107,19 @@ impl Row {
         self.unit == "us" || self.unit.starts_with("bytes")
     }
 
-    /// The median with its unit.
-    pub(crate) fn figure(&self) -> String {
-        match (&*self.unit, self.median) {
+    /// The median with its unit, and the number of rounds that failed.
+    pub(crate) fn figure(&self) -> Option<String> {
+        let figure = match (&*self.unit, self.median?) {
             ("us", us) => format!("{us:.0} µs"),
             ("MiB/s", mib) => format!("{mib:.0} MiB/s"),
             (_, bytes) if self.is_better_when_lower() => format!("{bytes:.0} B"),
             (_, rate) if rate >= 999_500.0 => format!("{:.2} M/s", rate / 1e6),
             (_, rate) if rate >= 10_000.0 => format!("{:.0} k/s", rate / 1e3),
             (_, rate) => format!("{:.1} k/s", rate / 1e3),
+        };
+        match self.values.iter().filter(|value| value.is_none()).count() {
+            0 => Some(figure),
+            failed => Some(format!("{figure}, {failed} failed")),
         }
     }
 }

@@ -21,6 +21,7 @@ const OTHERS: [Named; 4] = [
     ("ractor-cluster", "ractor, plain TCP"),
     ("kameo", "kameo, Noise"),
 ];
+const LIMITS: [Named; 3] = [("udp", "raw UDP"), QUINN, ("cipher", "the cipher")];
 const LOCALS: [Named; 3] = [("rusm-otp", "rusm-otp"), ("ractor", "ractor"), ("kameo", "kameo")];
 
 const RTT: Named = ("rtt_p50_us", "idle round trip, p50");
@@ -64,13 +65,16 @@ pub(crate) fn named(name: &str, run: &Run) -> String {
     };
     match name {
         "headline" => table(&with_ours(&PEERS), &HEADLINE, |system, measure| {
-            run.row(LOOPBACK, system, measure).map(|row| row.figure())
+            run.row(LOOPBACK, system, measure)?.figure()
         }),
         "method" => method(run),
         "peers" => compared(LOOPBACK, &with_ours(&PEERS), &ALL),
         "ethernet" => compared(ETHERNET, &[OURS, ZENOH_TLS, ZENOH_QUIC], &MESSAGES),
         "others" => compared(LOOPBACK, &OTHERS, &ALL),
-        "limits" => compared(LOOPBACK, &[("udp", "raw UDP"), QUINN, ("cipher", "the cipher")], &MESSAGES),
+        "limits" => table(&LIMITS, &MESSAGES, |system, measure| {
+            // Its transfers stall at times, so they are no limit.
+            cell(run, LOOPBACK, system, measure).filter(|_| (system, measure) != (QUINN.0, BULK.0))
+        }),
         "spinning" => compared(LOOPBACK, &[("regatta-spins", "Regatta, spinning")], &[RTT, CALL]),
         "loss" => compared(LOOPBACK, &[OURS, RUSM, QUINN], &LOSS),
         "connections" => compared(MANY, &[OURS, QUINN], &[RATE]),
@@ -94,7 +98,7 @@ fn table(systems: &[Named], measures: &[Named], cell: impl Fn(&str, &str) -> Opt
 }
 
 fn cell(run: &Run, setting: Setting, system: &str, measure: &str) -> Option<String> {
-    let figure = run.row(setting, system, measure)?.figure();
+    let figure = run.row(setting, system, measure)?.figure()?;
     if system == REGATTA {
         return Some(figure);
     }
@@ -121,10 +125,11 @@ fn method(run: &Run) -> String {
 /// Lists every measure in which another system is ahead at the median.
 fn behind(run: &Run) -> String {
     let distributed = [PEERS, OTHERS].concat();
-    let settings: [(Setting, &str, &[Named], &[Named]); 4] = [
+    let settings: [(Setting, &str, &[Named], &[Named]); 5] = [
         (LOOPBACK, "", &distributed, &ALL),
         (LOOPBACK, "", &distributed, &LOSS),
         (ETHERNET, " at MTU 1,500", &distributed, &MESSAGES),
+        (MANY, " over 32 connections", &[QUINN], &[RATE]),
         (LOCAL, " within one runtime", &LOCALS, &PROCESSES),
     ];
 

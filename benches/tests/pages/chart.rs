@@ -43,7 +43,7 @@ pub(crate) fn draw(run: &Run) -> String {
         "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {WIDTH} {y}' width='{WIDTH}' font-family='sans-serif' \
          font-size='12' fill='#222'>\n<rect width='100%' height='100%' fill='#fff'/>\n"
     );
-    let title = "How many times as fast Regatta is: median, lowest and highest of the rounds";
+    let title = "How many times as fast Regatta is on loopback: median and range of the rounds";
     svg += &text(12.0, 24.0, "font-size='15' font-weight='bold'", title);
     for tick in TICKS {
         svg += &text(x(tick), TOP - 14.0, "text-anchor='middle'", &format!("{tick}×"));

@@ -211,14 +211,26 @@ impl Topology {
         self.relayed = self.rows.values().map(|row| row.relayed).sum();
     }
 
-    /// The rows of reachable nodes that a peer with a different view cannot have received from their owners.
+    /// The rows that a peer with a different view cannot have received from their owners: of reachable nodes, and of
+    /// those that they announce. Such a row may be the outdated one, and only the peer can have it replaced.
     pub(crate) fn rows_for(&self, peer: &NodeId) -> Vec<control::Connections> {
-        let far = self.rows.iter().filter(|(owner, row)| {
-            **owner != peer.incarnation && !row.connected.contains(&peer.incarnation) && row.version > 0
-        });
-        let component = self.component();
-        far.filter(|(owner, _)| **owner != self.me.incarnation && component.contains(owner))
-            .map(|(owner, _)| self.row(*owner))
+        let mut owners = self.component();
+        let others: BTreeSet<Incarnation> =
+            self.rows.keys().filter(|node| !owners.contains(node)).copied().collect();
+        let rows = owners.iter().filter_map(|node| self.rows.get(node));
+        let announced: BTreeSet<Incarnation> =
+            rows.flat_map(|row| row.connected.intersection(&others)).copied().collect();
+        owners.extend(announced);
+
+        // The peer's own row decides. The owner's may be an outdated one that another node has passed on.
+        let has_from_owner = |owner| {
+            owner == peer.incarnation || owner == self.me.incarnation || self.reports(peer.incarnation, owner)
+        };
+        let is_known = |owner| self.rows.get(&owner).is_some_and(|row| row.version > 0);
+        owners
+            .into_iter()
+            .filter(|owner| is_known(*owner) && !has_from_owner(*owner))
+            .map(|owner| self.row(owner))
             .collect()
     }
 
@@ -320,6 +332,21 @@ impl Topology {
         cuts
     }
 
+    /// Connections of sparse nodes that only the first end announces, so that one of the two rows is outdated. They are
+    /// no cuts, but count for the digest: otherwise all nodes could agree on a member that only outdated rows reach.
+    fn one_sided_pairs(&self, component: &BTreeSet<Incarnation>) -> Vec<(Incarnation, Incarnation)> {
+        let rows = || self.rows.iter().filter(|(node, _)| component.contains(node));
+        let sparse: BTreeSet<Incarnation> =
+            rows().filter(|(_, row)| row.sparse).map(|(node, _)| *node).collect();
+
+        let mut pairs = Vec::new();
+        for (node, row) in rows() {
+            let others = row.connected.intersection(if row.sparse { component } else { &sparse });
+            pairs.extend(others.filter(|other| !self.reports(**other, *node)).map(|other| (*node, *other)));
+        }
+        pairs
+    }
+
     /// Digest of the view. Never 0.
     pub(crate) fn digest(&mut self) -> u64 {
         if let Some(digest) = self.digest {
@@ -330,7 +357,7 @@ impl Topology {
         for node in component.iter().filter(|node| self.rows.contains_key(node)) {
             digest = mix(digest ^ node.raw());
         }
-        for (one, other) in self.cut_pairs(&component) {
+        for (one, other) in self.cut_pairs(&component).into_iter().chain(self.one_sided_pairs(&component)) {
             digest = mix(mix(digest ^ one.raw()) ^ other.raw());
         }
         let digest = digest.max(1);

@@ -29,13 +29,17 @@ impl World {
 
     fn full(nodes: usize) -> Self {
         let mut world = Self::new(&vec![(false, false); nodes]);
-        for one in 0..nodes {
-            for other in one + 1..nodes {
-                world.connection(one, other);
+        world.connect_all();
+        world
+    }
+
+    fn connect_all(&mut self) {
+        for one in 0..self.views.len() {
+            for other in one + 1..self.views.len() {
+                self.connection(one, other);
             }
         }
-        world.settle();
-        world
+        self.settle();
     }
 
     fn connection(&mut self, one: usize, other: usize) {
@@ -183,6 +187,58 @@ fn sparse_nodes_cause_no_cuts_and_hidden_nodes_are_not_members() {
 }
 
 #[test]
+fn an_outdated_row_does_not_keep_a_sparse_node_out_of_a_view() {
+    let mut world = World::new(&[(false, false), (true, false), (false, false), (false, false)]);
+    for (one, other) in [(0, 1), (0, 3), (2, 3)] {
+        world.connection(one, other);
+    }
+    world.settle();
+
+    // 1 is cut from 0, and connects to 2 before either end notices.
+    world.connections.remove(&(0, 1));
+    world.connection(1, 2);
+    for (node, peer) in [(0, 1), (1, 0)] {
+        world.views[node].connection_down(&id(peer));
+        world.settle();
+    }
+    for node in 0..4 {
+        assert_eq!(world.view(node), (vec![0, 1, 2, 3], vec![cut(0, 2)]), "as {node} sees it");
+    }
+}
+
+#[test]
+fn an_outdated_row_is_replaced_although_the_only_peer_has_an_older_one() {
+    let mut world = World::new(&[(false, false); 4]);
+    (0..3).for_each(|node| world.connection(node, node + 1));
+    world.settle();
+
+    // Only 3 hears of the detour of 0. For 2, nothing seems to have changed.
+    world.lose(0, 1);
+    world.connection(0, 3);
+    world.tell(0);
+    world.lose(0, 3);
+    world.connection(0, 1);
+    world.settle();
+    assert!((0..4).all(|node| world.view(node).0 == [0, 1, 2, 3]));
+}
+
+#[test]
+fn a_crashed_node_leaves_every_view_of_a_sparse_ring() {
+    let mut world = World::new(&[(true, false); 5]);
+    (0..5).for_each(|node| world.connection(node, (node + 1) % 5));
+    world.settle();
+
+    // Each half of the ring hears of one loss, and still reaches the node through the other half.
+    world.lose(4, 0);
+    world.lose(4, 3);
+    world.settle();
+    for node in 0..4 {
+        assert_eq!(world.view(node), (vec![0, 1, 2, 3], vec![]), "as {node} sees it");
+        assert_eq!(world.views[node].seen_by(id(4).incarnation), [] as [NodeName; 0]);
+    }
+}
+
+#[test]
 fn a_relayed_row_does_not_replace_the_owners_own() {
     let mut world = World::full(3);
     let forged = control::Connections {
@@ -237,9 +293,14 @@ proptest! {
     /// matches reality.
     #[test]
     fn nodes_that_reach_each_other_converge_on_one_view(
-        changes in prop::collection::vec((0usize..6, 0usize..6, any::<bool>(), 0usize..6), 0..40),
+        changes in prop::collection::vec((0usize..6, 0usize..6, any::<bool>(), 0usize..9), 0..40),
+        sparse in any::<[bool; 6]>(),
+        starts_connected in any::<bool>(),
     ) {
-        let mut world = World::full(6);
+        let mut world = World::new(&sparse.map(|sparse| (sparse, false)));
+        if starts_connected {
+            world.connect_all();
+        }
         for (one, other, is_connection, tells) in changes {
             match (one == other, is_connection) {
                 (true, _) => {}
@@ -247,7 +308,7 @@ proptest! {
                 (false, false) => world.lose(one, other),
             }
             // Some announcements are delayed.
-            world.tell(tells);
+            if tells < 6 { world.tell(tells) } else { world.settle() }
         }
         world.settle();
         for node in 0..6 {
@@ -258,6 +319,7 @@ proptest! {
             }
             let pairs = component.iter().flat_map(|one| component.iter().map(move |other| (*one, *other)));
             let cuts = pairs.filter(|(one, other)| one < other && !world.connections.contains(&(*one, *other)));
+            let cuts = cuts.filter(|(one, other)| !sparse[*one] && !sparse[*other]);
             let cuts: Vec<_> = cuts.map(|(one, other)| cut(one, other)).collect();
             prop_assert_eq!(world.view(node), (component.iter().copied().collect(), cuts));
             let digest = world.views[node].digest();

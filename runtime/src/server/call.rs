@@ -180,7 +180,7 @@ impl Runtime {
             }
             Err(error) => Err(error.into()),
         };
-        result.map_err(|error| self.failed(error))
+        result.map_err(|error| self.failed(server.address(), error))
     }
 
     async fn call_local<S: Server>(
@@ -302,7 +302,7 @@ impl Runtime {
             }
             Err(error) => Err(error.into()),
         };
-        result.map_err(|error| self.failed(error))
+        result.map_err(|error| self.failed(server.address(), error))
     }
 
     async fn cast_remote(&self, mut request: Outbound<'_>) -> Result<(), CallError> {
@@ -329,7 +329,7 @@ impl Runtime {
                 if request.try_send(&**remote, None)? { Ok(()) } else { Err(SendError::Busy.into()) }
             }
         };
-        cast().map_err(|error| self.failed(error))
+        cast().map_err(|error| self.failed(server.address(), error))
     }
 
     /// Puts a typed message into the mailbox of a local server.
@@ -343,9 +343,18 @@ impl Runtime {
         })
     }
 
-    /// Counts a failed call or cast.
+    /// Counts a failed call or cast, and returns its error as the caller sees it.
     #[cold]
-    fn failed(&self, error: CallError) -> CallError {
+    fn failed(&self, server: &ServerAddress, error: CallError) -> CallError {
+        // A name outlives a restart of its node. Only the connection that it led to is gone.
+        let is_by_name = !matches!(server, ServerAddress::Pid(_));
+        let error = match error {
+            CallError::NotDelivered(SendError::StaleIncarnation) if is_by_name => {
+                SendError::NoConnection.into()
+            }
+            error => error,
+        };
+
         self.inner.calls.failed(error.failure());
         error
     }

@@ -1,5 +1,9 @@
 //! Supervisors, as a sequential model: each act has one right answer.
 
+use std::time::Duration;
+
+use regatta::server::CALL_TIMEOUT;
+
 use super::{Rule, Verdict};
 use crate::facts::{Facts, MS, Op, Span, TIMER_SLACK};
 use crate::trace::{Act, Answer, ChildEvent, ChildState, Ending, Restart, Strategy, Supervision};
@@ -24,6 +28,9 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
                 known =
                     Some(Model { spec, states: Some(Vec::new()), events: Vec::new(), restarts: Vec::new() });
             }
+            if may_have_timed_out(facts, op) {
+                known = None;
+            }
             let Some(model) = &mut known else { continue };
 
             let before = model.states.clone();
@@ -46,6 +53,12 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             known = None;
         }
     }
+}
+
+/// An act calls the supervisor, and such a call can expire while the node is paused.
+fn may_have_timed_out(facts: &Facts<'_>, op: &Op) -> bool {
+    facts.node_of(op.by).was_paused(op.span)
+        && Duration::from_millis(op.span.length() / MS + 1) >= CALL_TIMEOUT
 }
 
 /// In whatever order ends are handled, a permanent child that ran runs again.

@@ -9,6 +9,8 @@ use bytes::BytesMut;
 
 /// The most memory that is kept for reuse.
 const KEPT_BYTES_MAX: usize = 512 * 1024;
+/// The most buffers, because each has a cost beside its bytes.
+const KEPT_MAX: usize = 512;
 
 /// Buffers of one size.
 #[derive(Debug, Default)]
@@ -32,7 +34,7 @@ impl SegmentBuffers {
         let copy = buffer.split();
 
         self.given.push_back(buffer);
-        if self.given.len() * len > KEPT_BYTES_MAX {
+        if self.given.len() > KEPT_MAX || self.given.len() * len > KEPT_BYTES_MAX {
             self.given.pop_front();
         }
         copy
@@ -58,8 +60,10 @@ mod tests {
 
     #[test]
     fn buffers_that_stay_in_use_are_forgotten() {
-        let mut buffers = SegmentBuffers::default();
-        let held: Vec<_> = (0..1_000).map(|_| buffers.copy(&[0; 1_024])).collect();
-        assert_eq!((held.len(), buffers.given.len()), (1_000, KEPT_BYTES_MAX / 1_024));
+        for (len, kept) in [(4_096, KEPT_BYTES_MAX / 4_096), (1, KEPT_MAX)] {
+            let mut buffers = SegmentBuffers::default();
+            let _held: Vec<_> = (0..1_000).map(|_| buffers.copy(&vec![0; len])).collect();
+            assert_eq!(buffers.given.len(), kept);
+        }
     }
 }

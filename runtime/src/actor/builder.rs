@@ -91,6 +91,7 @@ impl RuntimeBuilder {
     /// Builds the runtime.
     #[must_use]
     pub fn build(self) -> Runtime {
+        let has_default_clock = self.clock.is_none();
         let clock = self.clock.unwrap_or_else(|| Arc::new(SystemClock));
         // std seeds the keys of each hasher from the system's random source.
         let entropy = || RandomState::new().hash_one(0_u8);
@@ -104,6 +105,7 @@ impl RuntimeBuilder {
         let inner = Inner {
             incarnation,
             clock,
+            has_default_clock,
             executor,
             schedulers,
             started_at,

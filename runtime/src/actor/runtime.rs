@@ -62,6 +62,7 @@ pub struct Runtime {
 pub(crate) struct Inner {
     pub(super) incarnation: Incarnation,
     pub(super) clock: Arc<dyn Clock>,
+    pub(crate) has_default_clock: bool,
     pub(super) started_at: Instant,
     pub(super) executor: Executor,
     pub(super) schedulers: Schedulers,

@@ -28,7 +28,7 @@ use super::state::guard::Guard;
 use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
 use super::work;
 use crate::actor::Runtime;
-use crate::clock::Clock;
+use crate::clock::{Clock, Timer};
 use crate::net::{Driver, NoTokio, Socket, UdpSocket};
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.
@@ -329,7 +329,8 @@ impl ClusterNodeBuilder {
     pub fn start(self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
         let (spin, goodbye, fallback_driver) = (self.spin, self.goodbye, self.fallback_driver);
         let (addr, may_fragment) = (socket.local_addr(), socket.may_fragment());
-        let timer = NoTokio::catch(|| self.runtime.clock().timer()).map_err(|NoTokio| BindError::NoTokio)?;
+        let timer =
+            NoTokio::catch(|| loop_timer(&self.runtime, &socket)).map_err(|NoTokio| BindError::NoTokio)?;
         let start_driver = move |core: &Arc<Core>, tokio: &Handle, span: &Span| {
             let runtime = &core.runtime;
             if let Some(buffer) = socket.receive_buffer() {
@@ -505,4 +506,17 @@ impl TimeProvider for NodeTime {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(Duration::from_micros(self.0.unix_us())))
     }
+}
+
+/// The timer of a node's network loop: the kernel's if the node runs on the system's time, or else the clock's.
+fn loop_timer(runtime: &Runtime, socket: &impl Socket) -> Box<dyn Timer> {
+    // Only a `UdpSocket` has a receive buffer. Another socket may run on a tokio runtime without I/O.
+    #[cfg(target_os = "linux")]
+    if runtime.inner.has_default_clock
+        && socket.receive_buffer().is_some()
+        && let Some(alarm) = crate::net::Alarm::new()
+    {
+        return Box::new(alarm);
+    }
+    runtime.clock().timer()
 }

@@ -27,14 +27,16 @@ use crate::clock::{Clock, Timer};
 
 /// Messages from which on it pays to wait for the answers of processes on other workers.
 const YIELD_MESSAGES: usize = 2;
+/// A timeout that moves this far shows that the traffic has ended, so the timer would wake the node for nothing.
+const POSTPONE_FROM: Duration = Duration::from_millis(50);
 
 /// The loop over one socket.
 pub struct Driver<D: Driven, S: Socket> {
     shared: Arc<LoopState<D, S>>,
     clock: Arc<dyn Clock>,
     timer: Box<dyn Timer>,
-    /// What `timer` is set to. The next timeout moves with every datagram, so the timer is only ever set to
-    /// an earlier time. If it fires early, it is set again.
+    /// What `timer` is set to. The next timeout moves with every datagram, so the timer follows it to a later
+    /// time only beyond [`POSTPONE_FROM`]. If it fires early, it is set again.
     armed: Option<Instant>,
     yielded: bool,
     budget: DeliveryBudget,
@@ -145,7 +147,7 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     /// Decides when the next turn is: at once if there is more to do, else after a short look or when
     /// something happens.
     fn schedule(&mut self, cx: &mut Context<'_>, now: Instant, arrived: &Arrived, sent: &Sent) {
-        if self.arm(cx, now) || arrived.more || sent.more {
+        if self.arm(cx) || arrived.more || sent.more {
             cx.waker().wake_by_ref();
             return;
         }
@@ -168,19 +170,16 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     }
 
     /// Sets the timer to the next timeout. Returns whether that is due already.
-    fn arm(&mut self, cx: &mut Context<'_>, now: Instant) -> bool {
+    fn arm(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(timeout) = self.shared.driven.timeout() else { return false };
-        match self.armed {
-            // The timer has this task's waker and does not fire before the time that it is set to.
-            Some(armed) if armed <= timeout && now < armed => return false,
-            Some(armed) if armed <= timeout => {}
-            _ => {
-                self.timer.set(timeout);
-                self.armed = Some(timeout);
-            }
+        let early_by = self.armed.and_then(|armed| timeout.checked_duration_since(armed));
+        if early_by.is_none_or(|early_by| early_by >= POSTPONE_FROM) {
+            self.timer.set(timeout);
+            self.armed = Some(timeout);
         }
-        // Processes may have used up the task's budget. A tokio timer would then not take the waker, and the first
-        // arm above relies on it.
+
+        // In every turn, because the expiry of an earlier setting may have used up the waker. Processes may have used up
+        // the task's budget, and a timer on tokio would then not take the waker.
         let timer = unconstrained(poll_fn(|cx| self.timer.poll(cx)));
         let due = pin!(timer).poll(cx).is_ready();
         if due {

@@ -9,11 +9,14 @@
 //! | `driven` | what the loop drives: an engine, seen from the loop |
 //! | `turn` | one turn: receive, deliver, send |
 //! | `driver` | the loop's task, which decides when the next turn is |
+//! | `alarm` | the timer of the kernel that wakes it |
 //! | `budget` | how many signals a turn delivers |
 //! | `spin` | whether an idle loop looks again or sleeps |
 //! | `spinner`, `handoff` | a thread that spins in place of the task, and how the work moves between them |
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
+#[cfg(target_os = "linux")]
+mod alarm;
 mod budget;
 mod buffer;
 pub(crate) mod driven;
@@ -30,6 +33,8 @@ mod spinner;
 mod turn;
 pub mod udp;
 
+#[cfg(target_os = "linux")]
+pub(crate) use alarm::Alarm;
 pub use buffer::ReceiveBuffer;
 pub(crate) use driver::Driver;
 pub(crate) use no_tokio::NoTokio;

@@ -75,8 +75,11 @@ async fn a_timer_that_is_set_after_the_budget_of_the_loop_is_used_up_still_wakes
 fn a_tokio_runtime_without_io_or_time_is_an_error() {
     let identity = shared();
     let builder = || ClusterNode::builder("a", Runtime::new(), &identity);
-    for (has_io, has_time) in [(false, false), (true, false), (false, true)] {
-        let mut tokio = Builder::new_current_thread();
+    let lacking = [(false, false), (true, false), (false, true)];
+    let flavors = [Builder::new_current_thread, Builder::new_multi_thread];
+    for ((has_io, has_time), flavor) in lacking.into_iter().flat_map(|it| flavors.map(|flavor| (it, flavor)))
+    {
+        let mut tokio = flavor();
         if has_io {
             tokio.enable_io();
         }

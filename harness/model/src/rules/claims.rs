@@ -3,7 +3,7 @@
 use regatta::Pid;
 
 use crate::facts::{Facts, NEVER, Op, Process, Span, Time};
-use crate::trace::{Act, Answer, Conflict, Kind, Spawn};
+use crate::trace::{Act, Answer, Conflict, Kind, Owner, Spawn};
 
 pub(super) struct Claim<'f> {
     pub(super) name: &'f str,
@@ -60,8 +60,13 @@ fn claim<'f>(
     let given_up = released.min(process.life.until);
 
     let listed = here.names.during(Span::new(here.just_after(making.until), NEVER));
-    let mut owners = listed.map(|(span, names)| (span.from, names.get(name).map(|owner| owner.pid)));
-    let (unlisted, successor) = owners.find(|(_, owner)| *owner != Some(pid)).unwrap_or((NEVER, None));
+    let mut owners = listed.map(|(span, names)| (span.from, names.get(name)));
+    // A process can lose a name and have it confirmed again within a moment. Only the token shows that.
+    let token = token_of(made_by);
+    let is_this = |owner: &Owner| owner.pid == pid && (token.is_none() || owner.token == token);
+    let (unlisted, successor) =
+        owners.find(|(_, owner)| !owner.is_some_and(is_this)).unwrap_or((NEVER, None));
+    let successor = successor.map(|owner| owner.pid).filter(|other| *other != pid);
     // A loss within the first moment leaves no time in which it was certainly held.
     let held_until = if unlisted <= here.just_after(making.until) { making.until } else { unlisted };
 

@@ -8,6 +8,7 @@ mod protocol {
 
     mod access;
     mod acked;
+    mod busy;
     mod calls;
     mod chaos;
     mod confirmed;

@@ -14,13 +14,21 @@ pub const LANES_NEAR: usize = 4;
 pub const UNI_STREAMS: u32 = 1_024;
 /// Bidirectional streams that a peer may have open: the control stream and its queries.
 pub const BIDI_STREAMS: u32 = 32;
-/// Larger bodies are sent on a stream of their own, so that they do not delay other senders.
+/// Larger bodies are sent on a stream of their own, so that they do not delay other senders. So are smaller ones that would occupy
+/// a slow path for milliseconds.
 pub const BULK_BYTES_MIN: usize = 64 * 1024;
+/// A sender with at most this much queued for a node is sent before the backlogs of others.
+pub const SMALL_QUEUE_BYTES: usize = 4 * 1024;
+/// Senders that have a queue of their own on one connection at a time. Further ones share 256 queues.
+pub const FLOWS_MAX: usize = 4_096;
+/// Datagrams of one sender that wait for one connection. More are dropped.
+pub const DATAGRAMS_QUEUED_BYTES_MAX: usize = 48 * 1024;
 /// Largest datagram: the 1,200 bytes that every path carries, minus QUIC's overhead.
 pub const DATAGRAM_BYTES_MAX: usize = 1_150;
 /// Unordered messages share a stream up to this size, which fits into one packet.
 pub const UNORDERED_BYTES_MAX: usize = 1_100;
-/// Bytes that a lane may send behind a large body that has not arrived yet. The receiver has to hold them.
+/// Bytes that a sender may send behind its large body that has not arrived yet. The receiver has to hold them. All senders of a
+/// connection together may send [`LANES`] times as much.
 pub const BEHIND_BULK_BYTES_MAX: usize = 1024 * 1024;
 /// Large bodies that a connection may always send at the same time; a larger one is sent alone. It sends more if the windows of
 /// both ends and the peer's [`Limits::reassembly_bytes_max`] have room: 6 MiB with the defaults.
@@ -83,7 +91,8 @@ pub struct Limits {
     /// queues above their high-water marks. Above it, the certificate that holds the most loses its largest
     /// connection. Default 1 GiB.
     pub held_bytes_max: usize,
-    /// High-water mark of a connection's queue: above it, senders wait. Default 4 MiB.
+    /// High-water mark of a connection's queue: above it, senders wait. Senders with little queued are then admitted from a reserve
+    /// of the same size. Default 4 MiB.
     pub queue_bytes_high: usize,
     /// Low-water mark of a connection's queue: below it, waiting senders continue. Default 1 MiB.
     pub queue_bytes_low: usize,
@@ -203,6 +212,11 @@ impl Limits {
             .saturating_add(LONG_ANSWERS_BYTES_MAX)
     }
 
+    /// What backlogs may have in flight. The rest of the windows is left for control messages and small senders.
+    pub(crate) fn flight_bytes_max(&self) -> u64 {
+        self.send_window_bytes.min(self.connection_window_bytes.into()) / 8 * 7
+    }
+
     /// The large bodies that this node sends at a time. A quarter of the window is left for the lanes and the control stream.
     pub(crate) fn bodies_sent_bytes_max(&self) -> u64 {
         self.send_window_bytes / 4 * 3
@@ -252,6 +266,9 @@ pub const MTU_MAX: u16 = 8_952;
 /// Longest acknowledgement delay of the peer: the minimum that QUIC allows. It bounds how late the loss of a
 /// last packet is noticed.
 pub(crate) const ACK_DELAY_MAX: Duration = Duration::from_millis(1);
+
+/// Packets that the peer may receive before it must acknowledge.
+pub(crate) const ACK_ELICITING_THRESHOLD: u32 = 10;
 
 /// A packet is lost once this many later ones were acknowledged (RFC 9002, section 6.1.1). The peer
 /// acknowledges at once when this many packets follow a gap; an earlier acknowledgement would not reveal the

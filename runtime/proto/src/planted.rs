@@ -105,6 +105,14 @@ bugs! {
     UnorderedBytesStay = "unordered-bytes-stay",
     /// A child that was linked by its remote spawn gets no exit when the connection is lost.
     OrphanedChild = "orphaned-child",
+    /// QUIC finishes a started stream before any other, so that control messages wait behind data.
+    UnfairStreams = "unfair-streams",
+    /// Backlogs go straight into the shared lanes and QUIC.
+    BacklogInLanes = "backlog-in-lanes",
+    /// All senders wait at one high-water mark, however little they have queued.
+    OneWatermark = "one-watermark",
+    /// Only losses limit the bytes in flight, so a flood fills the queue of the path.
+    PathQueueFilled = "path-queue-filled",
 }
 
 thread_local! {

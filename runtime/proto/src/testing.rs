@@ -121,6 +121,8 @@ enum State {
 
 /// Datagrams that fit into the socket buffer of a paused node.
 const BACKLOG_MAX: usize = 2_048;
+/// How long a datagram may wait for a narrow path.
+const QUEUE_TIME_MAX: Duration = Duration::from_millis(200);
 
 impl Node {
     /// The live connections, ordered by peer name.
@@ -206,6 +208,10 @@ pub struct Mesh {
     pub path: Path,
     /// Paths that differ from the default, by sender and receiver.
     paths: BTreeMap<(usize, usize), Path>,
+    /// Bits per second of each path, in each direction.
+    bandwidth: Option<u64>,
+    /// When each direction has sent what waits for it.
+    free_at: BTreeMap<(usize, usize), Instant>,
     flying: BTreeMap<(Instant, u64), Packet>,
     timers: BTreeSet<(Instant, usize)>,
     by_addr: BTreeMap<SocketAddr, usize>,
@@ -230,6 +236,8 @@ impl Mesh {
             nodes: Vec::new(),
             path: Path::default(),
             paths: BTreeMap::new(),
+            bandwidth: None,
+            free_at: BTreeMap::new(),
             flying: BTreeMap::new(),
             timers: BTreeSet::new(),
             by_addr: BTreeMap::new(),
@@ -318,7 +326,7 @@ impl Mesh {
         });
         let budget = budget.expect("a live connection was reported");
 
-        // One per connection, as in a node: it numbers the large bodies.
+        // One per connection, as in a node: it has the senders' lanes.
         let queue = || Outgoing::for_connection(16 << 20, budget.clone());
         let outgoing = self.outgoing.entry((from, connection)).or_insert_with(queue);
         put(outgoing);
@@ -368,6 +376,11 @@ impl Mesh {
     /// Sets the path for datagrams from `from` to `to`.
     pub fn set_path(&mut self, from: usize, to: usize, path: Path) {
         self.paths.insert((from, to), path);
+    }
+
+    /// Limits the rate of every path, in each direction. A datagram that would wait for more than 200 ms is lost.
+    pub fn set_bandwidth(&mut self, bits_per_second: u64) {
+        self.bandwidth = Some(bits_per_second.max(1));
     }
 
     /// Stops a node without a close frame.
@@ -497,12 +510,25 @@ impl Mesh {
             if lost || self.cut.contains(&(index, to)) {
                 continue;
             }
+            let Some(left) = self.leaves_at(index, to, data.len()) else { continue };
             let jitter_us = path.jitter.as_micros() as u64;
             let jitter = Duration::from_micros(if jitter_us == 0 { 0 } else { self.chance(jitter_us) });
             self.sent += 1;
-            self.flying.insert((self.now + path.latency + jitter, self.sent), Packet { from, to, data });
+            self.flying.insert((left + path.latency + jitter, self.sent), Packet { from, to, data });
         }
         self.schedule(index);
+    }
+
+    /// When a datagram has passed the narrowest part of its path. `None` if the queue there is full.
+    fn leaves_at(&mut self, from: usize, to: usize, bytes: usize) -> Option<Instant> {
+        let Some(bandwidth) = self.bandwidth else { return Some(self.now) };
+        let free_at = self.free_at.entry((from, to)).or_insert(self.now);
+        if *free_at > self.now + QUEUE_TIME_MAX {
+            return None;
+        }
+
+        *free_at = self.now.max(*free_at) + Duration::from_nanos(bytes as u64 * 8_000_000_000 / bandwidth);
+        Some(*free_at)
     }
 
     /// A random number below `below` (xorshift).

@@ -43,12 +43,20 @@ fn queue(mesh: &mut Mesh, bodies: u8) {
     });
 }
 
-/// The MiB that leave the queue before the first acknowledgement.
+/// The most MiB that arrive within one round trip, which were all in flight together.
 fn mib_at_a_time(mut mesh: Mesh) -> usize {
-    queue(&mut mesh, 32);
-    mesh.run_for(Duration::from_micros(100));
-    let queued = mesh.nodes[0].engine.connections().next().expect("it is connected").queued_bytes;
-    16 - queued / MIB
+    queue(&mut mesh, 160);
+
+    let mut most = 0;
+    let mut arrived = 0;
+    while arrived < 160 {
+        assert!(mesh.elapsed() < EVENTUALLY);
+        mesh.run_for(2 * long().latency);
+        let bodies = std::mem::take(&mut mesh.nodes[1].host.delivered).len();
+        most = most.max(bodies);
+        arrived += bodies;
+    }
+    most / 2
 }
 
 #[test]

@@ -98,7 +98,7 @@ impl AsRef<[u8]> for Body {
 
 impl Drop for Body {
     fn drop(&mut self) {
-        // A small body on a stream of its own comes only from a hostile peer, and would make the list long.
+        // Smaller bodies have a stream of their own only on slow paths, and would make the list long.
         if self.buffer.len() > BULK_BYTES_MIN
             && let Some(home) = self.home.upgrade()
         {

@@ -5,9 +5,9 @@
 //! loss. On a near path hardly any are, and each lane costs a stream frame in every flight, so few lanes are
 //! better.
 //!
-//! This module only decides; [`Outgoing::set_lanes`](super::outgoing::Outgoing::set_lanes) changes the lanes
+//! This module only decides; the [sending half](super::sender) changes the lanes
 //! without reordering signals. A change is expensive: what is sent afterwards waits at the peer for the
-//! slowest lane. So changes are rare, and only made while nothing waits for flow control and no large body is
+//! slowest lane. So changes are rare, and only made while nothing waits to be sent and no large body is
 //! in flight.
 
 use std::time::{Duration, Instant};

@@ -5,13 +5,16 @@
 pub mod budget;
 pub mod buffers;
 pub mod close;
+pub(crate) mod congestion;
 mod fallback;
+pub mod flow;
 pub mod handshake;
 mod held;
 pub(crate) mod lane_count;
 pub(crate) mod loss_probe;
 pub mod outgoing;
 pub(crate) mod receiver;
+mod reserve;
 pub(crate) mod sender;
 pub(crate) mod streams;
 pub(crate) mod transport;

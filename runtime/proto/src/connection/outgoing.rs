@@ -11,7 +11,6 @@ use bytes::{Bytes, BytesMut};
 
 use super::budget::SendBudget;
 use super::fallback;
-use super::unordered::Batches;
 use crate::id::{Incarnation, Name, Pid, Reference};
 use crate::limits::{BULK_BYTES_MIN, LANES, TooLarge};
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
@@ -44,14 +43,6 @@ pub(crate) enum Track {
     Call { call: u64, from: u64, deadline_ms: u64, link: bool, monitor: Option<Reference> },
 }
 
-/// A large body, to be sent on a stream of its own.
-#[derive(Debug)]
-pub(crate) struct BulkBody {
-    pub(crate) lane: usize,
-    pub(crate) id: u64,
-    pub(crate) body: Bytes,
-}
-
 /// A message to a group, encoded once for any number of peers.
 #[derive(Debug)]
 pub struct GroupMessage {
@@ -82,14 +73,16 @@ pub struct Outgoing {
     lanes_used: usize,
     /// One bit per lane that has frames.
     pub(crate) occupied: u32,
-    /// Whether every lane ends with a fence.
-    pub(crate) fenced: bool,
+    /// Whether the queued frames are in the lanes that their senders had before.
+    pub(crate) lanes_changed: bool,
     pub(crate) tracks: Vec<Track>,
-    pub(crate) bulk: Vec<BulkBody>,
-    pub(crate) unordered: Batches,
-    pub(crate) datagrams: Vec<Bytes>,
+    /// Large bodies. Until a body has a stream, its stub has its index here as its number.
+    pub(crate) bulk: Vec<Bytes>,
+    /// The frames of unordered messages.
+    pub(crate) unordered: BytesMut,
+    /// Datagrams, each with its sender.
+    pub(crate) datagrams: Vec<(u64, Bytes)>,
     pub(crate) frames: u64,
-    next_bulk: u64,
     message_bytes_max: usize,
     /// Has the peer's features. Without it, the peer has all.
     budget: Option<Arc<SendBudget>>,
@@ -103,13 +96,12 @@ impl Outgoing {
             lanes: std::array::from_fn(|_| BytesMut::new()),
             lanes_used: LANES,
             occupied: 0,
-            fenced: false,
+            lanes_changed: false,
             tracks: Vec::new(),
             bulk: Vec::new(),
-            unordered: Batches::default(),
+            unordered: BytesMut::new(),
             datagrams: Vec::new(),
             frames: 0,
-            next_bulk: 0,
             message_bytes_max,
             budget: None,
         }
@@ -129,32 +121,23 @@ impl Outgoing {
         self.budget.as_deref().is_none_or(has)
     }
 
-    /// Whether no large body is queued.
-    pub(crate) fn has_no_bulk(&self) -> bool {
-        self.bulk.is_empty()
+    /// The bytes in all lanes.
+    #[inline]
+    pub(crate) fn lane_bytes(&self) -> usize {
+        let used = (u32::BITS - self.occupied.leading_zeros()) as usize;
+        self.lanes[..used].iter().map(BytesMut::len).sum()
     }
 
-    /// Makes the senders share the first `lanes` lanes, a power of two. Returns the number of queued bytes.
-    ///
-    /// This may move senders to other lanes. So every lane gets a fence, and the peer continues behind it
-    /// only once it has reached the fences of all lanes: whatever was sent before the change arrives before
-    /// whatever follows.
-    pub(crate) fn set_lanes(&mut self, lanes: usize) -> usize {
+    /// Makes the senders share the first `lanes` lanes, a power of two. The queued frames are sorted anew when they are taken.
+    pub(crate) fn set_lanes(&mut self, lanes: usize) {
         debug_assert!(lanes.is_power_of_two() && lanes <= LANES);
         self.lanes_used = lanes;
-        if planted!(Unfenced) {
-            return 0;
-        }
-        let before: usize = self.lanes.iter().map(BytesMut::len).sum();
-        self.lanes.iter_mut().for_each(frame::put_fence);
-        self.occupied = u32::MAX >> (u32::BITS as usize - LANES);
-        self.fenced = true;
-        self.lanes.iter().map(BytesMut::len).sum::<usize>() - before
+        self.lanes_changed = true;
     }
 
     /// The lane of a sender. It stays the same until [`set_lanes`](Self::set_lanes) changes it.
     #[inline]
-    fn lane_of(&self, serial: u64) -> usize {
+    pub(crate) fn lane_of(&self, serial: u64) -> usize {
         serial as usize & (self.lanes_used - 1)
     }
 
@@ -166,8 +149,8 @@ impl Outgoing {
 
     /// Bytes in the queue, summed over its buffers.
     pub(crate) fn held_bytes(&self) -> usize {
-        let bodies = self.bulk.iter().map(|bulk| &bulk.body).chain(&self.datagrams).map(Bytes::len);
-        self.lanes.iter().map(BytesMut::len).chain(bodies).sum::<usize>() + self.unordered.bytes()
+        let bodies = self.bulk.iter().chain(self.datagrams.iter().map(|(_, datagram)| datagram));
+        self.lane_bytes() + bodies.map(Bytes::len).sum::<usize>() + self.unordered.len()
     }
 
     /// Queues a message with a borrowed body. Returns the number of queued bytes.
@@ -299,7 +282,10 @@ impl Outgoing {
     ) -> Result<usize, TooLarge> {
         self.fits(body.len())?;
         self.frames += 1;
-        Ok(self.unordered.put(|out| frame::put_message(out, from, to, body)))
+
+        let before = self.unordered.len();
+        frame::put_message(&mut self.unordered, from, to, body);
+        Ok(self.unordered.len() - before)
     }
 
     /// Queues a message and requests an acknowledgement, which ends the call with number `call`. The call
@@ -341,7 +327,7 @@ impl Outgoing {
         let datagram = datagram::message(from, to, body)?;
         let bytes = datagram.len();
         self.frames += 1;
-        self.datagrams.push(datagram);
+        self.datagrams.push((from, datagram));
         Ok(bytes)
     }
 
@@ -449,10 +435,11 @@ impl Outgoing {
         if planted!(Truncated) && !self.bulk.is_empty() {
             body.truncate(body.len() - 1);
         }
-        let (id, len) = (self.next_bulk, body.len());
-        self.next_bulk += 1;
-        self.bulk.push(BulkBody { lane: self.lane_of(from), id, body });
-        Ok(self.put(from, |lane| frame::put_bulk(lane, from, to, id, len as u64, bulk_kind)) + len)
+
+        let index = self.bulk.len() as u64;
+        let len = body.len();
+        self.bulk.push(body);
+        Ok(self.put(from, |lane| frame::put_bulk(lane, from, to, index, len as u64, bulk_kind)) + len)
     }
 
     #[inline]

@@ -342,7 +342,10 @@ impl Receiver {
             return ready(Ready::Frame { frame, body: None });
         }
         let Frame { from, body } = frame::read(&frame)?;
-        if let Some(queue) = self.held.get_mut(&from) {
+        // An acknowledgement comes from the node, but has no place in the order of its messages.
+        if !matches!(body, FrameBody::Ack { .. })
+            && let Some(queue) = self.held.get_mut(&from)
+        {
             queue.push(&frame);
             return self.hold(frame_bytes(&frame));
         }

@@ -10,11 +10,11 @@ use crate::signal::Signal;
 fn wire(outgoing: &mut Outgoing, lane: usize) -> (Bytes, Vec<(Bytes, Bytes)>) {
     let mut bytes = BytesMut::from(&[STREAM_LANE, lane as u8][..]);
     bytes.unsplit(outgoing.lanes[lane].split());
-    let bodies = outgoing.bulk.drain(..).map(|bulk| {
+    let bodies = outgoing.bulk.drain(..).enumerate().map(|(number, body)| {
         let mut preface = vec![STREAM_BULK];
-        preface.extend_from_slice(&bulk.id.to_le_bytes());
-        preface.extend_from_slice(&(bulk.body.len() as u64).to_le_bytes());
-        (Bytes::from(preface), bulk.body)
+        preface.extend_from_slice(&(number as u64).to_le_bytes());
+        preface.extend_from_slice(&(body.len() as u64).to_le_bytes());
+        (Bytes::from(preface), body)
     });
     (bytes.freeze(), bodies.collect())
 }
@@ -169,6 +169,7 @@ proptest! {
         for (act, sender, bytes) in acts {
             match act {
                 0 => {
+                    out.lanes.iter_mut().for_each(frame::put_fence);
                     out.set_lanes(spread.next().expect("cycle"));
                     lanes.sent(&mut out);
                 }

@@ -7,5 +7,6 @@ pub(crate) const STREAM_BULK: u8 = 2;
 /// Whole frames of unordered messages, up to the end of the stream.
 pub(crate) const STREAM_UNORDERED: u8 = 3;
 pub(crate) const PRIORITY_CONTROL: i32 = 2;
+/// Lanes, queries, and unordered messages that are written at once.
 pub(crate) const PRIORITY_LANE: i32 = 1;
 pub(crate) const PRIORITY_BULK: i32 = 0;

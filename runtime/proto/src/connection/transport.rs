@@ -6,15 +6,13 @@ use std::time::Instant;
 use quinn_proto::congestion::CubicConfig;
 use quinn_proto::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
-use super::loss_probe::{ObservedControllerFactory, PathObserver};
-use crate::limits::{ACK_DELAY_MAX, Limits, MTU_MAX, PACKET_THRESHOLD};
+use super::congestion::{ObservedControllerFactory, PathObserver};
+use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD};
 
 /// The datagram size that every path must carry, used until a larger one is discovered.
 const MTU: u16 = 1_200;
 /// Datagrams that a new connection may send before the first acknowledgement.
 const INITIAL_WINDOW_DATAGRAMS: u64 = 10;
-/// Packets that the peer may receive before it must acknowledge.
-const ACK_ELICITING_THRESHOLD: u32 = 10;
 
 /// Buffered datagrams in each direction; the oldest are dropped.
 const DATAGRAM_BUFFER_BYTES: usize = 64 * 1024;
@@ -27,7 +25,11 @@ pub(crate) fn config(limits: &Limits, now: Instant) -> (Arc<TransportConfig>, Ar
     // quinn-proto's default is 12,000 bytes for every datagram size.
     cubic.initial_window(INITIAL_WINDOW_DATAGRAMS * u64::from(MTU));
     let observer = PathObserver::new(now);
-    let congestion = ObservedControllerFactory { inner: Arc::new(cubic), observer: observer.clone() };
+    let congestion = ObservedControllerFactory {
+        inner: Arc::new(cubic),
+        observer: observer.clone(),
+        flight_bytes_max: limits.flight_bytes_max(),
+    };
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_MAX);
     let mut acks = AckFrequencyConfig::default();
@@ -42,7 +44,8 @@ pub(crate) fn config(limits: &Limits, now: Instant) -> (Arc<TransportConfig>, Ar
         .receive_window(limits.connection_window_bytes.into())
         .send_window(limits.send_window_bytes)
         .packet_threshold(PACKET_THRESHOLD)
-        .send_fairness(false)
+        // Otherwise quinn-proto finishes a started stream before any other, whatever their priorities.
+        .send_fairness(!planted!(UnfairStreams))
         .initial_mtu(MTU)
         .min_mtu(MTU)
         .mtu_discovery_config(Some(discovery))

@@ -9,110 +9,87 @@ use std::collections::VecDeque;
 use bytes::{Bytes, BytesMut};
 use quinn_proto::{Connection, Dir, StreamId};
 
-use super::streams::{PRIORITY_BULK, STREAM_UNORDERED};
+use super::streams::{PRIORITY_LANE, STREAM_UNORDERED};
 use super::writer::Writer;
 use crate::limits::UNORDERED_BYTES_MAX;
-
-/// Queued messages, grouped by stream.
-#[derive(Debug, Default)]
-pub(crate) struct Batches {
-    whole: Vec<Bytes>,
-    /// The last group, which may still grow.
-    open: BytesMut,
-}
-
-impl Batches {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.whole.is_empty() && self.open.is_empty()
-    }
-
-    /// Adds one frame. Returns its length in bytes.
-    pub(crate) fn put(&mut self, write: impl FnOnce(&mut BytesMut)) -> usize {
-        let before = self.open.len();
-        write(&mut self.open);
-        let added = self.open.len() - before;
-        if self.open.len() > UNORDERED_BYTES_MAX {
-            // Too large for the group: start a new one.
-            let last = self.open.split_off(before);
-            self.close();
-            self.open = last;
-            if self.open.len() > UNORDERED_BYTES_MAX {
-                self.close();
-            }
-        }
-        added
-    }
-
-    /// Queued bytes.
-    pub(crate) fn bytes(&self) -> usize {
-        self.open.len() + self.whole.iter().map(Bytes::len).sum::<usize>()
-    }
-
-    fn close(&mut self) {
-        if !self.open.is_empty() {
-            self.whole.push(self.open.split().freeze());
-        }
-    }
-
-    fn take(&mut self) -> impl Iterator<Item = Bytes> {
-        self.close();
-        self.whole.drain(..)
-    }
-}
+use crate::wire::codec;
 
 /// The streams with unordered messages of one connection.
 #[derive(Debug, Default)]
 pub(crate) struct Unordered {
+    /// Messages without a stream, grouped by stream.
     waiting: VecDeque<Bytes>,
+    /// The group behind those, which may still grow.
+    open: BytesMut,
     /// Streams that QUIC has not taken completely, in the order in which they were opened.
     unfinished: VecDeque<Writer>,
+    /// Whether QUIC did not take everything at the last attempt.
+    is_blocked: bool,
 }
 
 impl Unordered {
-    pub(crate) fn take(&mut self, batches: &mut Batches) {
-        self.waiting.extend(batches.take());
+    /// Adds whole frames.
+    pub(crate) fn push(&mut self, mut frames: Bytes) {
+        while !frames.is_empty() {
+            let frame = frames.split_to(codec::first_len(&frames));
+            if self.open.len() + frame.len() > UNORDERED_BYTES_MAX {
+                self.close_group();
+            }
+
+            if frame.len() > UNORDERED_BYTES_MAX {
+                self.waiting.push_back(frame);
+            } else {
+                self.open.extend_from_slice(&frame);
+            }
+        }
     }
 
     /// Bytes that are not written yet.
     pub(crate) fn held_bytes(&self) -> usize {
-        self.waiting.iter().map(Bytes::len).chain(self.unfinished.iter().map(Writer::held_bytes)).sum()
+        let groups = self.waiting.iter().map(Bytes::len);
+        self.open.len() + groups.chain(self.unfinished.iter().map(Writer::held_bytes)).sum::<usize>()
     }
 
     /// Whether everything was written.
-    pub(crate) fn is_written(&self) -> bool {
-        self.waiting.is_empty() && self.unfinished.is_empty()
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty() && self.open.is_empty() && self.unfinished.is_empty()
     }
 
-    /// Writes as much as flow control allows. Returns the number of written bytes, and whether QUIC ran out
-    /// of streams.
-    pub(crate) fn write(&mut self, quic: &mut Connection, may_open: bool) -> (usize, bool) {
-        let mut released = 0;
+    /// Whether more messages would have to wait.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_blocked
+    }
+
+    /// Writes as much as flow control and the limit of streams allow. Returns the number of written bytes.
+    pub(crate) fn write(&mut self, quic: &mut Connection) -> usize {
+        let mut written = 0;
         self.unfinished.retain_mut(|writer| {
-            released += writer.write(quic, usize::MAX);
+            written += writer.write(quic);
             !end(writer, quic)
         });
         if planted!(UnorderedBytesStay) {
-            released = 0;
+            written = 0;
         }
-        if self.waiting.is_empty() || !may_open {
-            return (released, false);
-        }
-        while let Some(batch) = self.waiting.pop_front() {
-            let Some(stream) = quic.streams().open(Dir::Uni) else {
-                self.waiting.push_front(batch);
-                return (released, true);
-            };
+
+        self.close_group();
+        while !self.waiting.is_empty()
+            && let Some(stream) = quic.streams().open(Dir::Uni)
+        {
             // Cannot fail on a new stream.
-            let _ = quic.send_stream(stream).set_priority(PRIORITY_BULK);
+            let _ = quic.send_stream(stream).set_priority(PRIORITY_LANE);
             let mut writer = Writer::default();
-            writer.push(batch);
+            writer.push(self.waiting.pop_front().expect("it is not empty"));
             writer.opened_with(stream, Bytes::from_static(&[STREAM_UNORDERED]));
-            released += writer.write(quic, usize::MAX);
+
+            written += writer.write(quic);
             if !end(&writer, quic) {
                 self.unfinished.push_back(writer);
             }
         }
-        (released, false)
+
+        self.is_blocked = !self.is_empty();
+        written
     }
 
     pub(crate) fn is_writing(&self, stream: StreamId) -> bool {
@@ -123,6 +100,12 @@ impl Unordered {
     pub(crate) fn writable(&mut self, stream: StreamId) {
         if let Some(writer) = self.unfinished.iter_mut().find(|writer| writer.stream() == Some(stream)) {
             writer.unblocked();
+        }
+    }
+
+    fn close_group(&mut self) {
+        if !self.open.is_empty() {
+            self.waiting.push_back(self.open.split().freeze());
         }
     }
 }
@@ -143,23 +126,22 @@ fn end(writer: &Writer, quic: &mut Connection) -> bool {
 mod tests {
     use super::*;
 
-    fn lengths(batches: &mut Batches) -> Vec<usize> {
-        batches.take().map(|batch| batch.len()).collect()
-    }
-
-    fn put(batches: &mut Batches, len: usize) {
-        assert_eq!(batches.put(|out| out.resize(out.len() + len, 0)), len);
+    /// A frame of `len` bytes with its length.
+    fn frame_of(len: usize) -> Vec<u8> {
+        let mut frame = (len as u32 - 4).to_le_bytes().to_vec();
+        frame.resize(len, 0);
+        frame
     }
 
     #[test]
     fn small_messages_share_a_stream_and_large_ones_do_not() {
-        let mut batches = Batches::default();
+        let mut unordered = Unordered::default();
         let half = UNORDERED_BYTES_MAX / 2;
-        for len in [half, half, 1, UNORDERED_BYTES_MAX + 1, 5] {
-            put(&mut batches, len);
-        }
-        assert_eq!(lengths(&mut batches), [2 * half, 1, UNORDERED_BYTES_MAX + 1, 5]);
-        assert!(batches.is_empty());
-        assert_eq!(lengths(&mut batches), [0; 0]);
+        unordered.push([half, half, 7].map(frame_of).concat().into());
+        unordered.push([UNORDERED_BYTES_MAX + 1, 8].map(frame_of).concat().into());
+
+        unordered.close_group();
+        let lengths: Vec<_> = unordered.waiting.iter().map(Bytes::len).collect();
+        assert_eq!(lengths, [2 * half, 7, UNORDERED_BYTES_MAX + 1, 8]);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use quinn_proto::{Connection, StreamId, WriteError};
 
 /// From this many waiting chunks on, small ones are merged: each costs about 100 bytes besides its content.
@@ -78,17 +78,31 @@ impl Writer {
         self.blocked
     }
 
-    /// Writes about `max` bytes at most. Returns the number of written bytes, without the preface.
-    pub(crate) fn write(&mut self, quic: &mut Connection, max: usize) -> usize {
+    /// Writes as much as flow control allows. Returns the number of written bytes, without the preface.
+    pub(crate) fn write(&mut self, quic: &mut Connection) -> usize {
+        self.write_up_to(quic, usize::MAX)
+    }
+
+    /// [`write`](Self::write) for at most `max` bytes.
+    pub(crate) fn write_up_to(&mut self, quic: &mut Connection, max: usize) -> usize {
         let Some(stream) = self.stream else { return 0 };
         let mut written = 0;
-        while written < max && !self.blocked && !self.chunks.is_empty() {
-            let (chunks, _) = self.chunks.as_mut_slices();
-            match quic.send_stream(stream).write_chunks(chunks) {
-                Ok(progress) => {
-                    written += self.without_preface(progress.bytes);
-                    (0..progress.chunks).for_each(|_| drop(self.chunks.pop_front()));
-                }
+        while written < max
+            && !self.blocked
+            && let Some(chunk) = self.chunks.front_mut()
+        {
+            // QUIC advances the chunk by what it takes, unless that is all of it.
+            let mut stream = quic.send_stream(stream);
+            let result = if chunk.len() > max - written {
+                let result = stream.write_chunks(&mut [chunk.slice(..max - written)]);
+                result.inspect(|progress| chunk.advance(progress.bytes))
+            } else {
+                let result = stream.write_chunks(std::slice::from_mut(chunk));
+                result.inspect(|progress| (0..progress.chunks).for_each(|_| drop(self.chunks.pop_front())))
+            };
+
+            match result {
+                Ok(progress) => written += self.without_preface(progress.bytes),
                 Err(WriteError::Blocked) => self.blocked = true,
                 // The peer stopped or reset the stream, so the rest cannot be delivered. The caller decides
                 // what follows.
@@ -98,6 +112,7 @@ impl Writer {
                 }
             }
         }
+
         self.waiting_bytes = self.waiting_bytes.saturating_sub(written);
         written
     }

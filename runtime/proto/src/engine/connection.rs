@@ -16,9 +16,10 @@ use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
 use crate::connection::buffers::BodyBuffers;
 use crate::connection::close::{CloseCode, CloseReason};
+use crate::connection::congestion::PathObserver;
 use crate::connection::handshake::VerifiedPeer;
 use crate::connection::lane_count::LaneCount;
-use crate::connection::loss_probe::{PathObserver, TailLossProbe};
+use crate::connection::loss_probe::TailLossProbe;
 use crate::connection::receiver::{Receiver, Stream};
 use crate::connection::sender::Sender;
 use crate::connection::writer::Writer;
@@ -198,7 +199,7 @@ impl PeerConnection {
             peer: None,
             certificates: Certificates::default(),
             access: PeerAccess::default(),
-            sender: Sender::new(budget),
+            sender: Sender::new(budget, observer.clone()),
             receiver: Receiver::new(limits.message_bytes_max, limits.reassembly_bytes_max, buffers),
             control: Deframer::default(),
             streams: FxHashMap::default(),
@@ -272,7 +273,7 @@ impl PeerConnection {
 
     /// Frees the buffers of a connection that has ended. QUIC lingers for a time that the peer can stretch.
     pub(crate) fn free_buffers(&mut self) {
-        self.sender = Sender::new(self.sender.budget.clone());
+        self.sender.clear();
         self.receiver = Receiver::new(0, 0, BodyBuffers::default());
         self.streams.clear();
         self.exchanges.clear();

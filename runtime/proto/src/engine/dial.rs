@@ -11,7 +11,7 @@ use super::state::{Engine, SupersededDial};
 use crate::cluster::members::lacks_scope;
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason, DisconnectReason};
-use crate::connection::loss_probe::PathObserver;
+use crate::connection::congestion::PathObserver;
 use crate::connection::transport;
 use crate::host::{ConnectError, Event, Host, PeerConnectionId};
 

@@ -105,6 +105,7 @@ impl Engine {
     /// [`poll_transmit`](Self::poll_transmit).
     pub fn process(&mut self, now: Instant, host: &mut impl Host) {
         self.voter.started(now);
+        self.process_due = None;
         loop {
             while let Some(index) = self.dirty.pop_front() {
                 self.service(now, index, host);
@@ -142,11 +143,19 @@ impl Engine {
                 self.sending.pop_front();
                 continue;
             };
+            // Only `process` can tell the host. While the path has work, the next acknowledgement is soon enough.
+            if connection.sender.feed(&mut connection.quic) && !std::mem::replace(&mut connection.dirty, true)
+            {
+                self.dirty.push_back(index);
+                self.process_due = Some(now);
+            }
+
             connection.loss_probe.ping(&mut connection.quic);
             let fit = TRANSMIT_BYTES_MAX / usize::from(connection.quic.current_mtu());
             let max_datagrams = max_datagrams.min(TURN_DATAGRAMS).min(fit);
             if let Some(transmit) = connection.quic.poll_transmit(now, max_datagrams, buffer) {
                 connection.loss_probe.pinged();
+                connection.sender.transmitted(transmit.size);
                 self.stats.datagrams_sent +=
                     transmit.segment_size.map_or(1, |size| transmit.size.div_ceil(size)) as u64;
                 // Round robin over the connections.
@@ -193,6 +202,7 @@ impl Engine {
             note(self.members.next_due());
             note(self.claimant.next_due());
         }
+        note(self.process_due);
         note(self.names_due);
         note(self.heartbeat_due);
         note(self.check_due);
@@ -231,10 +241,11 @@ impl Engine {
         }
         if end.is_none() && connection.phase != Phase::Ended {
             queries::write(&mut connection);
-            if connection.sender.write(&mut connection.quic) {
+            connection.sender.write(&mut connection.quic);
+            if connection.sender.take_room_made() {
                 host.event(Event::Writable { connection: connection.id });
             }
-            self.stats.datagrams_dropped += std::mem::take(&mut connection.sender.datagrams_dropped);
+            self.stats.datagrams_dropped += connection.sender.take_datagrams_dropped();
         }
         if end.is_none() && connection.phase == Phase::Live {
             end = self.count_held(&mut connection).err().map(Stop::from);

@@ -243,7 +243,9 @@ impl Engine {
         }
         connection.phase = Phase::Live;
         connection.open_by = None;
-        connection.sender.bodies_bytes_max = peer.bodies_bytes_max.min(self.limits.bodies_sent_bytes_max());
+        connection
+            .sender
+            .set_bodies_bytes_max(peer.bodies_bytes_max.min(self.limits.bodies_sent_bytes_max()));
         self.stats.connections_up += 1;
         host.event(Event::Connected {
             peer: peer.id.clone(),

@@ -30,7 +30,7 @@ impl Engine {
             + connection.watches.len() * WATCH_BYTES
             + connection.client_claims * CLAIM_BYTES
             + sender.control_waiting_bytes()
-            + sender.budget.queued_bytes().saturating_sub(limits.queue_bytes_high);
+            + sender.budget.shared_bytes().saturating_sub(limits.queue_bytes_high);
         self.held_bytes = self.held_bytes + held - std::mem::replace(&mut connection.held_bytes, held);
 
         let (answers, max) = (sender.budget.answer_bytes(), limits.answer_bytes_max());

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use super::connection::{PeerConnection, encode};
 use super::state::Engine;
-use crate::connection::outgoing::Outgoing;
 use crate::wire::control::ControlBody;
 use crate::wire::features::Features;
 
@@ -34,11 +33,7 @@ impl RawConnection<'_> {
 
     /// Queues bytes on lane 0.
     pub fn lane(&mut self, bytes: &[u8]) {
-        let mut outgoing = Outgoing::new(0);
-        outgoing.lanes[0].extend_from_slice(bytes);
-        outgoing.occupied = 1;
-        self.0.sender.budget.add(bytes.len());
-        self.0.sender.take(&mut outgoing);
+        self.0.sender.push_raw(0, Bytes::copy_from_slice(bytes));
     }
 
     /// Queues a datagram, unless it is too large.

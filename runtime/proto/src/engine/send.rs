@@ -15,7 +15,7 @@ use crate::signal::{Signal, TargetRef};
 
 impl Engine {
     /// Takes everything queued in `outgoing` for `connection`. A connection keeps the same `outgoing` for its
-    /// lifetime, because that holds the senders' lanes and the numbers of large bodies. If the connection is
+    /// lifetime, because that holds the senders' lanes. If the connection is
     /// gone, the queued frames fail as they do when a connection is lost.
     pub fn flush(
         &mut self,
@@ -30,9 +30,9 @@ impl Engine {
         let entry = live(&mut self.connections, connection).filter(|_| !self.shut_down);
         let Some(entry) = entry else { return self.abandon(outgoing, host) };
         let PeerConnection { lane_count, quic, sender, .. } = entry;
-        let may_change = || sender.is_idle() && outgoing.has_no_bulk();
+        let may_change = || sender.is_idle() && outgoing.bulk.is_empty();
         if let Some(lanes) = lane_count.sample(now, || quic.rtt(), may_change) {
-            sender.budget.add(outgoing.set_lanes(lanes));
+            outgoing.set_lanes(lanes);
         }
         entry.sender.take(outgoing);
         outgoing.frames = 0;

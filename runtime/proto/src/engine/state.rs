@@ -86,6 +86,8 @@ pub struct Engine {
     pub(super) shut_down: bool,
     /// During shutdown: when connections are closed even if they still have data to send.
     pub(super) shutdown_deadline: Option<Instant>,
+    /// When a transmit has left work for [`process`](Self::process).
+    pub(super) process_due: Option<Instant>,
 }
 
 /// A dial that ended in favour of another connection to the same peer.
@@ -178,6 +180,7 @@ impl Engine {
             stats: NodeStats::default(),
             shut_down: false,
             shutdown_deadline: None,
+            process_due: None,
         }
     }
 

@@ -113,6 +113,12 @@ pub(crate) fn whole(chunk: &[u8], at: &mut usize, max: usize) -> Result<Option<R
     Ok(Some(start..*at))
 }
 
+/// The size of the first of some whole frames, with its length.
+#[inline]
+pub(crate) fn first_len(frames: &[u8]) -> usize {
+    LENGTH_BYTES + (&frames[..LENGTH_BYTES]).get_u32_le() as usize
+}
+
 #[inline]
 fn length(data: &[u8], max: usize) -> Result<usize, TooLong> {
     let len = u32::from_le_bytes(data[..LENGTH_BYTES].try_into().expect("four bytes")) as usize;

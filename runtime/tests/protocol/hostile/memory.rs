@@ -74,6 +74,19 @@ async fn unread_answers_close_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unread_answers_of_many_processes_do_not_get_a_queue_each() {
+    let mut cluster = Cluster::with(Limits { watches_per_connection_max: 50_000, ..Limits::default() }).await;
+    let absent = |round: u64| -> Vec<u8> {
+        let serials = (0..10_000).map(|number| (1 << 40) + round * 10_000 + number);
+        serials.flat_map(|serial| frame(MONITOR, &[1, serial, serial], &[])).collect()
+    };
+
+    cluster.attack("a", |raw| raw.quic().set_receive_window(0u32.into()));
+    cluster.flood(100, |round, raw| raw.lane(&absent(round.into()))).await;
+    cluster.assert_unharmed(Some("bytes of unread answers exceed the limit")).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn padded_messages_close_the_connection() {
     let mut cluster = Cluster::new().await;
     let to = cluster.leader.serial();

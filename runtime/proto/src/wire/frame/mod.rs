@@ -15,6 +15,7 @@ mod content;
 mod decode;
 mod encode;
 mod kind;
+mod queued;
 #[cfg(test)]
 mod tests;
 
@@ -25,4 +26,7 @@ pub use self::encode::put_message;
 pub(crate) use self::encode::{
     put_ack, put_ack_request, put_bulk, put_fence, put_marked_reply, put_refusal, put_request, put_signal,
     put_spawn, put_spawn_reply,
+};
+pub(crate) use self::queued::{
+    begins_with_ack, begins_with_stub, detach_body, first_sender, number_of, with_number,
 };

@@ -1,0 +1,288 @@
+//! A limit on the bytes in flight that keeps the queue of the path short.
+//!
+//! What a round trip takes beyond the least one, the *base*, is time in queues. The *allowance* is the measure for that.
+//! While a backlog waits, the limit doubles in each round trip until a queue appears. From then on it is what the path
+//! delivers in the base and a quarter of the allowance, plus a surplus, as in FAST TCP (Wei, Jin, Low and Hegde, 2006).
+//! The surplus grows with the square root of the limit. So connections that see the same queue end up with the same
+//! limit: those that share a path, and the two directions of one.
+//!
+//! A delay that lasts is not this connection's: the path has become longer, or other traffic fills it. The connection then
+//! drains to its floor, and takes the round trip there as its new base, like BBR's `ProbeRTT`. So it never starves, and at
+//! worst behaves like CUBIC alone.
+//!
+//! If that other traffic is a connection like this one, the higher base now pushes it down, and the two would outbid each
+//! other without end. So a raised base is measured again a few times, each before the other connection loses its patience.
+
+use std::time::{Duration, Instant};
+
+use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD};
+
+/// The packets that one acknowledgement has covered.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ack {
+    /// When the last of them was sent.
+    pub(super) sent: Instant,
+    pub(super) bytes: u64,
+    /// Whether signals wait because of the limit.
+    pub(super) is_limited: bool,
+}
+
+/// The limit of one path.
+#[derive(Debug, Clone)]
+pub(super) struct DelayLimit {
+    bytes: u64,
+    mtu: u64,
+    /// The least round trip; [`Duration::MAX`] before the first.
+    base: Duration,
+    allowance: Duration,
+    /// The highest rate of a round since the base was last measured, in bytes per second.
+    capacity: f64,
+    /// Rounds without a queue that must pass before the limit doubles again.
+    wary_rounds: u32,
+    /// The time for which there has been a queue.
+    delayed: Span,
+    /// How many more times a raised base is measured. Until then no sample lowers it: a busy peer answers quickly now and
+    /// then, and each time the limit would collapse again.
+    checks: u32,
+    /// The time since the base was measured.
+    unchecked: Span,
+    lull: Lull,
+    round: Round,
+    phase: Phase,
+}
+
+/// The time until a packet is acknowledged that was sent after `began`.
+#[derive(Debug, Clone, Copy)]
+struct Round {
+    began: Instant,
+    delivered: u64,
+    /// The shortest round trip, without the time that the peer may have waited before it acknowledged.
+    least: Duration,
+    /// Whether a backlog waited at its start. Otherwise its rate says nothing about the path.
+    is_limited: bool,
+}
+
+/// Rounds in a row without a backlog.
+#[derive(Debug, Clone, Copy, Default)]
+struct Lull {
+    took: Duration,
+    least: Option<Duration>,
+}
+
+/// A number of rounds, and how long they took.
+#[derive(Debug, Clone, Copy, Default)]
+struct Span {
+    rounds: f32,
+    seconds: f32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// The limit applies.
+    Steady,
+    /// The floor applies, and the packets of the round were sent before it did.
+    Draining,
+    /// The floor applies, and the round measures the base.
+    Measuring,
+}
+
+impl DelayLimit {
+    pub(super) fn new(now: Instant, bytes: u64, mtu: u16) -> Self {
+        Self {
+            bytes,
+            mtu: mtu.into(),
+            base: Duration::MAX,
+            allowance: ALLOWANCE_MIN,
+            capacity: 0.0,
+            wary_rounds: 0,
+            delayed: Span::default(),
+            checks: 0,
+            unchecked: Span::default(),
+            lull: Lull::default(),
+            round: Round::new(now, false),
+            phase: Phase::Steady,
+        }
+    }
+
+    /// The bytes that backlogs may have in flight.
+    pub(super) fn bytes(&self) -> u64 {
+        match self.phase {
+            Phase::Steady => self.bytes.max(self.floor()),
+            Phase::Draining | Phase::Measuring => self.floor(),
+        }
+    }
+
+    /// The rate that `in_flight` bytes give with a queue as long as the allowance.
+    pub(super) fn bytes_per_ms(&self, in_flight: u64) -> u64 {
+        let round_trip = self.base.saturating_add(self.allowance);
+        (in_flight as f64 / round_trip.as_secs_f64() / 1_000.0) as u64
+    }
+
+    pub(super) fn set_mtu(&mut self, mtu: u16) {
+        self.mtu = mtu.into();
+    }
+
+    /// Learns from an acknowledgement. The limit grows no further than `ceiling`. Returns whether it may have changed.
+    pub(super) fn handle_ack(&mut self, now: Instant, ack: &Ack, ceiling: u64) -> bool {
+        let mut round_trip = now.saturating_duration_since(ack.sent);
+        if self.checks == 0 {
+            self.base = self.base.min(round_trip);
+        }
+        // The peer acknowledges so few packets only when its timer fires.
+        if self.bytes() <= u64::from(ACK_ELICITING_THRESHOLD + 1) * self.mtu {
+            round_trip = round_trip.saturating_sub(ACK_DELAY_MAX);
+        }
+        self.round.delivered += ack.bytes;
+        self.round.least = self.round.least.min(round_trip);
+
+        let may_double = ack.is_limited && self.phase == Phase::Steady && self.wary_rounds == 0;
+        if may_double && round_trip.saturating_sub(self.base) <= self.allowance / 4 {
+            self.bytes = (self.bytes() + ack.bytes).min(ceiling);
+        }
+
+        let ends_round = ack.sent >= self.round.began && now > self.round.began;
+        if ends_round {
+            self.end_round(now - self.round.began, ceiling);
+            self.round = Round::new(now, ack.is_limited);
+        }
+        ends_round || ack.is_limited
+    }
+
+    fn end_round(&mut self, took: Duration, ceiling: u64) {
+        let rate = self.round.delivered as f64 / took.as_secs_f64();
+        self.capacity = self.capacity.max(rate);
+        self.unchecked.add(took, 1.0);
+
+        self.phase = match self.phase {
+            Phase::Steady => {
+                if self.round.is_limited {
+                    self.adjust(took, rate, ceiling);
+                    self.lull = Lull::default();
+                } else {
+                    self.follow_lull(took);
+                    self.delayed = Span::default();
+                }
+                let is_check_due = self.checks > 0 && self.unchecked.covers(CHECK_EVERY);
+                if is_check_due || self.delayed.covers(PATIENCE) { Phase::Draining } else { Phase::Steady }
+            }
+            Phase::Draining => Phase::Measuring,
+            Phase::Measuring => {
+                self.measured(rate);
+                Phase::Steady
+            }
+        };
+
+        // On a narrow path, the floor alone makes a queue. That must not be taken for a longer path.
+        let floors = Duration::from_secs_f64((2.0 * self.floor() as f64 / self.capacity).min(1.0));
+        self.allowance = ALLOWANCE_MIN.max(self.base / 4).max(floors);
+    }
+
+    /// Sets the limit by a round in which a backlog has waited.
+    fn adjust(&mut self, took: Duration, rate: f64, ceiling: u64) {
+        let queue = self.round.least.saturating_sub(self.base);
+        let is_long = queue > self.allowance * 3 / 2;
+        if is_long {
+            self.delayed.add(took, 1.0);
+        } else if queue > self.allowance / 2 && self.is_large() {
+            self.delayed.add(took, SHORT_QUEUE_WEIGHT);
+        } else {
+            self.delayed = Span::default();
+        }
+
+        self.wary_rounds =
+            if queue > self.allowance / 4 { WARY_ROUNDS } else { self.wary_rounds.saturating_sub(1) };
+        if self.wary_rounds == 0 {
+            return;
+        }
+
+        let bytes = self.bytes() as f64;
+        let surplus = 2.0 * (bytes * SURPLUS_UNIT_BYTES).sqrt();
+        let fitting = rate * (self.base + self.allowance / 4).as_secs_f64() + surplus;
+        // Half a step, because the rate of one round is noisy.
+        let next = if is_long { fitting.min(bytes) } else { fitting.midpoint(bytes) };
+        // A peer that is slow to run makes rounds long whatever is in flight, and must still find work.
+        let least = self.capacity * ALLOWANCE_MIN.as_secs_f64() / 2.0;
+
+        self.bytes = (next.max(least) as u64).min(ceiling);
+    }
+
+    /// Raises the base if the path has become longer while no backlog waited. The next one would crawl until its patience ends.
+    fn follow_lull(&mut self, took: Duration) {
+        let least = self.lull.least.unwrap_or(Duration::MAX).min(self.round.least);
+        self.lull = Lull { took: self.lull.took + took, least: Some(least) };
+
+        if self.lull.took >= LULL {
+            if least > self.base.saturating_add(ALLOWANCE_MIN) {
+                self.base = least;
+            }
+            self.lull = Lull::default();
+        }
+    }
+
+    /// Handles the end of the round at the floor.
+    fn measured(&mut self, rate: f64) {
+        let least = self.round.least;
+        if self.delayed.covers(PATIENCE) {
+            if least > self.base + self.allowance / 2 {
+                self.base = least;
+                self.checks = CHECKS;
+            }
+            // The path may have become narrower.
+            if !self.is_large() {
+                self.capacity = rate;
+            }
+            self.delayed = Span::default();
+        } else {
+            self.base = self.base.min(least + ACK_DELAY_MAX);
+            self.checks -= 1;
+        }
+        self.unchecked = Span::default();
+    }
+
+    /// Whether the limit is so large that its surplus need not make a queue.
+    fn is_large(&self) -> bool {
+        self.bytes >= LARGE_BYTES
+    }
+
+    fn floor(&self) -> u64 {
+        (FLOOR_DATAGRAMS * self.mtu).max(FLOOR_BYTES)
+    }
+}
+
+impl Round {
+    fn new(began: Instant, is_limited: bool) -> Self {
+        Self { began, delivered: 0, least: Duration::MAX, is_limited }
+    }
+}
+
+impl Span {
+    fn add(&mut self, round: Duration, weight: f32) {
+        self.rounds += weight;
+        self.seconds += round.as_secs_f32() * weight;
+    }
+
+    fn covers(self, other: Self) -> bool {
+        self.rounds >= other.rounds && self.seconds >= other.seconds
+    }
+}
+
+/// The allowance on a short and fast path. A queue this long keeps the receiver busy while the sender's thread does other work.
+const ALLOWANCE_MIN: Duration = Duration::from_millis(1);
+/// The limit is at least this many bytes, and this many datagrams.
+const FLOOR_BYTES: u64 = 8 * 1024;
+const FLOOR_DATAGRAMS: u64 = 2;
+/// The surplus is twice the geometric mean of this and the limit. It is a datagram on Ethernet; a jumbo frame would make long queues.
+const SURPLUS_UNIT_BYTES: f64 = 1_500.0;
+/// A queue that a cut has just emptied says nothing of more room.
+const WARY_ROUNDS: u32 = 3;
+/// How long a queue of one and a half allowances must last before the base is measured again.
+const PATIENCE: Span = Span { rounds: 12.0, seconds: 0.4 };
+/// How much a shorter queue counts towards that. It is probably the surplus, and otherwise costs only a part of the rate.
+const SHORT_QUEUE_WEIGHT: f32 = 0.125;
+/// The limit from which on a shorter queue counts at all.
+const LARGE_BYTES: u64 = 96 * 1024;
+/// The time without a backlog over which the least round trip is taken: four heartbeats.
+const LULL: Duration = Duration::from_secs(2);
+/// How often a raised base is measured again, and how many times.
+const CHECK_EVERY: Span = Span { rounds: 6.0, seconds: 0.2 };
+const CHECKS: u32 = 4;

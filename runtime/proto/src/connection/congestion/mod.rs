@@ -1,0 +1,21 @@
+//! How much a connection may have in flight.
+//!
+//! Two limits apply. CUBIC's window reacts to losses, so by itself it fills the queue of the path before it gives way,
+//! and every message waits in that queue. A second limit therefore follows the round trip. It holds back backlogs only:
+//! control messages never see it, and senders with little queued may exceed it.
+//!
+//! | File | Job |
+//! |---|---|
+//! | `delay` | the limit that follows the round trip, as a pure function of acknowledgements |
+//! | `controller` | CUBIC and that limit, as quinn-proto's congestion controller |
+//! | `observer` | what the controller shares with the rest of the connection |
+//! | `flight` | how much the sending half may write to QUIC now |
+
+mod controller;
+mod delay;
+mod flight;
+mod observer;
+
+pub(crate) use self::controller::ObservedControllerFactory;
+pub(crate) use self::flight::{Flight, Room};
+pub(crate) use self::observer::PathObserver;

@@ -1,0 +1,15 @@
+//! The unit of fairness on a connection.
+
+/// The signals of one sender that wait in one queue. A flow waits for its own backlog, and for no other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Flow {
+    /// The signals of the process with this serial that keep their order. Serial 0 is the code outside of processes.
+    Ordered(u64),
+    /// Its unordered messages.
+    Unordered(u64),
+    /// Its datagrams.
+    Datagrams(u64),
+    /// The node's acknowledgements of messages.
+    Acks,
+}

@@ -1,0 +1,157 @@
+//! Room for senders with little queued, while the queue of a connection is full.
+//!
+//! A flow may hold at most half of what is free. So however many senders flood, each leaves as much as it takes, and a
+//! message that is smaller than their holdings always fits. Switches share their buffers in the same way (Choudhury and
+//! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+
+use rustc_hash::FxHashMap;
+
+use super::flow::Flow;
+
+/// The reserve of one connection.
+#[derive(Debug)]
+pub(super) struct Reserve {
+    total: usize,
+    lent: usize,
+    held: FxHashMap<Flow, Holding>,
+    /// Flows with a loan that the engine does not know of yet.
+    borrowers: Vec<Flow>,
+}
+
+/// What a flow has queued from the reserve since the engine last looked.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Loan {
+    pub(crate) flow: Flow,
+    pub(crate) bytes: usize,
+    /// Whether it was refused more. Its sender then has a backlog, however little of it is in the queue.
+    pub(crate) wants_more: bool,
+}
+
+#[derive(Debug, Default)]
+struct Holding {
+    bytes: usize,
+    /// The part of them that the engine does not know of yet.
+    loan: usize,
+    /// Whether the last request of the flow was refused.
+    wants_more: bool,
+}
+
+impl Reserve {
+    pub(super) fn new(total: usize) -> Self {
+        Self { total, lent: 0, held: FxHashMap::default(), borrowers: Vec::new() }
+    }
+
+    /// The bytes that all flows hold.
+    pub(super) fn lent(&self) -> usize {
+        self.lent
+    }
+
+    /// Whether `flow` can have room for a body of `len` bytes, after other flows have taken `ahead` bytes.
+    pub(super) fn has_room(&self, flow: Flow, len: usize, ahead: usize) -> bool {
+        let held = self.held.get(&flow).map_or(0, |holding| holding.bytes);
+        let free = (self.total - self.lent).saturating_sub(ahead);
+
+        held <= self.part() && held.saturating_add(cost(len)) <= free / 2
+    }
+
+    /// Takes room for a body of `len` bytes, if there is any for `flow`.
+    pub(super) fn lend(&mut self, flow: Flow, len: usize) -> bool {
+        if !self.has_room(flow, len, 0) {
+            self.held.entry(flow).and_modify(|holding| holding.wants_more = true);
+            return false;
+        }
+
+        let holding = self.held.entry(flow).or_default();
+        if holding.loan == 0 {
+            self.borrowers.push(flow);
+        }
+        holding.bytes += cost(len);
+        holding.loan += cost(len);
+        holding.wants_more = false;
+        self.lent += cost(len);
+        true
+    }
+
+    pub(super) fn take_loans(&mut self) -> Vec<Loan> {
+        let loan = |flow| {
+            let holding = self.held.get_mut(&flow).expect("a loan is held until it is repaid");
+            Loan { flow, bytes: std::mem::take(&mut holding.loan), wants_more: holding.wants_more }
+        };
+        self.borrowers.drain(..).map(loan).collect()
+    }
+
+    pub(super) fn repay(&mut self, flow: Flow, bytes: usize) {
+        let holding = self.held.get_mut(&flow).expect("only loans are repaid");
+        holding.bytes -= bytes;
+        self.lent -= bytes;
+        if holding.bytes == 0 {
+            self.held.remove(&flow);
+        }
+    }
+
+    /// A flow that holds more than this has a backlog, and gets no more.
+    fn part(&self) -> usize {
+        (self.total / PARTS).max(PART_BYTES_MIN)
+    }
+}
+
+/// What a body takes from the reserve.
+fn cost(len: usize) -> usize {
+    len.saturating_add(HEADER_BYTES)
+}
+
+const PARTS: usize = 64;
+/// Enough for several turns, so that a flow does not run empty before its sender is woken.
+const PART_BYTES_MIN: usize = 16 * 1024;
+/// About the header of a frame. Empty messages are not free.
+const HEADER_BYTES: usize = 16;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOTAL: usize = 4 << 20;
+
+    /// The reserve after `senders` have taken turns to send bodies of `len` bytes until none gets any more.
+    fn flooded(senders: u64, len: usize) -> Reserve {
+        let mut reserve = Reserve::new(TOTAL);
+        while (1..=senders).filter(|sender| reserve.lend(Flow::Ordered(*sender), len)).count() > 0 {}
+        reserve
+    }
+
+    #[test]
+    fn floods_stay_within_the_total_and_leave_room_for_a_small_message() {
+        for senders in [1, 8, 64, 500] {
+            for len in [0, 64, 1_024, 16 << 10, 64 << 10, 1 << 20] {
+                let reserve = flooded(senders, len);
+                assert!(reserve.lent() < TOTAL);
+                assert!(reserve.has_room(Flow::Ordered(0), 4_096, 0), "{senders} senders of {len} bytes");
+            }
+        }
+    }
+
+    #[test]
+    fn a_flow_gets_no_more_than_its_part_and_one_message() {
+        assert!(flooded(1, 1_000).lent() <= TOTAL / PARTS + cost(1_000));
+        assert_eq!(flooded(1, 1 << 20).lent(), cost(1 << 20));
+        assert_eq!(flooded(1, usize::MAX).lent(), 0);
+    }
+
+    #[test]
+    fn the_engine_learns_which_senders_were_refused() {
+        let mut reserve = flooded(1, 1_000);
+        assert!(reserve.lend(Flow::Ordered(2), 1_000));
+
+        let wanting: Vec<_> = reserve.take_loans().iter().map(|loan| loan.wants_more).collect();
+        assert_eq!(wanting, [true, false]);
+    }
+
+    #[test]
+    fn nothing_is_left_when_all_loans_are_repaid() {
+        let mut reserve = flooded(8, 1_000);
+        for Loan { flow, bytes, .. } in reserve.take_loans() {
+            reserve.repay(flow, bytes);
+        }
+        assert!(reserve.lent() == 0 && reserve.held.is_empty() && reserve.borrowers.is_empty());
+    }
+}

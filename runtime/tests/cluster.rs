@@ -10,6 +10,7 @@ mod cluster {
     mod addresses;
     mod attach;
     mod audit;
+    mod busy;
     mod calls;
     mod certificates;
     mod client;

@@ -118,6 +118,7 @@ impl RuntimeBuilder {
             timers: Default::default(),
             pending_calls: Default::default(),
             intake: Default::default(),
+            abandoned: Default::default(),
             calls: Default::default(),
             refusals: Default::default(),
             registry: Default::default(),

@@ -425,7 +425,7 @@ impl Context {
 
     /// Lets other processes that are ready run first (Erlang's `yield/0`).
     ///
-    /// Call it now and then in a body that sends many messages without waiting, so that their receivers can start.
+    /// Call it now and then in a body that sends many messages with [`try_send`](Self::try_send), so that their receivers can start.
     /// `tokio::task::yield_now` also works, but resumes only when the scheduler has nothing else to run and has polled I/O.
     ///
     /// ```

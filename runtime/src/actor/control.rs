@@ -34,6 +34,8 @@ pub struct RuntimeStats {
     /// Requests so far that were sent or received as postcard, although the server's [codec](crate::Server::CODEC) is CBOR:
     /// the other node runs an older release, or has chosen postcard. A changed type may be misread while this grows.
     pub postcard_fallbacks: u64,
+    /// Calls so far that [servers](crate::Server::DROPS_ABANDONED_CALLS) have dropped because their callers had given up.
+    pub dropped_abandoned: u64,
     /// Live processes.
     pub live: u64,
     /// Registered local names.
@@ -117,6 +119,7 @@ impl Runtime {
             refused_no_proc: self.inner.drops.no_proc.load(Ordering::Relaxed),
             refused_typed: self.inner.refusals.count(),
             postcard_fallbacks: self.inner.calls.postcard_fallbacks(),
+            dropped_abandoned: self.inner.drops.abandoned.load(Ordering::Relaxed),
             live,
             names: self.inner.registry.len() as u64,
             groups: self.inner.groups.len() as u64,

@@ -188,9 +188,12 @@ impl Runtime {
                 links::take_unlink_ack(&cell, from, id);
                 true
             }
-            (Signal::Demonitor { reference }, Some(cell)) => {
-                monitors::take_demonitor(&cell, from, reference);
-                true
+            (Signal::Demonitor { reference }, cell) => {
+                // The caller of a local name knows no serial.
+                if cell.as_ref().map_or(to == 0, |cell| cell.has(IS_SERVER)) {
+                    self.inner.abandoned.note(from, reference);
+                }
+                cell.map(|cell| monitors::take_demonitor(&cell, from, reference)).is_some()
             }
             (Signal::LinkExit(reason), Some(cell)) => {
                 exit::take_link_exit(&cell, from, reason);

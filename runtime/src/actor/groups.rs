@@ -4,6 +4,7 @@ use std::future::Future;
 use std::iter::repeat_n;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::{Name, Pid, Reference};
 use thiserror::Error;
 
@@ -12,6 +13,7 @@ use super::error::SendError;
 #[cfg(doc)]
 use super::received::Received;
 use super::runtime::Runtime;
+use super::send_budget;
 
 #[doc(hidden)]
 pub use crate::compat::actor_groups::*;
@@ -150,6 +152,7 @@ impl Runtime {
         group: Option<Name>,
         payload: Bytes,
     ) -> GroupSendReport {
+        send_budget::spend(payload.len()).await;
         let mut report = GroupSendReport::default();
         let Some(name) = group else { return report };
         let (serials, mut nodes) = self.inner.groups.receivers(name.as_str(), self.incarnation());
@@ -174,7 +177,7 @@ impl Runtime {
                 }
             }
             for node in &busy {
-                remote.ready(*node).await;
+                remote.ready_for(*node, Flow::Ordered(from), payload.len()).await;
             }
             nodes = busy;
         }

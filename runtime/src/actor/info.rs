@@ -119,6 +119,14 @@ impl Runtime {
         depths
     }
 
+    /// The processes that are being polled: at most one for each thread.
+    pub(crate) fn running_processes(&self) -> Vec<ProcessInfo> {
+        let mut running = Vec::new();
+        let is_running = |_, cell: &ProcessCell| cell.status() == ProcessStatus::Running;
+        self.inner.table.scan(is_running, &mut |cell| running.extend(self.process_info(cell.pid())));
+        running
+    }
+
     /// Sets the label of a process. It is cut to 255 bytes. Returns whether the process was alive.
     pub fn set_label(&self, pid: Pid, label: impl AsRef<str>) -> bool {
         let Some(cell) = self.local(pid) else { return false };

@@ -23,7 +23,7 @@
 //! | `abnormal_exit` | reporting processes that end abnormally |
 //! | `timers` | deadlines, delayed messages, intervals |
 //! | `blocking` | work on threads that may block |
-//! | `typed_message`, `remote_request`, `pending_calls` | what typed servers need of the core |
+//! | `typed_message`, `remote_request`, `pending_calls`, `abandoned` | what typed servers need of the core |
 //! | `call_stats`, `refusals` | counting calls; counting and logging the typed messages that are refused |
 //! | `remote`, `deliver`, `hold` | signals to and from other nodes, and remote spawns |
 //! | `wind_down` | taking no new work, and knowing when the rest is done |
@@ -42,6 +42,7 @@
 //!   before any cell.
 //! - **A cell ends once**, in `exit::finish`. From then on it has no relations, and cannot get any.
 
+mod abandoned;
 mod abnormal_exit;
 mod alias;
 mod arrivals;
@@ -85,6 +86,7 @@ pub(crate) mod remote_request;
 pub mod runtime;
 pub(crate) mod scheduler;
 mod send;
+pub(crate) mod send_budget;
 mod spawn;
 pub(crate) mod table;
 pub(crate) mod task_tracker;

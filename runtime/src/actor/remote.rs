@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
@@ -118,6 +119,13 @@ pub trait Remote: Send + Sync + 'static {
 
     /// Waits until the node of `to` is ready for more messages, or cannot be reached.
     fn ready(&self, to: Pid) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
+
+    /// Waits until `flow` may queue a body of `len` bytes for the node of `to`, or that cannot be reached. The default waits
+    /// until the node is [`ready`](Self::ready) for any sender.
+    fn ready_for(&self, to: Pid, flow: Flow, len: usize) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let _ = (flow, len);
+        self.ready(to)
+    }
 
     /// A local process is now `count` times a member of a group. Called in the order of the changes, while
     /// the groups are locked: it must only take note.

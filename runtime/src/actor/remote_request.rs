@@ -42,6 +42,14 @@ impl RemoteRequest {
         self.reference.load(Ordering::Relaxed) != 0
     }
 
+    /// Whether its caller has neither given up nor lost its connection, as far as this node knows.
+    pub(crate) fn is_awaited(&self) -> bool {
+        let rt = self.runtime();
+        let reference = Reference::from_raw(self.reference.load(Ordering::Relaxed));
+        self.is_from_operator()
+            || !rt.inner.abandoned.contains(self.from, reference) && rt.node_of(self.from).is_some()
+    }
+
     pub(crate) fn runtime(&self) -> &Runtime {
         self.server.runtime()
     }

@@ -10,6 +10,7 @@ use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use tokio::sync::Notify;
 
+use super::abandoned::Abandoned;
 use super::abnormal_exit::ExitHook;
 use super::alias::Aliases;
 #[doc(hidden)]
@@ -75,13 +76,14 @@ pub(crate) struct Inner {
     pub(crate) groups: Groups,
     pub(crate) pending_calls: PendingCalls,
     pub(super) intake: Intake,
+    pub(super) abandoned: Abandoned,
     pub(crate) calls: CallCounters,
     pub(super) refusals: Refusals,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,
     pub(super) next_reference: AtomicU64,
     pub(super) next_unlink: AtomicU64,
     pub(super) traces: Traces,
-    pub(super) drops: DropCounters,
+    pub(crate) drops: DropCounters,
     pub(super) exit_hook: Option<ExitHook>,
     /// Times that a process blocked its worker for too long.
     pub(super) blocked_workers: AtomicU64,
@@ -102,6 +104,7 @@ pub(crate) struct DropCounters {
     pub(crate) full: AtomicU64,
     pub(crate) overflow: AtomicU64,
     pub(crate) no_proc: AtomicU64,
+    pub(crate) abandoned: AtomicU64,
 }
 
 impl Runtime {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::Pid;
 use regatta_proto::signal::Signal;
 
@@ -13,6 +14,7 @@ use super::cell::ProcessCell;
 use super::error::{AckError, SendError};
 use super::remote::DeliveryMode;
 use super::runtime::Runtime;
+use super::send_budget;
 use crate::sync::atomic::Ordering;
 
 impl Runtime {
@@ -49,14 +51,21 @@ impl Runtime {
     }
 
     pub(crate) async fn send_from(&self, from: u64, to: Pid, payload: Bytes) -> Result<(), SendError> {
+        send_budget::spend(self.copied_bytes(to, &payload)).await;
         loop {
             match self.try_send_from(from, to, payload.clone()) {
                 Err(SendError::Busy) => {}
                 sent => return sent,
             }
             let Some(remote) = self.remote() else { return Err(SendError::NoConnection) };
-            remote.ready(to).await;
+            remote.ready_for(to, Flow::Ordered(from), payload.len()).await;
         }
+    }
+
+    /// What a send to `to` costs besides the send itself. Within a runtime, a body is only moved.
+    #[inline]
+    fn copied_bytes(&self, to: Pid, payload: &Bytes) -> usize {
+        if self.is_here(to) { 0 } else { payload.len() }
     }
 
     #[inline]
@@ -111,13 +120,14 @@ impl Runtime {
         to: Pid,
         payload: Bytes,
     ) -> Result<(), SendError> {
+        send_budget::spend(self.copied_bytes(to, &payload)).await;
         if self.is_here(to) {
             return self.send_to(to.serial(), payload);
         }
         let remote = self.remote().ok_or(SendError::NoConnection)?;
         loop {
             match remote.message(from, to, payload.clone(), DeliveryMode::Unordered) {
-                Err(SendError::Busy) => remote.ready(to).await,
+                Err(SendError::Busy) => remote.ready_for(to, Flow::Unordered(from), payload.len()).await,
                 sent => return sent,
             }
         }
@@ -137,6 +147,8 @@ impl Runtime {
         payload: Bytes,
         timeout: Duration,
     ) -> Result<(), AckError> {
+        // Within a runtime, there is no acknowledgement to wait for.
+        send_budget::spend(0).await;
         if self.is_here(to) {
             return Ok(self.send_to(to.serial(), payload)?);
         }

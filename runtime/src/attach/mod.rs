@@ -27,7 +27,7 @@
 //! |---|---|
 //! | `client`, `error` | sends requests, and why that fails |
 //! | `request` | what all requests share |
-//! | `node`, `names`, `process`, `trace`, `operation` | the requests and their replies |
+//! | `node`, `names`, `process`, `trace`, `operation`, `entity` | the requests and their replies |
 //! | `pages` | joins the pages of a list |
 //! | `words` | the values that replies carry as text |
 //! | `local` | the nodes of the current user on this machine |
@@ -35,6 +35,7 @@
 //! The answering side is in `cluster/attach`.
 
 mod client;
+mod entity;
 mod error;
 mod local;
 mod names;
@@ -47,6 +48,10 @@ mod trace;
 mod words;
 
 pub use client::{Answer, Attach, Exchange, Transport};
+pub use entity::{
+    DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage,
+    OperateEntity,
+};
 pub use error::AttachError;
 pub use local::{Listing, LocalNode, state_dir};
 pub use names::{DigestNames, ListNames, NAME_BUCKETS, NameDigests};

@@ -54,6 +54,8 @@ messages! {
         18 version: Option<String> = (string, optional),
         /// The gauges of its [reporters](crate::ClusterNode::add_reporter), summed by name.
         19 gauges: BTreeMap<String, u64> = (btree_map = "string, uint64"),
+        /// The addresses at which other nodes dial it.
+        20 advertised: Vec<String> = (string, repeated),
     }
 
     /// A problem that a node has for now.

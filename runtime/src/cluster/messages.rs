@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::id::Name;
 use regatta_proto::limits::{BULK_BYTES_MIN, NEVER, TooLarge};
@@ -13,14 +14,14 @@ use tokio::time::{Instant, timeout_at};
 use super::core::Core;
 use super::node::ClusterNode;
 use super::state::outbox::Outbox;
-use crate::actor::{AckError, SendError};
+use crate::actor::{AckError, SendError, send_budget};
 
 impl ClusterNode {
     /// Sends a message to the process that is registered as `to_name` on the node `to_node`, which may be
     /// this node.
     ///
     /// `Ok` means that the message was accepted for sending, not that it has been received. Waits while the
-    /// queue to the node is above its high-water mark.
+    /// queue to the node is full, unless the caller has little in it.
     ///
     /// ```
     /// # use regatta::prelude::*;
@@ -41,6 +42,7 @@ impl ClusterNode {
     /// [`SendError`]. The message was not sent.
     #[inline]
     pub async fn send(&self, to_node: &str, to_name: &str, payload: &[u8]) -> Result<(), SendError> {
+        send_budget::spend(payload.len()).await;
         match self.core().send_at_once(to_node, to_name, payload) {
             Some(sent) => sent,
             // Boxed to keep the future of senders small that need not wait.
@@ -59,11 +61,12 @@ impl ClusterNode {
         to_name: &str,
         payload: &[u8],
     ) -> Result<(), SendError> {
+        send_budget::spend(payload.len()).await;
         let core = self.core();
         let Some(outbox) = core.outbox_unless_local(to_node, to_name).await? else {
             return core.runtime.send_named(to_name, payload.to_vec());
         };
-        outbox.ready().await;
+        outbox.admitted(Flow::Unordered(core.caller()), payload.len()).await;
         core.trace_unordered(&outbox, core.caller(), TargetRef::Name(to_name), payload);
         core.put(&outbox, |from, outgoing| {
             outgoing.message_unordered(from, TargetRef::Name(to_name), payload)
@@ -90,7 +93,7 @@ impl ClusterNode {
             // The connection may have come up in between.
             None => core.peers.by_name(to_node).ok_or(SendError::NoConnection)?,
         };
-        if !outbox.has_room() {
+        if !outbox.admit(Flow::Datagrams(core.caller()), payload.len()) {
             return Err(SendError::Busy);
         }
         core.trace_unordered(&outbox, core.caller(), TargetRef::Name(to_name), payload);
@@ -111,6 +114,7 @@ impl ClusterNode {
         payload: &[u8],
         timeout: Duration,
     ) -> Result<(), AckError> {
+        send_budget::spend(payload.len()).await;
         let payload = Bytes::copy_from_slice(payload);
         let (core, deadline) = (self.core(), Instant::now() + timeout.min(NEVER));
         let outbox = timeout_at(deadline, core.outbox_unless_local(to_node, to_name)).await;
@@ -121,11 +125,12 @@ impl ClusterNode {
     }
 
     /// Sends a message to the process that holds a global name, wherever it runs. Like [`send`](Self::send),
-    /// it waits while the queue to the process's node is above its high-water mark.
+    /// it may wait for room in the queue to the process's node.
     ///
     /// # Errors
     /// [`SendError`]. The message was not sent.
     pub async fn send_global(&self, name: &str, payload: &[u8]) -> Result<(), SendError> {
+        send_budget::spend(payload.len()).await;
         let core = self.core();
         let owner = core.names.read().get(name).map(|owner| (owner.node.clone(), owner.pid));
         let (node, pid) = owner.ok_or(SendError::NoProc)?;
@@ -135,8 +140,9 @@ impl ClusterNode {
         let outbox = core.reach(node.as_str()).await;
         let outbox = outbox.filter(|outbox| outbox.peer.incarnation == pid.incarnation());
         let outbox = outbox.ok_or(SendError::NoConnection)?;
-        outbox.ready().await;
-        core.send_by_name(&outbox, name, payload)
+        let from = core.caller();
+        outbox.admitted(Flow::Ordered(from), payload.len()).await;
+        core.send_by_name(&outbox, from, name, payload)
     }
 
     /// Sends each peer a frame with random content, to test them.
@@ -157,19 +163,29 @@ impl Core {
         if node == self.id.name.as_str() {
             return Some(self.runtime.send_named(name, body.to_vec()));
         }
-        let at_once = |outbox: &Arc<Outbox>| outbox.has_room().then(|| self.send_by_name(outbox, name, body));
+
+        let from = self.caller();
+        let at_once = |outbox: &Arc<Outbox>| {
+            outbox.admit(Flow::Ordered(from), body.len()).then(|| self.send_by_name(outbox, from, name, body))
+        };
         self.peers.with(node, at_once).flatten()
     }
 
     async fn send_when_ready(&self, node: &str, name: &str, body: &[u8]) -> Result<(), SendError> {
         let outbox = self.reach(node).await.ok_or(SendError::NoConnection)?;
-        outbox.ready().await;
-        self.send_by_name(&outbox, name, body)
+        let from = self.caller();
+        outbox.admitted(Flow::Ordered(from), body.len()).await;
+        self.send_by_name(&outbox, from, name, body)
     }
 
     #[inline(always)]
-    fn send_by_name(&self, outbox: &Arc<Outbox>, name: &str, body: &[u8]) -> Result<(), SendError> {
-        let from = self.caller();
+    fn send_by_name(
+        &self,
+        outbox: &Arc<Outbox>,
+        from: u64,
+        name: &str,
+        body: &[u8],
+    ) -> Result<(), SendError> {
         self.trace_message(outbox, from, TargetRef::Name(name), body);
         if body.len() > BULK_BYTES_MIN {
             return self.send_large(outbox, from, name, body);

@@ -79,7 +79,7 @@ pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};
 pub use settings::{NodeSettings, SettingsError, StartNodeError};
 pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
-pub use state::reporters::{Report, Reporter};
+pub use state::reporters::{Blocked, Report, Reporter};
 #[doc(hidden)]
 pub use trust::NodeCredentials;
 pub use trust::{

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::task::Context;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::socket::Received;
 
@@ -60,6 +60,9 @@ pub trait Driven: Send + Sync + 'static {
 
     /// The fallback driver has taken over.
     fn fallback_started(&self);
+
+    /// The fallback driver has worked for this long. It says so each second, and with `None` at its end.
+    fn fallback_lasts(&self, _time: Option<Duration>) {}
 
     /// The spinner has taken over.
     fn spinner_started(&self);

@@ -88,10 +88,18 @@ impl<D: Driven, S: Socket> Worker<D, S> {
     /// Does the loop's work until the loop is polled again. Reports that if it takes longer than `grace`.
     fn take_over(&self, shared: &LoopState<D, S>, polls: u64, grace: Duration) {
         let mut report_at = Some(Instant::now() + grace);
+        let (mut lasted, mut looked_at) = (Duration::ZERO, Instant::now());
         loop {
             thread::park_timeout(TURN_EVERY);
             if shared.polls.load(Ordering::Relaxed) != polls || self.stop.load(Ordering::Acquire) {
-                return;
+                return shared.driven.fallback_lasts(None);
+            }
+
+            // A time in which the whole program was suspended does not count.
+            let seconds = lasted.as_secs();
+            lasted += std::mem::replace(&mut looked_at, Instant::now()).elapsed().min(CHECK_EVERY);
+            if lasted.as_secs() > seconds {
+                shared.driven.fallback_lasts(Some(lasted));
             }
             // Not after the first turn: its datagrams may just have arrived and woken the task.
             if report_at.take_if(|at| *at <= Instant::now()).is_some() {

@@ -1,11 +1,12 @@
 //! Calls and casts, on the caller's side.
 
 use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
@@ -19,7 +20,7 @@ use crate::actor::cell::{ENDING, IS_SERVER, ProcessCell, STOP};
 use crate::actor::pending_calls::CallEnd;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::{Encoded, PendingMessage};
-use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError};
+use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError, send_budget};
 
 /// Where a request goes.
 enum Route<'a> {
@@ -63,6 +64,16 @@ impl Outbound<'_> {
             Err(SendError::Busy) => Ok(false),
             sent => Ok(sent.map(|()| true)?),
         }
+    }
+
+    /// Waits for the dial or for room.
+    fn ready<'r>(&self, remote: &'r dyn Remote) -> Pin<Box<dyn Future<Output = ()> + Send + 'r>> {
+        remote.ready_for(self.to, Flow::Ordered(self.from), self.len())
+    }
+
+    /// The size of the request; 0 until it is encoded.
+    fn len(&self) -> usize {
+        self.encoded.as_ref().map_or(0, |encoded| encoded.bytes.len())
     }
 }
 
@@ -241,7 +252,7 @@ impl Runtime {
         let mut deadline = pin!(Deadline::of_call(self, caller, timeout, CallId::remote(reference)));
 
         while !request.try_send(&**remote, Some(reference))? {
-            let mut room = pin!(remote.ready(to));
+            let mut room = pin!(request.ready(&**remote));
             let waited = poll_fn(|poller| match room.as_mut().poll(poller) {
                 Poll::Ready(()) => Poll::Ready(Ok(())),
                 Poll::Pending => deadline.as_mut().poll(poller).map(|()| Err(SendError::Busy)),
@@ -294,6 +305,7 @@ impl Runtime {
         server: &ServerRef<S>,
         request: S::Cast,
     ) -> Result<(), CallError> {
+        send_budget::spend(0).await;
         let result = match self.counted(self.route(server)) {
             Ok(Route::Local(cell)) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
             Ok(Route::Remote(to, name)) => {
@@ -308,8 +320,10 @@ impl Runtime {
     async fn cast_remote(&self, mut request: Outbound<'_>) -> Result<(), CallError> {
         let remote = self.remote().ok_or(SendError::NoConnection)?;
         while !request.try_send(&**remote, None)? {
-            remote.ready(request.to).await;
+            request.ready(&**remote).await;
         }
+
+        send_budget::count_bytes(request.len());
         Ok(())
     }
 

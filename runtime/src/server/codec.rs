@@ -71,6 +71,15 @@ impl Codec {
             Self::Postcard => decode_postcard(bytes),
         }
     }
+
+    /// Decodes what an operator has written as JSON, and the prompt has encoded as CBOR. JSON lacks types, so this also takes
+    /// a string for the key of a map that is a number, for example.
+    ///
+    /// # Errors
+    /// As [`decode`](Self::decode).
+    pub fn decode_from_json<T: DeserializeOwned>(cbor: &[u8]) -> Result<T, CodecError> {
+        cbor::decode(cbor, Source::Json).map_err(CodecError::new)
+    }
 }
 
 /// Why a message could not be encoded or decoded.

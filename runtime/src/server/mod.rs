@@ -133,6 +133,11 @@ pub trait Server: Sized + Send + 'static {
     /// [`BadReply`](CallError::BadReply). The node that refuses it logs the cause in any case.
     const DETAILED_ERRORS: bool = false;
 
+    /// Whether a call is dropped if its caller has [given up](ReplyTo::is_waiting) while it was in the mailbox. After a burst,
+    /// the server then answers new callers at once, instead of working for those that are gone. The caller cannot tell
+    /// whether its call was dropped.
+    const DROPS_ABANDONED_CALLS: bool = false;
+
     /// Creates the server, within its process. [`Runtime::start`](crate::Runtime::start) waits for this.
     ///
     /// # Errors

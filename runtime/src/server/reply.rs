@@ -74,12 +74,14 @@ impl<S: Server> ReplyTo<S> {
         }
     }
 
-    /// Whether the caller still waits. Always `true` for a caller on another node.
+    /// Whether the caller still waits. That a caller on another node has given up is known once its signal has arrived, or
+    /// its connection is lost. See also [`Server::DROPS_ABANDONED_CALLS`].
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         match &self.0 {
             Some(Origin::Local(call)) => call.is_waiting(),
-            other => other.is_some(),
+            Some(Origin::Remote(request)) => request.is_awaited(),
+            None => false,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::{PendingMessage, TypedMessage};
 use crate::actor::{Context, Received, RegisterError, foreign, links};
+use crate::sync::atomic::Ordering;
 
 /// Reports the result of the start.
 pub(super) type Started = oneshot::Sender<Result<(), StartError>>;
@@ -65,6 +66,10 @@ pub(super) async fn serve<S: Server>(
                 None => server.info(received, &mut ctx).await,
             },
             Some(Err(message)) => match Incoming::<S>::of(message, &ctx) {
+                Incoming::Call(_, caller) if S::DROPS_ABANDONED_CALLS && !caller.is_waiting() => {
+                    ctx.runtime().inner.drops.abandoned.fetch_add(1, Ordering::Relaxed);
+                    Next::Continue
+                }
                 Incoming::Call(request, caller) => server.call(request, caller, &mut ctx).await,
                 Incoming::Cast(request) => server.cast(request, &mut ctx).await,
                 Incoming::Stop(reason) => Next::Stop(reason),

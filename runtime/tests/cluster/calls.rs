@@ -329,3 +329,52 @@ fn a_process_shows_its_call_to_another_node_with_the_name_that_it_used() {
         a.settled(|a| a.runtime().callers(Duration::ZERO).is_empty()).await;
     });
 }
+
+/// Replies with the number of calls that it has handled.
+struct Selective(u64);
+
+impl Server for Selective {
+    type Args = ();
+    type Call = ();
+    type Reply = u64;
+    type Cast = ();
+
+    const DROPS_ABANDONED_CALLS: bool = true;
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self(0))
+    }
+
+    async fn call(&mut self, (): (), caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        self.0 += 1;
+        caller.reply(self.0);
+        Next::Continue
+    }
+}
+
+#[test]
+fn a_server_can_drop_the_calls_whose_callers_have_given_up() {
+    run(async {
+        let (a, b) = pair().await;
+        let ledger = ledger(&b).await;
+        let by_pid = b
+            .runtime()
+            .start_with::<Selective>(ServerOptions::named("selective"), ())
+            .await
+            .expect("it starts");
+        let by_name = ServerRef::<Selective>::on(b.name(), "selective").expect("a name");
+        let pid = by_pid.pid().expect("by pid");
+
+        b.runtime().suspend(pid);
+        for (node, server) in [(&a, &by_pid), (&a, &by_name), (&b, &by_pid)] {
+            let expired = node.runtime().call_timeout(server, (), Duration::from_millis(200)).await;
+            assert_eq!(expired, Err(CallError::Timeout));
+        }
+
+        // This follows the signals that the callers have given up.
+        a.runtime().call(&ledger, Ask::Lines).await.expect("a reply");
+        b.runtime().resume(pid);
+        assert_eq!(a.runtime().call(&by_pid, ()).await, Ok(1));
+        assert_eq!(b.runtime().stats().dropped_abandoned, 3);
+    });
+}

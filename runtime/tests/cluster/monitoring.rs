@@ -126,8 +126,12 @@ fn the_page_lists_every_metric() {
 #[test]
 fn rules_and_dashboard_name_only_metrics_that_exist() {
     let exposition = exposition();
-    let exported: BTreeSet<&str> =
+    let mut exported: BTreeSet<&str> =
         exposition.lines().filter_map(|line| Some(line.split_once('{')?.0)).collect();
+
+    // A test of `regatta-entities` compares that page with a node that hosts entities.
+    let entities = read("ENTITIES.md");
+    exported.extend(entities.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)));
 
     for file in ["alerts.yml", "alerts.test.yml", "dashboard.json"] {
         let text = read(&format!("monitoring/{file}"));

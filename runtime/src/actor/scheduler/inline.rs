@@ -6,6 +6,7 @@
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
+use super::super::send_budget;
 use super::cell_cache;
 use super::local::{self, Entered};
 use super::pool::{Pool, Schedulers};
@@ -77,6 +78,9 @@ impl InlineScheduler<'_> {
             let Some(task) = local::with(id, |local| local.queue.pop()).flatten() else { break };
             task::poll(self.pool, self.index, task, cell_cache::park_once);
             ran.polls += 1;
+            if send_budget::is_spent() {
+                break;
+            }
             // Reading the clock costs as much as a short poll.
             let looks = ran.polls <= WARM_UP_POLLS || ran.polls.is_multiple_of(CLOCK_EVERY);
             if let Some(elapsed) = began.filter(|_| looks).map(|began| began.elapsed()) {

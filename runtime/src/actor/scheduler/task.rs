@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::super::poll::ProcessTask;
 use super::super::runtime::{Inner, Runtime};
+use super::super::send_budget;
 use super::super::task_tracker::TaskToken;
 use super::cell_cache;
 use super::local::{self, WakeReason};
@@ -34,6 +35,8 @@ enum SliceEnd {
     Idle,
     /// There is more to run.
     Busy,
+    /// A process has sent so much that its one poll was long work.
+    Flooded,
 }
 
 impl Scheduler {
@@ -70,6 +73,9 @@ impl Scheduler {
             polls += 1;
             if !timed && polls >= POLLS_PER_SLICE {
                 break SliceEnd::Busy;
+            }
+            if !timed && send_budget::is_spent() {
+                break SliceEnd::Flooded;
             }
             if !long && polls % CLOCK_EVERY != 0 {
                 continue;
@@ -121,7 +127,13 @@ impl Future for Scheduler {
             let backlog = if let SliceEnd::Busy = ended { this.pool.backlog() } else { 0 };
             let local = entered.leave();
             match ended {
-                SliceEnd::Busy => {
+                SliceEnd::Flooded if !(this.busy_slices + 1).is_multiple_of(IO_EVERY) => {
+                    this.pool.put_local(local);
+                    this.busy_slices += 1;
+                    poller.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+                SliceEnd::Busy | SliceEnd::Flooded => {
                     this.pool.put_local(local);
                     this.busy_slices += 1;
                     if backlog <= 1 {
@@ -172,6 +184,7 @@ pub(super) fn poll(
 ) {
     pool.slot(index).polls(task.cell().serial());
     cell_cache::begin_poll();
+    send_budget::renew();
     if let Some(task) = task.run(park) {
         // The process was woken while it ran, and goes to the end of the queue.
         Schedulers::schedule(task, WakeReason::Other);

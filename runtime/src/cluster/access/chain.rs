@@ -252,8 +252,12 @@ mod tests {
 
     #[test]
     fn the_log_of_a_release_is_intact_and_continues_however_it_was_copied() {
-        let released = include_str!("../../../tests/released/9403cfb/audit.log");
-        for text in [released.to_owned(), format!("\u{feff}{}", released.replace('\n', "\r\n"))] {
+        let released = [
+            include_str!("../../../tests/released/9403cfb/audit.log"),
+            include_str!("../../../tests/released/c8fd2e4f/audit.log"),
+        ];
+        let copies = |log: &str| [log.to_owned(), format!("\u{feff}{}", log.replace('\n', "\r\n"))];
+        for text in released.into_iter().flat_map(copies) {
             let file = tempfile::NamedTempFile::new().unwrap();
             fs::write(&file, &text).unwrap();
             assert_eq!(verify(file.path()).unwrap().lines, 4);

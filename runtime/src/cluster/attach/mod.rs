@@ -5,9 +5,10 @@
 //! | `ask` | sends queries over the node's connections |
 //! | `serve` | queues the queries that arrive, and answers them away from the network loop |
 //! | `page` | keeps an answer within one frame |
-//! | `node`, `processes`, `tree`, `trace`, `operate` | the answers |
+//! | `node`, `processes`, `tree`, `trace`, `operate`, `entities` | the answers |
 
 mod ask;
+mod entities;
 mod node;
 mod operate;
 mod page;

@@ -78,6 +78,7 @@ impl Core {
                 .map(|(kind, text)| Concern { kind: kind.to_owned(), text: cut(&text, 1_024) })
                 .collect(),
             gauges,
+            advertised: self.addresses.advertised.iter().map(ToString::to_string).collect(),
             version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),
         }
     }

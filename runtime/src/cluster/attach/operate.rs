@@ -23,7 +23,7 @@ use crate::cluster::node::ClusterNode;
 use crate::cluster::state::attach::Asker;
 
 /// How long an answer waits for a process: less than its client waits by default.
-const WAIT_MAX: Duration = Duration::from_secs(4);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(4);
 /// How long a spawn waits to see whether its process fails to start.
 const START_WITHIN: Duration = Duration::from_millis(100);
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);

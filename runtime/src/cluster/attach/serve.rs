@@ -12,8 +12,8 @@ use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, Que
 
 use super::page::cut;
 use crate::attach::{
-    DigestNames, EntryTable, Inspect, ListEntries, ListNames, ListProcesses, ProcessOrder, StartTrace,
-    Target, VERSION,
+    DigestNames, EntryTable, Inspect, InspectEntities, ListEntries, ListNames, ListProcesses, OperateEntity,
+    ProcessOrder, StartTrace, Target, VERSION,
 };
 use crate::cluster::access::{Operation, Verb};
 use crate::cluster::core::Core;
@@ -140,6 +140,9 @@ impl Core {
                 ready(&self.list_processes(owner, &request)?)
             }
             QueryKind::Tree => self.list_tree(decode(query)?),
+            QueryKind::Inspect if decode::<InspectEntities>(query)?.view != 0 => {
+                self.inspect_entities(asker, decode(query)?, query.payloads)?
+            }
             QueryKind::Inspect => {
                 let request: Inspect = decode(query)?;
                 if query.payloads {
@@ -159,6 +162,9 @@ impl Core {
                 ready(&self.start_trace(owner, request, query.payloads)?)
             }
             QueryKind::TraceRead => ready(&self.read_trace(owner, &decode(query)?)?),
+            QueryKind::Operate if decode::<OperateEntity>(query)?.action != 0 => {
+                self.operate_entity(asker, decode(query)?)?
+            }
             QueryKind::Operate => self.operate(asker, decode(query)?, decode(query)?)?,
         };
         Ok((body, self.runtime.age().saturating_sub(begun)))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::host::{CallError, CallOutcome, PeerConnectionId};
 use regatta_proto::id::Pid;
 use regatta_proto::limits::NEVER;
@@ -28,7 +29,7 @@ impl Core {
         deadline: Instant,
     ) -> Result<(), AckError> {
         let room_by = if planted!(AckedPastDeadline) { Instant::now() + NEVER } else { deadline };
-        if timeout_at(room_by, outbox.ready()).await.is_err() {
+        if timeout_at(room_by, outbox.admitted(Flow::Ordered(from), body.len())).await.is_err() {
             return Err(SendError::Busy.into());
         }
         let call = self.awaited.number();

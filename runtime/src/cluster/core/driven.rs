@@ -162,6 +162,10 @@ impl Driven for DrivenNode {
         );
     }
 
+    fn fallback_lasts(&self, time: Option<Duration>) {
+        self.0.note_blocked(time);
+    }
+
     fn spinner_started(&self) {
         self.0.handovers.spins.fetch_add(1, Ordering::Relaxed);
     }

@@ -18,7 +18,9 @@
 //! | `shutdown` | the end of a node: its unique processes first, then its connections |
 //! | `trace` | shows traces what is sent |
 //! | `expiry` | warns before the node's certificate expires |
+//! | `blocked` | reports that every worker is blocked |
 
+mod blocked;
 mod calls;
 mod dialing;
 mod driven;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::connection::outgoing::GroupMessage;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::limits::{LONG_ANSWERS_BYTES_MAX, NEVER};
@@ -38,7 +39,7 @@ impl RemoteNodes {
     ) -> Result<(), SendError> {
         let core = self.core()?;
         let outbox = core.outbox_to(to.incarnation())?;
-        if !outbox.has_room() {
+        if !outbox.admit(Flow::Ordered(from), body.len()) {
             return Err(SendError::Busy);
         }
 
@@ -60,7 +61,9 @@ impl Remote for RemoteNodes {
         let is_message = matches!(signal, Signal::Message(_));
         let outbox =
             if is_message { core.outbox_to(to.incarnation())? } else { core.peers.find(to.incarnation())? };
-        if is_message && !outbox.has_room() {
+        if let Signal::Message(body) = &signal
+            && !outbox.admit(Flow::Ordered(from), body.len())
+        {
             return Err(SendError::Busy);
         }
         if core.runtime.is_tracing()
@@ -156,7 +159,11 @@ impl Remote for RemoteNodes {
     fn message(&self, from: u64, to: Pid, payload: Bytes, mode: DeliveryMode) -> Result<(), SendError> {
         let core = self.core()?;
         let outbox = core.outbox_to(to.incarnation())?;
-        if !outbox.has_room() {
+        let flow = match mode {
+            DeliveryMode::Unordered => Flow::Unordered(from),
+            DeliveryMode::Datagram => Flow::Datagrams(from),
+        };
+        if !outbox.admit(flow, payload.len()) {
             return Err(SendError::Busy);
         }
         let to = TargetRef::Serial(to.serial());
@@ -184,11 +191,16 @@ impl Remote for RemoteNodes {
     }
 
     fn ready(&self, to: Pid) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        // No reserve has room for this.
+        self.ready_for(to, Flow::Ordered(0), usize::MAX)
+    }
+
+    fn ready_for(&self, to: Pid, flow: Flow, len: usize) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
             // Does not keep the node alive during the wait.
             let outbox = self.core().and_then(|core| core.outbox_to(to.incarnation()));
             match outbox {
-                Ok(outbox) => outbox.ready().await,
+                Ok(outbox) => outbox.ready(flow, len).await,
                 Err(SendError::Busy) => Core::dialled(self.0.clone(), to.incarnation()).await,
                 Err(_) => {}
             }
@@ -210,7 +222,7 @@ impl Remote for RemoteNodes {
         let message = GroupMessage::new(from, group.clone(), payload.clone());
         let send = |pid: &Pid| {
             let outbox = core.peers.find(pid.incarnation())?;
-            if !outbox.has_room() {
+            if !outbox.admit(Flow::Ordered(from), payload.len()) {
                 return Err(SendError::Busy);
             }
             core.trace_message(&outbox, from, TargetRef::Group(group.as_str()), payload);

@@ -2,11 +2,15 @@
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter};
 
 use super::exposition;
 use crate::cluster::node::{ClusterNode, WeakNode};
+
+/// After this long, only a restart helps.
+const BLOCKED_MAX: Duration = Duration::from_secs(60);
 
 /// The pages of one node. They do not keep it running.
 pub(super) struct Pages {
@@ -25,6 +29,9 @@ impl Pages {
         };
 
         match path {
+            "/live" if node.core().blocked_for() >= BLOCKED_MAX => {
+                Response::text(Status::Unavailable, "every worker has been blocked for a minute")
+            }
             "/live" => Response::text(Status::Ok, "live"),
             "/ready" => {
                 let readiness = node.readiness();

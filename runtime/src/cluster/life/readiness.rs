@@ -62,6 +62,8 @@ pub enum NotReady {
     },
     /// It is leaving the cluster, or has left.
     Leaving,
+    /// Every worker has been blocked for 10 s or more, so no process runs.
+    Blocked,
 }
 
 impl fmt::Display for NotReady {
@@ -73,6 +75,7 @@ impl fmt::Display for NotReady {
             Self::NamesPending { nodes: 1 } => f.write_str("waits for the names of 1 node"),
             Self::NamesPending { nodes } => write!(f, "waits for the names of {nodes} nodes"),
             Self::NotVoting { left } => write!(f, "has just started, and votes in {left:.1?}"),
+            Self::Blocked => f.write_str("every worker is blocked"),
             Self::Leaving => f.write_str("leaves the cluster"),
         }
     }
@@ -155,10 +158,15 @@ impl Core {
             reasons.push(NotReady::NotVoting { left });
         }
 
+        if self.blocked_for() >= BLOCKED_MAX {
+            reasons.push(NotReady::Blocked);
+        }
+
         self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
         Readiness { reasons }
     }
 }
 
+const BLOCKED_MAX: Duration = Duration::from_secs(10);
 /// The longest time between two looks of a task that waits for readiness.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -31,7 +31,7 @@ impl HostPort {
             Self::Address(addr) => return Ok(vec![*addr]),
             Self::Name(host, port) => (host, *port),
         };
-        let found = DnsSeeds::new(host, port).addresses().await;
+        let found = look_up(host, port).await;
         let found = found.map_err(|error| format!("the host name {host:?} cannot be resolved: {error}"))?;
 
         // Many hosts list their own name as 127.0.1.1, which leads every other node to itself.
@@ -47,6 +47,24 @@ impl HostPort {
         Ok(usable)
     }
 }
+
+/// The name of a container or a pod may appear a moment after its start.
+async fn look_up(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
+    let seeds = DnsSeeds::new(host, port);
+    for attempt in 1..LOOKUPS_MAX {
+        match seeds.addresses().await {
+            Ok(found) => return Ok(found),
+            Err(error) if attempt == 1 => {
+                tracing::warn!(host, %error, "waits for the name that the node advertises");
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+    seeds.addresses().await
+}
+
+const LOOKUPS_MAX: u32 = 30;
 
 impl FromStr for HostPort {
     type Err = String;

@@ -1,7 +1,7 @@
 //! What a node keeps for the clients that are attached to it.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use regatta_proto::access::Principal;
@@ -10,6 +10,7 @@ use regatta_proto::wire::query::Query;
 use tracing::level_filters::LevelFilter;
 
 use crate::actor::inspect::MessageCounts;
+use crate::attach::EntityDesk;
 
 type LogHook = Arc<dyn Fn(LevelFilter) + Send + Sync>;
 
@@ -31,6 +32,7 @@ pub(crate) struct AttachState {
     /// Held while supervisors are asked, which takes a worker.
     pub(crate) tree_walk: Arc<tokio::sync::Mutex<()>>,
     pub(crate) log_hook: Mutex<Option<LogHook>>,
+    pub(crate) desks: Mutex<Vec<Weak<dyn EntityDesk>>>,
 }
 
 #[derive(Default)]

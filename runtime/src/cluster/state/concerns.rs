@@ -24,6 +24,8 @@ pub(crate) enum Concern {
     AclFile,
     /// The audit log cannot be written.
     AuditLog,
+    /// Every worker is blocked.
+    Blocked,
 }
 
 impl Concern {
@@ -35,6 +37,7 @@ impl Concern {
             Self::CertificateRefused | Self::RevocationList | Self::IdentityFiles => "identity",
             Self::AclFile => "ACL",
             Self::AuditLog => "audit",
+            Self::Blocked => "workers",
         }
     }
 }

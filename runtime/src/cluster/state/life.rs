@@ -1,7 +1,7 @@
 //! How far a node is on its way from start to end.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use regatta_proto::id::{Name, Pid};
@@ -32,6 +32,8 @@ pub(crate) struct Life {
     pub(crate) has_discovery: AtomicBool,
     /// Whether it has been ready. From then on, the names of a new peer are not waited for.
     pub(crate) was_ready: AtomicBool,
+    /// For how long every worker has been blocked.
+    pub(crate) blocked_seconds: AtomicU64,
     /// How many unique processes run here.
     pub(crate) unique: watch::Sender<usize>,
     /// Their names.

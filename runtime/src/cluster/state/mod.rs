@@ -3,7 +3,7 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `life`, `progress` | the stage of the node, from start to end; a value that grows, and who waits for it |
-//! | `outbox`, `peers` | the queue to one peer; the queues to all of them |
+//! | `outbox`, `waiters`, `peers` | the queue to one peer; the senders that wait for room in it; the queues to all peers |
 //! | `queues`, `work` | what waits for the network loop; what the engine leaves for later |
 //! | `awaited` | dials, calls and confirmations that are under way |
 //! | `name_table`, `resolvers` | global names as the node sees them; the resolvers of conflicts |
@@ -26,4 +26,5 @@ pub(super) mod progress;
 pub(super) mod queues;
 pub(super) mod reporters;
 pub(super) mod resolvers;
+mod waiters;
 pub(super) mod work;

@@ -9,13 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use regatta_proto::connection::budget::SendBudget;
+use regatta_proto::connection::flow::Flow;
 use regatta_proto::connection::outgoing::Outgoing;
 use regatta_proto::engine::Engine;
 use regatta_proto::host::PeerConnectionId;
 use regatta_proto::id::NodeId;
 use regatta_proto::limits::TooLarge;
-use tokio::sync::Notify;
+use rustc_hash::FxHashMap;
 
+use super::waiters::Waiters;
 use crate::actor::SendError;
 
 /// A connection to a peer, as senders see it.
@@ -28,8 +30,9 @@ pub(crate) struct Outbox {
     outgoing: Mutex<Option<Outgoing>>,
     /// Whether the loop knows that there is something to take. Used only under the lock of `outgoing`.
     scheduled: AtomicBool,
-    /// Notified when there is room, or the connection has ended.
-    room: Notify,
+    message_bytes_max: usize,
+    /// Woken when there is room, or the connection has ended.
+    waiters: Waiters,
 }
 
 impl Outbox {
@@ -45,7 +48,8 @@ impl Outbox {
             outgoing: Mutex::new(Some(Outgoing::for_connection(message_bytes_max, budget.clone()))),
             budget,
             scheduled: AtomicBool::new(false),
-            room: Notify::new(),
+            message_bytes_max,
+            waiters: Waiters::default(),
         }
     }
 
@@ -82,35 +86,64 @@ impl Outbox {
     pub(crate) fn close(&self) -> Option<Outgoing> {
         let left = self.outgoing.lock().take();
         if !planted!(WaitingForgotten) {
-            self.room.notify_waiters();
+            self.waiters.wake(|_, _| true);
         }
         left
     }
 
-    /// Whether a message need not wait: the queue is below its high-water mark, or it is closed, so that no room will
-    /// come and [`push`](Self::push) fails. Other signals never wait.
-    pub(crate) fn has_room(&self) -> bool {
-        self.budget.has_room() || self.outgoing.lock().is_none()
+    /// Whether `flow` may queue a body of `len` bytes. If so, [`push`](Self::push) must follow at once. Signals other than
+    /// messages and requests do not ask.
+    #[inline]
+    pub(crate) fn admit(&self, flow: Flow, len: usize) -> bool {
+        self.is_too_large(len) || self.budget.admit(flow, len) || self.is_closed()
     }
 
-    /// The queue is below its low-water mark again.
+    /// Waits until [`admit`](Self::admit) succeeds.
+    pub(crate) async fn admitted(&self, flow: Flow, len: usize) {
+        while !self.admit(flow, len) {
+            self.ready(flow, len).await;
+        }
+    }
+
+    /// Waits until `flow` would be admitted, or the connection has ended.
+    pub(crate) async fn ready(&self, flow: Flow, len: usize) {
+        self.waiters.wait(flow, len, || self.budget.would_admit(flow, len, 0) || self.is_closed()).await;
+    }
+
+    /// There is more room: wakes the senders that it suffices for.
     pub(crate) fn writable(&self) {
-        if planted!(OneSenderWoken) {
-            return self.room.notify_one();
+        // No reserve has room for this, so it asks whether the queue is open for all.
+        if self.budget.would_admit(Flow::Acks, usize::MAX, 0) {
+            let mut is_first = true;
+            return self.waiters.wake(|_, _| std::mem::take(&mut is_first) || !planted!(OneSenderWoken));
         }
-        self.room.notify_waiters();
+
+        let mut ahead = 0;
+        // Thousands of tasks may wait as the one sender outside of processes, of which the reserve admits only a few.
+        let mut woken: FxHashMap<Flow, usize> = FxHashMap::default();
+        self.waiters.wake(|flow, len| {
+            let is_admitted = woken.get(&flow).is_none_or(|bytes| *bytes < WOKEN_BYTES_MAX)
+                && self.budget.would_admit(flow, len, ahead);
+            if is_admitted {
+                ahead = len.saturating_add(ahead);
+                let bytes = woken.entry(flow).or_default();
+                *bytes = bytes.saturating_add(len.max(WOKEN_BYTES_MAX / 256));
+            }
+            is_admitted
+        });
     }
 
-    /// Waits until a message may be queued or the connection has ended.
-    pub(crate) async fn ready(&self) {
-        while !self.budget.has_room() {
-            let mut room = std::pin::pin!(self.room.notified());
-            room.as_mut().enable();
-            // Checked again, now that no notification can be missed.
-            if self.has_room() {
-                return;
-            }
-            room.await;
-        }
+    /// Whether no room will come, and [`push`](Self::push) fails.
+    fn is_closed(&self) -> bool {
+        self.outgoing.lock().is_none()
+    }
+
+    /// Whether [`push`](Self::push) refuses such a body, so that it needs no room.
+    #[inline]
+    fn is_too_large(&self, len: usize) -> bool {
+        len > self.message_bytes_max
     }
 }
+
+/// The messages of one flow for which senders are woken at a time, while the queue is full; at most 256 of them.
+const WOKEN_BYTES_MAX: usize = 32 * 1024;

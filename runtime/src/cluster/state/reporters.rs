@@ -1,13 +1,32 @@
 //! What the parts of a program tell operators through its node.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+
+use crate::actor::{ProcessInfo, foreign};
 
 /// A part of a program with metrics and problems of its own: see [`ClusterNode::add_reporter`](crate::ClusterNode::add_reporter).
 pub trait Reporter: Send + Sync + 'static {
     /// Adds its current figures and problems. This must not wait: the thread that answers operators calls it.
     fn report(&self, report: &mut Report);
+
+    /// Is called each second while every worker of the node is blocked, so that the part can hand its work to other nodes.
+    /// This must not wait, and no process runs: the [fallback thread](crate::cluster::ClusterNodeBuilder::fallback_driver) calls it.
+    fn on_blocked(&self, blocked: &Blocked) {
+        let _ = blocked;
+    }
+}
+
+/// Every worker of a node is blocked: see [`Reporter::on_blocked`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Blocked {
+    /// For how long.
+    pub time: Duration,
+    /// The processes that hold a worker. Tasks of tokio can hold the others.
+    pub processes: Vec<ProcessInfo>,
 }
 
 /// Collects what the [`Reporter`]s of a node say. It keeps the first 1,024 figures and 16 problems.
@@ -80,15 +99,26 @@ impl Reporters {
 
     /// Asks those that still exist. Figures with the same name follow each other.
     pub(crate) fn ask(&self) -> Report {
-        let all: Vec<Arc<dyn Reporter>> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
         let mut report = Report::default();
-        for reporter in all {
-            if let Err(panic) = crate::actor::foreign::catch(|| reporter.report(&mut report)) {
+        for reporter in self.all() {
+            if let Err(panic) = foreign::catch(|| reporter.report(&mut report)) {
                 report.concern("reporter", format!("a reporter of the program panicked: {panic}"));
             }
         }
         report.figures.sort_by_key(|figure| figure.name);
         report
+    }
+
+    pub(crate) fn tell_blocked(&self, blocked: &Blocked) {
+        for reporter in self.all() {
+            if let Err(panic) = foreign::catch(|| reporter.on_blocked(blocked)) {
+                tracing::error!(%panic, "a reporter of the program panicked");
+            }
+        }
+    }
+
+    fn all(&self) -> Vec<Arc<dyn Reporter>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
     }
 }
 

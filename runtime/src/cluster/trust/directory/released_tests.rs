@@ -118,6 +118,27 @@ fn the_directory_of_a_release_opens_whole_however_it_was_saved() {
 }
 
 #[test]
+fn the_numbered_files_of_a_release_open_whole_and_stay_as_they_are() {
+    let dir = copy("c8fd2e4f/certs", unchanged);
+    let mut ca = CaDirectory::open(&dir).expect("opened");
+    // These fixtures are a day younger than the others.
+    ca.now = system_time(1_798_340_000);
+
+    let holders = ca.holders();
+    let revoked = holders.iter().filter(|holder| holder.revoked_at.is_some());
+    assert_eq!(holders.len(), 4);
+    assert_eq!(revoked.map(|holder| holder.name.as_str()).collect::<Vec<_>>(), ["tokyo"]);
+    assert_eq!(ca.renew(&[]).expect("nothing is due"), []);
+
+    let paris = ["paris".parse().expect("a name")];
+    ca.issue(Role::Node, &paris, IssueOptions::default().valid_for).expect("issued");
+    for (node, peer) in [("nodes/london", "nodes/paris"), ("nodes/paris", "operators/ops")] {
+        let admitted = load(&dir, node).roots().admit(&load(&dir, peer).chain(), unix_seconds(ca.now));
+        assert_eq!(admitted, Ok(()), "{node} and {peer}");
+    }
+}
+
+#[test]
 fn an_upgrade_changes_no_folder_so_nothing_is_copied_to_the_nodes_again() {
     let dir = copy("9403cfb/certs", unchanged);
     assert_eq!(open(&dir).renew(&[]).expect("nothing is due"), []);

@@ -1,0 +1,49 @@
+//! What a node does while processes block every worker: it says so, and tells the parts of the program.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::shared::Core;
+use crate::actor::ProcessInfo;
+use crate::cluster::state::concerns::Concern;
+use crate::cluster::state::reporters::Blocked;
+
+impl Core {
+    /// Notes for how long every worker has been blocked. `None` when one is free again.
+    pub(super) fn note_blocked(&self, time: Option<Duration>) {
+        let seconds = time.map_or(0, |time| time.as_secs());
+        let before = self.life.blocked_seconds.swap(seconds, Ordering::Relaxed);
+        let Some(time) = time else {
+            if before > 0 {
+                self.concerns.clear(Concern::Blocked);
+            }
+            return;
+        };
+
+        let blocked = Blocked { time, processes: self.runtime.running_processes() };
+        if time >= CONCERN_AFTER {
+            let culprits = culprits(&blocked.processes);
+            let text =
+                format!("every worker has been blocked for {seconds} s, by {culprits}; use `spawn_blocking`");
+            self.concerns.raise(Concern::Blocked, text);
+        }
+        self.reporters.tell_blocked(&blocked);
+    }
+
+    /// For how long every worker has been blocked, in whole seconds.
+    pub(crate) fn blocked_for(&self) -> Duration {
+        Duration::from_secs(self.life.blocked_seconds.load(Ordering::Relaxed))
+    }
+}
+
+fn culprits(processes: &[ProcessInfo]) -> String {
+    let name = |process: &ProcessInfo| {
+        let label = process.label.as_deref().unwrap_or(process.initial_call);
+        format!("#{} ({})", process.pid.serial(), label.escape_debug())
+    };
+    let names: Vec<String> = processes.iter().take(NAMED_MAX).map(name).collect();
+    if names.is_empty() { "tasks that are no processes".to_owned() } else { names.join(", ") }
+}
+
+const CONCERN_AFTER: Duration = Duration::from_secs(2);
+const NAMED_MAX: usize = 4;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use regatta::ClusterNode;
 
-use crate::caller::Entities;
+use crate::caller::{Entities, call_with_json};
 use crate::entity::Entity;
 use crate::error::HostError;
 use crate::host::{self, Settings};
@@ -51,11 +51,15 @@ impl<E: Entity> Entities<E> {
             store: None,
             shards: 256,
             idle_timeout: Duration::from_secs(120),
+            handler_timeout: None,
+            start_timeout: Duration::from_secs(60),
+            blocked_timeout: Duration::from_secs(10),
             entities_max: 1_000_000,
             queued_bytes_max: 64 << 20,
             state_bytes_max: 1 << 20,
             reads_on_lease: false,
             extensions: Vec::new(),
+            call_with_json: call_with_json::<E>,
         };
         EntitiesBuilder { settings, entity: PhantomData }
     }
@@ -78,6 +82,28 @@ impl<E: Entity> EntitiesBuilder<E> {
     /// An entity stops after this long without a call or timer, and at most a quarter later. Default 2 minutes, at least 4 ms.
     pub fn idle_timeout(mut self, timeout: Duration) -> Self {
         self.settings.idle_timeout = timeout.clamp(Duration::from_millis(4), FOREVER);
+        self
+    }
+
+    /// Drops a handler that still awaits something after this long. Its call fails and is undone, and a timer fires again after a
+    /// minute. What it has done outside of the entity stays. Without a store, this has no effect. By default there is no limit.
+    ///
+    /// With or without it, `check` and the log name a handler that has waited for 5 s.
+    pub fn handler_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.handler_timeout = Some(timeout.min(FOREVER));
+        self
+    }
+
+    /// How long [`host`](Self::host) waits for a store that is not up yet. Default 1 minute.
+    pub fn start_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.start_timeout = timeout.min(FOREVER);
+        self
+    }
+
+    /// When every worker of the node has been blocked for this long, it gives its shards to other hosts, and they refuse the keys
+    /// whose handlers block it. Default 10 s.
+    pub const fn blocked_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.blocked_timeout = timeout;
         self
     }
 
@@ -131,7 +157,7 @@ impl<E: Entity> EntitiesBuilder<E> {
 
         let mut layout = Layout { shards, store: None };
         if let Some(store) = &self.settings.store {
-            let opened = store.open(kind, shards).await?;
+            let opened = host::open_store(node, &**store, kind, &self.settings).await?;
             if opened.shards != shards {
                 return Err(HostError::OtherShards { kind, stored: opened.shards, given: shards });
             }

@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
+use regatta::attach::OperateEntity;
 use regatta::server::Codec;
 use regatta::{CallError, Runtime, SendError, ServerRef};
 
 use crate::entity::Entity;
 use crate::error::{Cause, EntityError};
-use crate::host::Shard;
+use crate::host::{Shard, cycles};
 use crate::placement::{Layout, is_kind, shard_name, shard_of};
 use crate::protocol::{Answer, Ask, Attempt, RequestId, is_key};
 use crate::time::{FOREVER, sleep};
@@ -51,7 +53,8 @@ impl<E: Entity> Entities<E> {
     /// The call waits while the entity moves, or its store is away. With a store, it is also repeated if its outcome is
     /// unknown, and takes effect at most once. Calls that are under way at the same time have no order.
     ///
-    /// If the future is dropped, the call may still take effect.
+    /// If the future is dropped or the time is over, the call may still take effect, unless it still waits in the entity's queue
+    /// when its owner learns of that.
     ///
     /// # Errors
     /// [`EntityError`], which tells whether the call may have taken effect.
@@ -86,6 +89,23 @@ impl<E: Entity> Entities<E> {
             entities: self.clone(),
         })
     }
+}
+
+/// Makes the call of an operator, whose request was written as JSON. Returns the reply as it is. A dry run only reads the request.
+pub(crate) fn call_with_json<E: Entity>(
+    runtime: &Runtime,
+    request: OperateEntity,
+) -> BoxFuture<'static, Result<Vec<u8>, String>> {
+    let router = Entities::<E>::new(runtime).router;
+    Box::pin(async move {
+        let call = Codec::decode_from_json::<E::Call>(&request.cbor);
+        let call = call.map_err(|error| format!("that is no request for a {}: {error}", E::KIND))?;
+        let mut sending = router.prepare(&request.key, &call).map_err(|error| error.to_string())?;
+        if request.dry_run {
+            return Ok(Vec::new());
+        }
+        router.send(&request.key, &mut sending, OPERATOR_TIMEOUT).await.map_err(|error| error.to_string())
+    })
 }
 
 impl<E> Clone for Entities<E> {
@@ -228,8 +248,12 @@ impl Router {
             sending.id.stamp_us = sending.id.stamp_us.max(self.runtime.clock().unix_us());
         }
         let attempt = Attempt { id: sending.id, is_retry, body: sending.body.clone() };
-        let result =
-            self.runtime.call_timeout(shard, Ask::Call { key: key.to_owned(), attempt }, timeout).await;
+        let result = match cycles::Nesting::current(&self.runtime, self.kind, name) {
+            Some(nesting) => Box::pin(nesting.call(key, attempt, timeout)).await,
+            None => {
+                self.runtime.call_timeout(shard, Ask::Call { key: key.to_owned(), attempt }, timeout).await
+            }
+        };
 
         let has_store = routes.layout.store.is_some();
         let (may_have_happened, setback) = match result {
@@ -239,6 +263,7 @@ impl Router {
             Ok(Answer::Store(error)) => (false, Setback::Passing(Cause::Store(error))),
             // Without a store, there is no earlier state to return to.
             Ok(Answer::Failed(reason)) => (!has_store, Setback::Final(Cause::Failed(reason))),
+            Ok(Answer::Cycle(path)) => (false, Setback::Final(Cause::Cycle(path))),
             Ok(Answer::Forgotten { .. }) if is_retry => (false, Setback::Final(Cause::Forgotten)),
             Ok(Answer::Forgotten { horizon_us }) => {
                 sending.id.stamp_us = horizon_us.saturating_add(1);
@@ -302,6 +327,8 @@ impl Drop for Waiting<'_> {
 }
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Less than a node waits for its desk.
+const OPERATOR_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// The pause between two attempts doubles from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(64);

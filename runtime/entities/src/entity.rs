@@ -33,7 +33,7 @@ pub trait Entity: Message + Default {
     /// The reply to it.
     type Reply: Message;
 
-    /// Handles a request. The entity handles nothing else in the meantime, so it must not call itself.
+    /// Handles a request. The entity handles nothing else in the meantime, so a call that leads back to it [fails](crate::Cause::Cycle).
     fn call(
         &mut self,
         request: Self::Call,

@@ -61,6 +61,9 @@ pub enum Cause {
     /// The entity cannot handle the request: it has panicked, grown too large, or cannot read the request or its state.
     #[error("{0}")]
     Failed(String),
+    /// The call was made by a handler, and would have waited for that handler. The text names the entities in between.
+    #[error("the calls form a cycle: {0}")]
+    Cycle(String),
     /// The call to the shard has failed.
     #[error(transparent)]
     Call(CallError),
@@ -70,7 +73,7 @@ pub enum Cause {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HostError {
-    /// The store cannot be opened.
+    /// The store cannot be opened, and the [time to wait for it](crate::EntitiesBuilder::start_timeout) is over.
     #[error("the store cannot be opened: {0}")]
     Store(#[from] StoreError),
     /// The number of shards is not from 1 to 4,096.

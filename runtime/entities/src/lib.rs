@@ -41,7 +41,8 @@
 //!
 //! # Cargo features
 //!
-//! `sqlite`, `postgres` and `simulated` each add a [store].
+//! `sqlite`, `postgres` and `simulated` each add a [store]. `postgres-tls` adds TLS and the settings of libpq to the second.
+//! `transfer` adds exports and imports, and `command` the program `regatta-store` for them.
 //!
 //! # For contributors
 //!
@@ -49,6 +50,7 @@
 //!
 //! | File or folder | Its one job |
 //! |---|---|
+//! | `transfer` | exports a kind from a store, and imports it |
 //! | `builder` | checks the store and the other nodes, and starts to host |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
 //! | `host` | the processes that hold shards and run entities |
@@ -68,6 +70,8 @@ mod protocol;
 mod record;
 pub mod store;
 mod time;
+#[cfg(feature = "transfer")]
+pub mod transfer;
 
 pub use builder::EntitiesBuilder;
 pub use caller::{Entities, Request};

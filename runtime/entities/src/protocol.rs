@@ -3,12 +3,30 @@
 //! These types travel as postcard, between builds too: add variants at the end, and change no existing one. The request
 //! and the reply of the entity are inside, as CBOR.
 
+use regatta::Pid;
 use serde::{Deserialize, Serialize};
 
 /// What a shard is asked.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Ask {
-    Call { key: String, attempt: Attempt },
+    Call {
+        key: String,
+        attempt: Attempt,
+    },
+    /// A call from the handler of an entity. Only hosts with a steward know it.
+    Nested {
+        key: String,
+        attempt: Attempt,
+        from: Box<Place>,
+    },
+}
+
+/// An entity, and the steward of its host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Place {
+    pub(crate) steward: Pid,
+    pub(crate) kind: String,
+    pub(crate) key: String,
 }
 
 /// One attempt to have a request handled.
@@ -22,7 +40,7 @@ pub(crate) struct Attempt {
 }
 
 /// Identifies a request among those of all callers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RequestId {
     /// About when it was made, in microseconds since 1970. A wrong time can get it refused, but never handled twice.
     pub(crate) stamp_us: u64,
@@ -48,6 +66,8 @@ pub(crate) enum Answer {
     },
     /// The entity cannot handle the request, for this reason. Another attempt would fail too.
     Failed(String),
+    /// The nested attempt was withdrawn, because it closes this cycle.
+    Cycle(String),
 }
 
 /// Whether a text may be a key. The empty one is that of a shard's own record.

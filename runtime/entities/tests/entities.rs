@@ -4,9 +4,17 @@ mod entities {
     mod postgres;
     mod world;
 
+    mod blocked;
     mod calls;
+    mod cycles;
+    mod databases;
+    mod failover;
     mod hosts;
+    mod operator;
     mod processes;
+    mod released;
     mod state;
     mod stores;
+    mod transfer;
+    mod troubles;
 }

@@ -6,6 +6,10 @@
 //!
 //! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that.
 
+mod simulated {
+    pub(crate) mod bad_day;
+}
+
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -21,6 +25,7 @@ fn main() -> ExitCode {
     let mut behaviours = Behaviours::default();
     behaviours.add("host", host);
     behaviours.add_client("client", Keyed(model), draw, perform);
+    simulated::bad_day::add(&mut behaviours);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)
 }
 

@@ -4,7 +4,7 @@
 #   regatta ca renew --watch --copy ./copy-to-secret &     # certificates last 24 hours, so keep this running
 #   kubectl apply --filename kubernetes.yaml && kubectl rollout status statefulset/shop
 # To update, give the image a new tag, and repeat the last line. A fourth pod needs a certificate, and its Secret below.
-# The connection to PostgreSQL is not encrypted; for that, use `Postgres::with_tls` in src/main.rs.
+# To demand TLS and check PostgreSQL's certificate, end that URL with ?sslmode=verify-full&sslrootcert=FILE.
 
 # The HTTP front of the ready pods.
 apiVersion: v1

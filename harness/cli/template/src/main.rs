@@ -19,9 +19,10 @@ async fn serve() -> Result<(), Box<dyn Error>> {
     let listen = variable("LISTEN")?;
     let listener = tokio::net::TcpListener::bind(&listen).await.map_err(|why| format!("{listen}: {why}"))?;
     let carts = match variable("DATABASE")? {
-        url if url.contains([':', '=']) => Entities::builder().store(Postgres::new(&url)?),
+        url if url.contains([':', '=']) => Entities::builder().store(Postgres::configure(&url)?),
         file => Entities::builder().store(Sqlite::open(file)?),
     };
+    let carts = carts.handler_timeout(Duration::from_secs(30)).start_timeout(Duration::MAX);
 
     let settings = NodeSettings::load()?;
     let node = settings.start_with(Runtime::new(), |node| node.version(env!("CARGO_PKG_VERSION"))).await?;

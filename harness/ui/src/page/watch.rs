@@ -20,13 +20,13 @@ pub(crate) async fn watch(cluster: Option<&Arc<Attached>>, selection: &Selection
     let answering: Vec<&String> =
         frame.state.nodes.iter().filter(|node| node.trouble.is_none()).map(|node| &node.name).collect();
     let node = selection.node.as_ref().unwrap_or(&cluster.console.node);
+    let nodes = cluster.cached(&["nodes"]).await;
     let inside = if answering.contains(&node) {
-        inside(cluster, node, selection).await
+        html! { (keys(cluster, &nodes, node, selection).await) (inside(cluster, node, selection).await) }
     } else {
         let why = cluster.cached(&["why-down", "--", node]).await;
         card("why", &format!("{node} does not answer"), &text(&why))
     };
-    let nodes = cluster.cached(&["nodes"]).await;
     let findings = match &check {
         None => html! { p.note { "Checking…" } },
         Some(check) if check.has_findings => table(check, selection),
@@ -62,6 +62,16 @@ fn shards(nodes: &Response) -> Markup {
             }
         },
     )
+}
+
+/// The hot and slow keys of a node, if any node hosts entities.
+async fn keys(cluster: &Attached, nodes: &Response, node: &str, selection: &Selection) -> Markup {
+    if !nodes.table.keys.contains(&"shards") {
+        return html! {};
+    }
+    let keys = cluster.cached(&["entity", "top", "--", node]).await;
+    let content = if keys.table.rows.is_empty() { text(&keys) } else { table(&keys, selection) };
+    card("keys", &format!("Hot and slow keys of {node}"), &content)
 }
 
 /// The processes and supervisors of a node.

@@ -4,7 +4,8 @@ use futures_util::future::BoxFuture;
 use regatta::attach::{Attach, EntryTable};
 use tokio::sync::watch;
 
-use super::syntax::Command;
+use super::entity::Key;
+use super::syntax::{Command, Further};
 use super::{check, deadlocks, diff, entries, nodes, processes};
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
@@ -75,7 +76,12 @@ impl Console {
             }
             Command::WhyDown { node } => nodes::why_down(inquiry, node).await,
             Command::Ps(ps) => ps.run(inquiry).await,
-            Command::Info { process } => processes::info(inquiry, process).await,
+            Command::Info { process } => match processes::info(inquiry, process).await {
+                Err(failure) => {
+                    Key::hosted(inquiry, process).await.ok_or(failure)?.show(inquiry, false).await
+                }
+                found => found,
+            },
             Command::Tree { node, limit } => processes::tree(inquiry, node.as_ref(), limit.limit).await,
             Command::Names { selection, local } => entries::names(inquiry, selection, *local).await,
             Command::Groups { selection } => entries::groups(inquiry, selection).await,
@@ -85,7 +91,8 @@ impl Console {
             }
             Command::Deadlocks => Ok(deadlocks::run(inquiry).await),
             Command::Diff { limit } => Ok(diff::run(inquiry, limit.limit).await),
-            Command::Operate(operation) => operation.run(inquiry).await,
+            Command::Operate(Further::Operation(operation)) => operation.run(inquiry).await,
+            Command::Operate(Further::Entity(command)) => command.run(inquiry).await,
             Command::Use { node } => {
                 self.node = inquiry.node_or_current(Some(node))?.to_owned();
                 Ok(Response::default())

@@ -9,11 +9,13 @@
 //! | `entries` | `names`, `groups` |
 //! | `deadlocks`, `diff` | `deadlocks`, `diff` |
 //! | `operate` | those that change something |
+//! | `entity` | `entity` |
 
 mod check;
 mod console;
 mod deadlocks;
 mod diff;
+pub(crate) mod entity;
 mod entries;
 pub(crate) mod nodes;
 mod operate;

@@ -1,8 +1,9 @@
 //! `nodes`, `connections` and `why-down`.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use regatta::attach::{Connection, GetHealth, GetStatus, Health, Peer};
+use regatta::attach::{Connection, GetHealth, GetStatus, Health, Peer, Status};
 use regatta::cluster::MemberStatus;
 
 use crate::inquiry::{ByNode, Inquiry, Result};
@@ -34,7 +35,7 @@ pub(super) async fn list(inquiry: &Inquiry) -> Response {
             table,
             node = node.name.as_str(),
             status = status.map_or("no answer", |status| if status.draining { "draining" } else { "up" }),
-            address = status.map(|status| status.address.clone()),
+            address = status.map(|status| address(status, healths.get(node.name.as_str()))),
             uptime_ns = status.map(|status| Nanos(status.uptime_ns)),
             processes = status.map(|status| status.processes),
             global_names = status.map(|status| status.names),
@@ -44,6 +45,13 @@ pub(super) async fn list(inquiry: &Inquiry) -> Response {
     }
     add_entities(&mut table, inquiry, &healths, WITH_ENTITIES);
     Response::of(table, "all nodes have left")
+}
+
+/// Where a node is reached. One that is bound to all addresses, as in a container, is shown with the first that it advertises.
+fn address(status: &Status, health: Option<&Health>) -> String {
+    let is_wildcard = status.address.parse().is_ok_and(|bound: SocketAddr| bound.ip().is_unspecified());
+    let advertised = health.and_then(|health| health.advertised.first()).filter(|_| is_wildcard);
+    advertised.unwrap_or(&status.address).clone()
 }
 
 /// If any node hosts entities, adds its shards and entities to a table that has a row for each node. `keys` are those of

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{FromArgMatches, Subcommand};
 use regatta_text::units::duration;
 
+use super::entity::EntityCommand;
 use super::entries::Selection;
 use super::operate::Operation;
 use super::processes::{Limit, Ps};
@@ -79,11 +80,21 @@ pub enum Command {
         limit: Limit,
     },
     #[command(flatten)]
-    Operate(Operation),
+    Operate(Further),
     /// Make another node the current one.
     Use {
         node: String,
     },
+}
+
+/// [`Command`] cannot get variants, so further commands are added here.
+#[derive(Debug, Clone, Subcommand)]
+pub enum Further {
+    #[command(flatten)]
+    Operation(Operation),
+    /// Show, list, call, stop or delete entities by key.
+    #[command(subcommand)]
+    Entity(EntityCommand),
 }
 
 impl Command {
@@ -119,7 +130,8 @@ impl Command {
     #[must_use]
     pub fn changes_nodes(&self) -> bool {
         match self {
-            Self::Operate(operation) => !operation.request().dry_run,
+            Self::Operate(Further::Operation(operation)) => !operation.request().dry_run,
+            Self::Operate(Further::Entity(command)) => command.changes_nodes(),
             Self::Trace(trace) => trace.call.is_some(),
             _ => false,
         }

@@ -47,6 +47,7 @@ impl Screen {
             Pane::Processes if filter.is_empty() => format!("Processes of {node}, by {}", sort.name()),
             Pane::Processes => format!("Processes of {node} with {filter:?}, by {}", sort.name()),
             Pane::Connections => format!("Connections of {node}"),
+            Pane::Keys => format!("Hot and slow keys of {node}"),
             Pane::Process(pid) => format!("Process {node}#{}", pid.serial),
         });
         for error in response.errors() {

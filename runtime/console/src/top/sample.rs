@@ -4,6 +4,7 @@ use regatta::Pid;
 use regatta::attach::{GetHealth, GetStatus, ListProcesses, Peer, Process, ProcessId, Status};
 
 use crate::command::Console;
+use crate::command::entity::busiest;
 use crate::command::nodes::{add_entities, connection_table, per_second};
 use crate::command::processes::{Sort, info, mailbox};
 use crate::inquiry::{ByNode, Inquiry, Result, name_of};
@@ -31,6 +32,7 @@ pub(super) enum Pane {
     #[default]
     Processes,
     Connections,
+    Keys,
     Process(ProcessId),
 }
 
@@ -70,6 +72,10 @@ impl Sample {
         Self { response: inquiry.finish(pane), ..next }
     }
 
+    pub(super) fn has_entities(&self) -> bool {
+        self.nodes.keys == WITH_ENTITIES
+    }
+
     fn node_table(&self, last: &Self) -> Table {
         let mut table = Table::default();
         for node in &self.node_names {
@@ -105,6 +111,7 @@ impl Sample {
                 let before = if last.focus.node == self.focus.node { &last.peers[..] } else { &[] };
                 Ok(Response::of(connection_table(before, &self.peers), "no peers"))
             }
+            Pane::Keys => busiest(inquiry, &self.focus.node).await,
             Pane::Process(pid) => {
                 let pid = Pid::from(pid).to_string();
                 let mut details = info(inquiry, &pid).await?;

@@ -13,7 +13,7 @@ pub(super) const KEYS: [(&str, &str); 9] = [
     ("↑ ↓", "choose a row, or scroll"),
     ("Enter", "open the process, or go to the peer"),
     ("Esc", "go back, or clear the filter"),
-    ("Tab", "switch between processes and connections"),
+    ("Tab", "switch between processes, connections and keys of entities"),
     ("s", "sort by messages, memory, age or mailbox"),
     ("/", "filter processes by name, label or initial call"),
     ("?", "show or hide this help"),
@@ -67,6 +67,9 @@ impl Screen {
             Key::Right | Key::Char('l') => self.move_node(1),
             Key::Char('\n') => self.open(),
             Key::Char('\t') if before.pane == Pane::Processes => self.focus.pane = Pane::Connections,
+            Key::Char('\t') if before.pane == Pane::Connections && self.sample.has_entities() => {
+                self.focus.pane = Pane::Keys;
+            }
             Key::Esc if before.pane == Pane::Processes => self.focus.filter.clear(),
             Key::Char('\t') | Key::Esc => self.focus.pane = Pane::Processes,
             Key::Char('s') => {

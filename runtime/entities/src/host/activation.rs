@@ -6,13 +6,14 @@ use std::sync::atomic::Ordering;
 use futures_util::future::BoxFuture;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
-use tokio::sync::oneshot;
 
-use super::job::{Job, Outcome, Resident, Responder, Ticket};
+use super::concerns::Concern;
+use super::cycles::Listed;
+use super::job::{Job, Outcome, Resident, Responder, Ticket, Work};
 use super::live::{Live, Step, TIMER_RETRY, failure};
-use super::shared::Concern;
+use super::usage::Usage;
 use crate::entity::Entity;
-use crate::protocol::{Answer, Attempt};
+use crate::protocol::Answer;
 use crate::record::Record;
 use crate::store::Change;
 use crate::time::unix_us_in;
@@ -24,7 +25,7 @@ pub(crate) struct Activation(Box<dyn Handler>);
 pub(super) type Activate = fn() -> Activation;
 
 pub(crate) fn activate<E: Entity>() -> Activation {
-    Activation(Box::new(None::<Live<E>>))
+    Activation(Box::new(Activated::<E> { live: None, usage: Usage::default() }))
 }
 
 impl Server for Activation {
@@ -52,13 +53,31 @@ trait Handler: Send {
     fn handle(&mut self, job: Job) -> BoxFuture<'_, ()>;
 }
 
-impl<E: Entity> Handler for Option<Live<E>> {
-    fn handle(&mut self, Job { attempt, responder, ticket }: Job) -> BoxFuture<'_, ()> {
+struct Activated<E> {
+    live: Option<Live<E>>,
+    usage: Usage,
+}
+
+impl<E: Entity> Handler for Activated<E> {
+    fn handle(&mut self, Job { work, responder, listed, was_queued, ticket }: Job) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if ticket.resident.term.is_over() {
+            let resident = &ticket.resident;
+            let host = &resident.term.host;
+            if resident.term.is_over() || resident.spoiled().is_some() {
                 return;
             }
-            match step(self, &ticket.resident, attempt).await {
+            match listed.as_ref().map_or_else(|| Some(!was_queued || responder.is_awaited()), Listed::begin) {
+                Some(true) => {}
+                Some(false) => return host.figures.abandoned.add(1),
+                None => return,
+            }
+
+            let begun = host.now();
+            let stepped = step(&mut self.live, resident, work).await;
+            host.busiest.note(resident, &mut self.usage, begun, host.now());
+
+            let responder = listed.map_or(responder, |listed| listed.end());
+            match stepped {
                 Ok(Step { reply, change, events }) => {
                     pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events });
                 }
@@ -76,7 +95,7 @@ impl<E: Entity> Handler for Option<Live<E>> {
 async fn step<E: Entity>(
     live: &mut Option<Live<E>>,
     resident: &Arc<Resident>,
-    attempt: Option<Attempt>,
+    work: Work,
 ) -> Result<Step, Answer> {
     let term = &resident.term;
     let host = &term.host;
@@ -92,23 +111,28 @@ async fn step<E: Entity>(
             None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
             Some(bytes) => match Record::decode(&bytes) {
                 Ok(record) => live.insert(Live::stored(record)),
-                Err(why) => return unreadable(resident, bytes, &why, attempt.is_some()),
+                Err(_) if matches!(work, Work::Delete) => {
+                    live.insert(Live::new(host.runtime.clock().unix_us()))
+                }
+                Err(why) => return unreadable(resident, bytes, &why, !matches!(work, Work::Wake)),
             },
         },
     };
-    match attempt {
-        Some(attempt) => live.call(resident, attempt).await,
-        None if Box::pin(is_committed(resident)).await => Ok(Box::pin(live.wake(resident)).await),
-        None => Err(Answer::Moving),
+    match work {
+        Work::Call(attempt) => live.call(resident, attempt).await,
+        Work::Wake if Box::pin(is_committed(resident)).await => Ok(Box::pin(live.wake(resident)).await),
+        Work::Wake => Err(Answer::Moving),
+        Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
+        Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),
     }
 }
 
 /// Waits until the store has all changes of the entity, and has confirmed the term. A timer may act on the world outside.
 async fn is_committed(resident: &Arc<Resident>) -> bool {
-    let (done, answer) = oneshot::channel();
+    let (responder, answer) = Responder::channel();
     let outcome = Outcome {
         ticket: Ticket::new(resident, 0),
-        responder: Responder::new(|answer| drop(done.send(answer))),
+        responder,
         answer: Answer::Reply(Vec::new()),
         change: None,
         events: Vec::new(),
@@ -130,6 +154,7 @@ fn unreadable(resident: &Resident, record: Vec<u8>, why: &str, is_call: bool) ->
         return Err(Answer::Failed(reason));
     }
 
+    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
     let due_us = Some(unix_us_in(&resident.term.host.runtime, TIMER_RETRY));
     let change = Change { key: resident.key.clone(), record: Some(record.into()), due_us };
     Ok(Step { change: Some(change), ..Step::default() })
@@ -143,9 +168,11 @@ fn pass_on(mut outcome: Outcome) {
     ticket.grow(reply_bytes + record_bytes + events.iter().map(|(_, event)| event.len()).sum::<usize>());
 
     let resident = &ticket.resident;
-    let settings = &resident.term.host.settings;
+    let host = &resident.term.host;
+    let settings = &host.settings;
     let uncommitted = resident.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
-    let reads_on_lease = settings.reads_on_lease && change.is_none() && uncommitted == 0;
+    let reads_on_lease =
+        settings.reads_on_lease && change.is_none() && uncommitted == 0 && !host.concerns.has(Concern::Rival);
     if settings.store.is_none() || reads_on_lease {
         return outcome.release();
     }

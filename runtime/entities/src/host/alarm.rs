@@ -6,8 +6,9 @@ use std::time::Duration;
 use regatta::server::LocalOnly;
 use regatta::{Context, ServerRef};
 
+use super::concerns::Concern;
 use super::shard::{Notice, Shard};
-use super::shared::{Concern, Host};
+use super::shared::Host;
 use crate::placement::{shard_name, shard_of};
 use crate::time::sleep;
 
@@ -16,9 +17,13 @@ pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
     let Some(store) = host.store() else { return };
     let mut pause = LOOK_EVERY;
     loop {
-        sleep(&host.runtime, pause).await;
+        tokio::select! {
+            biased;
+            () = sleep(&host.runtime, pause) => {}
+            () = host.alarm.notified() => sleep(&host.runtime, GATHER).await,
+        }
         pause = LOOK_EVERY;
-        let open: Vec<u32> = host.open.lock().iter().copied().collect();
+        let open: Vec<u32> = host.open.lock().keys().copied().collect();
         if open.is_empty() {
             continue;
         }
@@ -37,5 +42,7 @@ pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
 }
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Shards are claimed in bursts.
+const GATHER: Duration = Duration::from_millis(10);
 const PAGE: u32 = 1_024;
 const NEXT_PAGE_AFTER: Duration = Duration::from_millis(50);

@@ -3,43 +3,134 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::backlog::{Backlog, Group};
+use super::concerns::Concern;
 use super::job::{Outcome, Term, Ticket};
-use super::shared::{Concern, Host};
+use super::shared::Host;
 use crate::entity::Event;
 use crate::protocol::Answer;
 use crate::record::encode_floor;
-use crate::store::{Change, Commit};
+use crate::store::erased::AnyStore;
+use crate::store::{Change, Commit, Scope, StoreError};
+use crate::time::sleep;
 
 pub(super) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outcome>) {
     let Some(store) = host.store() else { return };
-    while let Some(first) = outcomes.recv().await {
-        let mut batch = gather(first, &mut outcomes);
-        // After the gathering: a term ends before the next one of its shard begins, so only one of them is left.
-        batch.retain(|outcome| !term(outcome).is_over());
-        if batch.is_empty() {
+    let mut backlog = Backlog::default();
+    let mut check_at = host.now() + CHECK_EVERY;
+    loop {
+        std::iter::from_fn(|| outcomes.try_recv().ok())
+            .take(outcomes_max(&host))
+            .for_each(|outcome| backlog.add(outcome));
+        let now = host.now();
+        let batch = backlog.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
+
+        if batch.is_empty() && now < check_at {
+            let until = backlog.next_at().map_or(check_at, |at| at.min(check_at));
+            tokio::select! {
+                biased;
+                outcome = outcomes.recv() => match outcome {
+                    Some(outcome) => backlog.add(outcome),
+                    None => return,
+                },
+                () = sleep(&host.runtime, until.saturating_duration_since(now)) => {}
+            }
             continue;
         }
 
-        let commits = commits(&mut batch);
-        let asked = commits.len();
-        host.figures.commits.add(1);
-        host.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
-
-        match host.noted(Concern::Writes, store.commit(host.kind, commits).await) {
-            Ok(mut accepted) => {
-                sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
-                host.figures.fenced.add(asked.saturating_sub(accepted.len()));
-                accepted.sort_unstable();
-                batch.into_iter().for_each(|outcome| settle(outcome, &accepted));
-            }
-            // The callers of the outcomes, which are dropped, try again.
-            Err(_) => batch.iter().for_each(|outcome| term(outcome).end()),
+        // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
+        let checked = if now >= check_at { host.terms() } else { Vec::new() };
+        send(&host, store, &mut backlog, batch, checked).await;
+        if now >= check_at {
+            check_at = host.now() + CHECK_EVERY;
         }
     }
+}
+
+/// More cannot be under way, so taking them ends even if entities never pause.
+fn outcomes_max(host: &Host) -> usize {
+    (host.settings.queued_bytes_max / 256).try_into().unwrap_or(usize::MAX)
+}
+
+async fn send(
+    host: &Host,
+    store: &dyn AnyStore,
+    backlog: &mut Backlog,
+    mut batch: Vec<Group>,
+    mut checked: Vec<Arc<Term>>,
+) {
+    loop {
+        // After the gathering: a term ends before the next one of its shard begins, so only one of them is left.
+        checked.retain(|term| !term.is_over());
+        batch.retain(|group| !group.resident.term.is_over());
+        batch.extract_if(.., |group| group.resident.spoiled().is_some()).for_each(refuse);
+        if batch.is_empty() && checked.is_empty() {
+            return;
+        }
+
+        let commits = commits(&mut batch, &checked);
+        let asked = commits.len();
+        host.figures.commits.add((!batch.is_empty()).into());
+        host.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
+
+        let begun = host.now();
+        let result = store.commit(host.kind, commits).await;
+        if result.as_ref().is_err_and(|error| spoil(host, &batch, error)) {
+            // They have had no effect, so their callers may be told so.
+            batch
+                .iter_mut()
+                .flat_map(|group| &mut group.outcomes)
+                .for_each(|outcome| outcome.responder.set_committing(false));
+            continue;
+        }
+
+        // A check that succeeds does not show that the store takes writes.
+        let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
+        let Ok(mut accepted) = host.noted(concern, result) else {
+            // The callers of the outcomes, which are dropped, try again.
+            return batch.iter().for_each(|group| group.resident.term.end());
+        };
+
+        sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
+        host.figures.fenced.add(asked.saturating_sub(accepted.len()));
+        accepted.sort_unstable();
+        let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
+        checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
+
+        let now = host.now();
+        backlog.committed(&batch, now - begun, now);
+        return batch.into_iter().for_each(|group| settle(is_accepted(&group.resident.term), group));
+    }
+}
+
+/// Spoils the entities that an error blames. Returns whether there are any.
+fn spoil(host: &Host, batch: &[Group], error: &StoreError) -> bool {
+    let Scope::Keys(keys) = &error.scope else { return false };
+
+    // A deletion also writes the shard's own record.
+    let has_floor = keys.iter().any(|key| key.is_empty());
+    let deletes = |group: &Group| group.change.as_ref().is_some_and(|change| change.record.is_none());
+    let blamed =
+        batch.iter().filter(|group| keys.contains(&group.resident.key) || has_floor && deletes(group));
+    let blamed: Vec<_> = blamed.map(|group| &group.resident).collect();
+
+    for resident in &blamed {
+        let text = format!("{} cannot be committed: {error}", host.the(&resident.key));
+        host.figures.store_errors.add(1);
+        host.occurred(Concern::Locked, text.clone());
+        resident.spoil(text, host.now());
+    }
+    !blamed.is_empty()
+}
+
+fn refuse(group: Group) {
+    let reason = group.resident.spoiled().map_or("", |spoiled| &spoiled.reason);
+    group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Store(reason.to_owned())));
 }
 
 /// Publishes events in the order of their commits. This may wait for a slow node, which commits must not.
@@ -51,28 +142,15 @@ pub(super) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec
     }
 }
 
-fn gather(first: Outcome, outcomes: &mut UnboundedReceiver<Outcome>) -> Vec<Outcome> {
-    let count_max = if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX };
-    let mut bytes = first.ticket.bytes;
-    let mut batch = vec![first];
-    while batch.len() < count_max
-        && bytes < BATCH_BYTES_MAX
-        && let Ok(next) = outcomes.try_recv()
-    {
-        bytes += next.ticket.bytes;
-        batch.push(next);
-    }
-    batch
-}
-
 /// A commit for each shard, with the last change to each key.
-fn commits(batch: &mut [Outcome]) -> Vec<Commit> {
-    let mut shards = BTreeMap::new();
-    for outcome in batch {
-        outcome.responder.begin_commit();
-        let term = term(outcome);
+fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
+    let mut shards: BTreeMap<_, _> =
+        checked.iter().map(|term| (term.shard, (term.epoch, BTreeMap::new()))).collect();
+    for group in batch {
+        group.outcomes.iter_mut().for_each(|outcome| outcome.responder.set_committing(true));
+        let term = &group.resident.term;
         let (_, changes) = shards.entry(term.shard).or_insert_with(|| (term.epoch, BTreeMap::new()));
-        let Some(change) = outcome.change.clone() else { continue };
+        let Some(change) = group.change.clone() else { continue };
 
         if change.record.is_none() {
             let floor = encode_floor(term.floor_us.load(Ordering::SeqCst));
@@ -89,20 +167,16 @@ fn commits(batch: &mut [Outcome]) -> Vec<Commit> {
     shards.into_iter().map(commit).collect()
 }
 
-fn settle(outcome: Outcome, accepted: &[u32]) {
-    if accepted.binary_search(&term(&outcome).shard).is_err() {
-        term(&outcome).end();
-        return outcome.responder.answer(Answer::Moving);
+fn settle(is_accepted: bool, group: Group) {
+    if !is_accepted {
+        group.resident.term.end();
+        return group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Moving));
     }
 
-    outcome.ticket.resident.uncommitted.fetch_sub(outcome.change.is_some().into(), Ordering::SeqCst);
-    outcome.release();
+    group.resident.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
+    group.outcomes.into_iter().for_each(Outcome::release);
 }
 
-fn term(outcome: &Outcome) -> &Term {
-    &outcome.ticket.resident.term
-}
-
+/// Entities in one batch.
 const BATCH_MAX: usize = 1_024;
-/// The outcome that passes this is the last of its batch.
-const BATCH_BYTES_MAX: usize = 4 << 20;
+const CHECK_EVERY: Duration = Duration::from_secs(1);

@@ -29,6 +29,8 @@ pub(super) struct Figures {
     pub(super) queued_bytes: Count,
     pub(super) calls: Count,
     pub(super) overloaded: Count,
+    pub(super) abandoned: Count,
+    pub(super) cycles: Count,
     pub(super) failures: Count,
     pub(super) forgotten: Count,
     pub(super) claims: Count,
@@ -55,6 +57,12 @@ impl Figures {
 
         for (name, about, count) in [
             ("regatta_entities_calls_total", "Attempts that reached a shard", &self.calls),
+            (
+                "regatta_entities_abandoned_total",
+                "Attempts dropped because their callers had given up",
+                &self.abandoned,
+            ),
+            ("regatta_entities_cycles_total", "Calls that failed because they closed a cycle", &self.cycles),
             ("regatta_entities_overloaded_total", "Attempts refused at a limit", &self.overloaded),
             (
                 "regatta_entities_failures_total",

@@ -1,11 +1,15 @@
 //! A request on its way through a host, and the entity and the term that it belongs to.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
-use tokio::sync::{Notify, mpsc};
+use regatta::ReplyTo;
+use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::cycles::Listed;
 use super::figures::Count;
+use super::shard::Shard;
 use super::shared::Host;
 use crate::entity::Event;
 use crate::protocol::{Answer, Attempt};
@@ -64,6 +68,13 @@ pub(crate) struct Resident {
     is_waking: AtomicBool,
     /// Its changes that are not committed yet.
     pub(super) uncommitted: AtomicU32,
+    spoiled: OnceLock<Box<Spoiled>>,
+}
+
+/// The store has refused a change of an entity, so its state in memory counts for nothing.
+pub(super) struct Spoiled {
+    pub(super) reason: String,
+    pub(super) at: Instant,
 }
 
 impl Resident {
@@ -75,7 +86,16 @@ impl Resident {
             bytes: Count::default(),
             is_waking: false.into(),
             uncommitted: 0.into(),
+            spoiled: OnceLock::new(),
         }
+    }
+
+    pub(super) fn spoil(&self, reason: String, at: Instant) {
+        self.spoiled.get_or_init(|| Box::new(Spoiled { reason, at }));
+    }
+
+    pub(super) fn spoiled(&self) -> Option<&Spoiled> {
+        self.spoiled.get().map(|spoiled| &**spoiled)
     }
 
     pub(super) fn jobs(&self) -> u32 {
@@ -132,46 +152,85 @@ impl Drop for Ticket {
 /// Answers one attempt. If it is dropped, the caller is told that the attempt has had no effect.
 pub(crate) struct Responder {
     /// `None` for a timer, and after the answer.
-    caller: Option<Box<dyn FnOnce(Answer) + Send>>,
+    caller: Option<Caller>,
     is_committing: bool,
 }
 
+/// Each takes it for an unknown outcome if it is dropped.
+enum Caller {
+    OfShard(ReplyTo<Shard>),
+    OfHost(oneshot::Sender<Answer>),
+}
+
 impl Responder {
-    /// The caller must take it for an unknown outcome if `respond` is dropped.
-    pub(super) fn new(respond: impl FnOnce(Answer) + Send + 'static) -> Self {
-        Self { caller: Some(Box::new(respond)), is_committing: false }
+    pub(super) const fn new(caller: ReplyTo<Shard>) -> Self {
+        Self { caller: Some(Caller::OfShard(caller)), is_committing: false }
+    }
+
+    /// For a part of the host itself.
+    pub(super) fn channel() -> (Self, oneshot::Receiver<Answer>) {
+        let (caller, answer) = oneshot::channel();
+        (Self { caller: Some(Caller::OfHost(caller)), is_committing: false }, answer)
     }
 
     pub(super) const fn none() -> Self {
         Self { caller: None, is_committing: false }
     }
 
-    pub(super) fn answer(mut self, answer: Answer) {
-        if let Some(caller) = self.caller.take() {
-            caller(answer);
+    /// Whether its caller has not given up. A timer has none that could.
+    pub(super) fn is_awaited(&self) -> bool {
+        match &self.caller {
+            Some(Caller::OfShard(caller)) => caller.is_waiting(),
+            Some(Caller::OfHost(caller)) => !caller.is_closed(),
+            None => true,
         }
     }
 
-    /// From now on, dropping it tells the caller that the outcome is unknown.
-    pub(super) const fn begin_commit(&mut self) {
-        self.is_committing = true;
+    pub(super) fn answer(mut self, answer: Answer) {
+        self.tell(answer);
+    }
+
+    /// While it is committing, dropping it tells the caller that the outcome is unknown.
+    pub(super) const fn set_committing(&mut self, is_committing: bool) {
+        self.is_committing = is_committing;
+    }
+
+    fn tell(&mut self, answer: Answer) {
+        match self.caller.take() {
+            Some(Caller::OfShard(caller)) => caller.reply(answer),
+            Some(Caller::OfHost(caller)) => drop(caller.send(answer)),
+            None => {}
+        }
     }
 }
 
 impl Drop for Responder {
     fn drop(&mut self) {
-        if let Some(caller) = self.caller.take().filter(|_| !self.is_committing) {
-            caller(Answer::Moving);
+        if !self.is_committing {
+            self.tell(Answer::Moving);
         }
     }
 }
 
 /// Something for an entity to do.
 pub(crate) struct Job {
-    /// Without one, the entity handles its timers.
-    pub(super) attempt: Option<Attempt>,
+    pub(super) work: Work,
     pub(super) responder: Responder,
+    /// For a nested call, this has the responder.
+    pub(super) listed: Option<Listed>,
+    /// Whether the entity had other jobs when it got this one.
+    pub(super) was_queued: bool,
     pub(super) ticket: Ticket,
+}
+
+pub(crate) enum Work {
+    Call(Attempt),
+    /// Handle the timers that are due.
+    Wake,
+    /// Reply with the record, for an operator.
+    Show,
+    /// Delete the record, for an operator.
+    Delete,
 }
 
 /// What an entity has made of a job. It counts once the store has accepted the term's epoch.

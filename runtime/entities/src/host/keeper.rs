@@ -12,10 +12,13 @@ use regatta::{ClusterNode, Context, ExitReason, Pid, Received, ServerRef};
 use tokio::sync::mpsc;
 
 use super::activation::Activate;
+use super::concerns::Concern;
 use super::job::Outlets;
 use super::opener::Opener;
+use super::reach::{self, BackOff};
 use super::shard::{Notice, Shard};
-use super::shared::{Concern, Host, Settings};
+use super::shared::{Host, Settings};
+use super::steward::Steward;
 use super::{alarm, committer};
 use crate::error::HostError;
 use crate::placement::{Candidate, Layout, Plan, keeper_name, mix, shard_name};
@@ -30,10 +33,10 @@ pub(crate) fn start(
     activate: Activate,
 ) -> Result<(), HostError> {
     let runtime = node.runtime();
-    let host = Arc::new(Host::new(kind, layout, settings, runtime.clone()));
+    let host = Arc::new(Host::new(kind, layout, settings, node));
     let options =
         SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
-    let keeper = runtime.spawn_with(options, |ctx| Keeper::run(ctx, node.clone(), host, activate));
+    let keeper = runtime.spawn_with(options, |ctx| Keeper::run(ctx, host, activate));
 
     let registered = runtime.register(keeper_name(kind), keeper.pid());
     if registered.is_err() {
@@ -45,7 +48,6 @@ pub(crate) fn start(
 
 struct Keeper {
     ctx: Context,
-    node: ClusterNode,
     host: Arc<Host>,
     outlets: Outlets,
     activate: Activate,
@@ -55,6 +57,9 @@ struct Keeper {
     joined_at: Option<Instant>,
     /// When it last gave shards up.
     shed_at: Instant,
+    /// It takes no shards before this, because its workers were blocked.
+    rests_until: Instant,
+    back_off: BackOff,
 }
 
 /// One shard, as the keeper knows it.
@@ -69,14 +74,15 @@ struct Watched {
 }
 
 impl Keeper {
-    async fn run(ctx: Context, node: ClusterNode, host: Arc<Host>, activate: Activate) -> ExitReason {
+    async fn run(ctx: Context, host: Arc<Host>, activate: Activate) -> ExitReason {
         ctx.trap_exit(true);
-        node.add_reporter(&host);
-        let mut keeper = Self::new(ctx, node, host, activate);
+        host.node.add_reporter(&host);
+        host.node.add_entity_desk(&host);
+        let mut keeper = Self::new(ctx, host, activate);
         keeper.ctx.monitor_group(&keeper.group);
 
-        let mut changes = keeper.node.changes();
-        let mut ended = std::pin::pin!(keeper.node.ended());
+        let mut changes = keeper.host.node.changes();
+        let mut ended = std::pin::pin!(keeper.host.node.ended());
         loop {
             let is_settled = keeper.look().await;
             let mut received = tokio::select! {
@@ -103,7 +109,7 @@ impl Keeper {
         }
     }
 
-    fn new(ctx: Context, node: ClusterNode, host: Arc<Host>, activate: Activate) -> Self {
+    fn new(ctx: Context, host: Arc<Host>, activate: Activate) -> Self {
         let (committer, outcomes) = mpsc::unbounded_channel();
         let (announcer, events) = mpsc::unbounded_channel();
         let runtime = &host.runtime;
@@ -115,6 +121,13 @@ impl Keeper {
         runtime.spawn_with(helper("committer"), |_| committer::commit(host.clone(), outcomes));
         runtime.spawn_with(helper("announcer"), |ctx| committer::announce(ctx, events));
         runtime.spawn_with(helper("alarm"), |ctx| alarm::ring(ctx, host.clone()));
+        runtime.spawn_with(helper("prober"), |_| reach::watch(host.clone()));
+
+        let options =
+            ServerOptions { label: Some(format!("steward of {}", host.kind)), ..ServerOptions::default() };
+        let steward = runtime.spawn_server::<Steward>(options, host.clone()).pid();
+        ctx.link(steward);
+        host.steward.get_or_init(|| steward);
 
         let now = runtime.clock().now();
         let watch = |shard| Watched {
@@ -131,7 +144,8 @@ impl Keeper {
             joined_at: None,
             shed_at: now,
             ctx,
-            node,
+            back_off: BackOff::default(),
+            rests_until: now,
             host,
             activate,
         }
@@ -160,15 +174,29 @@ impl Keeper {
 
     /// Acts on the cluster as it is now. Returns whether there is nothing to wait for.
     async fn look(&mut self) -> bool {
-        let readiness = self.node.readiness();
+        let readiness = self.host.node.readiness();
         let is_leaving = readiness.reasons().contains(&NotReady::Leaving);
         let disagreement = self.host.layout.disagreement(&self.host.runtime, self.host.kind);
-        let steps_down = is_leaving || disagreement.is_some();
-        self.host.set_concern(Concern::Disagreement, disagreement);
+        let now = self.host.now();
+        if self.host.blockers.take_given_up() {
+            self.rests_until = now + self.back_off.next(now);
+            self.back_off.ended(self.rests_until);
+        }
+
+        let cannot_serve = self.host.concerns.has(Concern::Cut) || now < self.rests_until;
+        let steps_down = is_leaving || disagreement.is_some() || cannot_serve;
+        self.host.concerns.set(Concern::Disagreement, disagreement);
+        self.host.concerns.set(Concern::Stuck, self.host.waiting.stuck(self.host.kind, now));
+        self.host.concerns.set(Concern::Refused, self.host.blockers.concern(now));
+        self.host.concerns.expire(now);
         self.set_member(readiness.is_ready() && !steps_down);
 
+        if cannot_serve {
+            // Their calls would not be committed anyway.
+            self.host.terms().iter().for_each(|term| term.end());
+        }
         if steps_down {
-            self.host.set_concern(Concern::NoOwner, None);
+            self.host.concerns.set(Concern::NoOwner, None);
             self.shards.iter_mut().for_each(|shard| shard.is_closing = shard.process.is_some());
         }
         let is_settled = steps_down || self.follow_plan();
@@ -225,7 +253,7 @@ impl Keeper {
 
         let candidate = |keeper| {
             let name = runtime.node_of(keeper)?;
-            let version = self.node.version_of(name.as_str()).unwrap_or_default();
+            let version = self.host.node.version_of(name.as_str()).unwrap_or_default();
             Some((keeper, Candidate::new(name.as_str(), &version)))
         };
         keepers.into_iter().filter_map(candidate).unzip()
@@ -236,6 +264,7 @@ impl Keeper {
         let owner = |shard: &mut Watched| {
             // Whether a node that this one does not reach still has its lease, only the voters know.
             let holder = self
+                .host
                 .node
                 .whereis_global_pid(&shard.name)
                 .filter(|pid| self.host.runtime.node_of(*pid).is_some());
@@ -253,12 +282,11 @@ impl Keeper {
             0 => format!("the shard {} has no owner that this node reaches", first.name),
             more => format!("the shard {} and {more} more have no owner that this node reaches", first.name),
         });
-        self.host.set_concern(Concern::NoOwner, text);
+        self.host.concerns.set(Concern::NoOwner, text);
     }
 
     fn ask_for(&self, shard: u32) -> Pid {
-        let opener =
-            Opener { host: self.host.clone(), node: self.node.clone(), outlets: self.outlets.clone(), shard };
+        let opener = Opener { host: self.host.clone(), outlets: self.outlets.clone(), shard };
         let label = Some(format!("shard {shard} of {}", self.host.kind));
         let options = ServerOptions { label, ..ServerOptions::default() };
         let pid = self.host.runtime.spawn_server::<Shard>(options, (opener, self.activate)).pid();

@@ -3,14 +3,16 @@
 use std::any::Any;
 use std::cmp::Ordering;
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic;
+use std::sync::{Arc, atomic};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use regatta::server::Codec;
 use regatta::{always, sometimes};
 
+use super::concerns::Concern;
 use super::job::Resident;
+use super::stuck::watched;
 use crate::entity::{Entity, EntityContext, Event, StoredState, Timers};
 use crate::protocol::{Answer, Attempt};
 use crate::record::{Recall, Record, Requests};
@@ -50,7 +52,7 @@ impl<E: Entity> Live<E> {
     }
 
     /// Handles a request, unless it has been handled.
-    pub(super) async fn call(&mut self, resident: &Resident, attempt: Attempt) -> Result<Step, Answer> {
+    pub(super) async fn call(&mut self, resident: &Arc<Resident>, attempt: Attempt) -> Result<Step, Answer> {
         let host = &resident.term.host;
         let recall = self.record.requests.recall(attempt.id, attempt.is_retry);
         sometimes!(matches!(recall, Recall::Replied(_)), "a retry gets the reply that was stored");
@@ -69,7 +71,7 @@ impl<E: Entity> Live<E> {
                 .map_err(|error| format!("cannot read the request: {error}"))?;
             let mut state = self.take_state()?;
             let mut ctx = context(resident, &self.record.timers);
-            let reply = state.call(request, &mut ctx).await;
+            let reply = watched(resident, state.call(request, &mut ctx)).await?;
             let reply = match encode_within(resident, "reply", &reply) {
                 // Without a store there is no earlier state to return to, so this one stays.
                 Err(reason) if host.store().is_some() => return Err(reason),
@@ -91,7 +93,7 @@ impl<E: Entity> Live<E> {
     }
 
     /// Handles the timers that are due, or has the record deleted if it has expired.
-    pub(super) async fn wake(&mut self, resident: &Resident) -> Step {
+    pub(super) async fn wake(&mut self, resident: &Arc<Resident>) -> Step {
         let runtime = &resident.term.host.runtime;
         let now_us = runtime.clock().unix_us();
         if self.record.expires_us.is_some_and(|at| at <= now_us) {
@@ -111,7 +113,8 @@ impl<E: Entity> Live<E> {
             }
             match guarded(resident, self.timer(resident, name)).await {
                 Ok(events) => step.events.extend(events),
-                Err(_) => {
+                Err(reason) => {
+                    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
                     self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_RETRY));
                 }
             }
@@ -120,11 +123,11 @@ impl<E: Entity> Live<E> {
         step
     }
 
-    async fn timer(&mut self, resident: &Resident, name: &str) -> Result<Vec<Event>, String> {
+    async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Vec<Event>, String> {
         let mut state = self.take_state()?;
         let mut ctx = context(resident, &self.record.timers);
         ctx.cancel_timer(name);
-        state.timer(name, &mut ctx).await;
+        watched(resident, state.timer(name, &mut ctx)).await?;
 
         self.adopt(resident, state, ctx.timers)?;
         Ok(ctx.events)
@@ -151,8 +154,12 @@ impl<E: Entity> Live<E> {
             state.map_err(|error| format!("cannot read its state of version {}: {error}", stored.version))?;
 
         // A migration, or the order of a hash map, is no change that a read should store.
-        self.record.state =
+        let encoded =
             Codec::Cbor.encode(&state).map_err(|error| format!("cannot encode its state: {error}"))?;
+        if self.record.version != E::VERSION {
+            check_readable::<E>(&encoded)?;
+        }
+        self.record.state = encoded;
         self.record.version = E::VERSION;
         Ok(state)
     }
@@ -166,6 +173,10 @@ impl<E: Entity> Live<E> {
                 && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
             {
                 encoded = Vec::new();
+            }
+
+            if self.record.state != encoded && !encoded.is_empty() {
+                check_readable::<E>(&encoded)?;
             }
 
             has_changed = self.record.state != encoded || self.record.timers != timers;
@@ -190,7 +201,15 @@ impl<E: Entity> Live<E> {
         }
     }
 
-    fn expire(&mut self, resident: &Resident) -> Change {
+    /// The record of an entity without a store, with its state as it is now.
+    pub(super) fn show(&mut self) -> Result<Vec<u8>, String> {
+        let state = self.state.as_ref().map(|state| Codec::Cbor.encode(state)).transpose();
+        let state =
+            state.map_err(|error| format!("its state cannot be encoded: {error}"))?.unwrap_or_default();
+        Ok(Record { state, ..Self::new(0).record }.encode())
+    }
+
+    pub(super) fn expire(&mut self, resident: &Resident) -> Change {
         let latest_us = self.record.requests.latest_us();
         resident.term.floor_us.fetch_max(latest_us, atomic::Ordering::SeqCst);
         *self = Self::new(latest_us);
@@ -216,6 +235,12 @@ fn encode_within(resident: &Resident, what: &str, value: &impl serde::Serialize)
         Ok(bytes) => Err(format!("has a {what} of {} bytes, and `state_bytes_max` is {max}", bytes.len())),
         Err(error) => Err(format!("cannot encode its {what}: {error}")),
     }
+}
+
+/// An entity with such a state would work until it stops, and never again.
+fn check_readable<E: Entity>(state: &[u8]) -> Result<(), String> {
+    let decoded = Codec::Cbor.decode::<E>(state);
+    decoded.map(drop).map_err(|error| format!("has left a state that could not be read again: {error}"))
 }
 
 /// Runs code of the program. An error or a panic becomes a sentence about the entity, and is counted.

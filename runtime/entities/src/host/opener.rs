@@ -1,13 +1,14 @@
 //! Opens a shard: gets its name from the voters, and an epoch from the store.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use regatta::Pid;
 use regatta::cluster::ConfirmName;
-use regatta::{ClusterNode, Pid};
 
+use super::concerns::{Concern, LASTS};
 use super::job::{Outlets, Term};
-use super::shared::{Concern, Host};
+use super::shared::Host;
 use crate::placement::{mix, shard_name};
 use crate::record::decode_floor;
 use crate::store::{Epoch, StoreError};
@@ -16,9 +17,16 @@ use crate::time::sleep;
 #[derive(Clone)]
 pub(crate) struct Opener {
     pub(super) host: Arc<Host>,
-    pub(super) node: ClusterNode,
     pub(super) outlets: Outlets,
     pub(super) shard: u32,
+}
+
+/// The claims of one holder of a shard's name. An epoch that they do not explain is due to a claim by another node.
+#[derive(Default)]
+pub(super) struct Claims {
+    /// The last epoch, plus one for each claim since.
+    explained: Option<u64>,
+    overtaken_at: Option<Instant>,
 }
 
 impl Opener {
@@ -26,16 +34,18 @@ impl Opener {
     pub(super) async fn confirm(&self, pid: Pid) -> bool {
         let name = shard_name(self.host.kind, self.shard);
         let options = ConfirmName { deadline: Some(CONFIRM_WITHIN), ..ConfirmName::default() };
-        let confirmed = self.node.register_global_confirmed(&name, pid, options).await;
+        let confirmed = self.host.node.register_global_confirmed(&name, pid, options).await;
         confirmed.inspect_err(|error| tracing::debug!(name, %error, "did not get a shard")).is_ok()
     }
 
     /// Begins a term, however long the store takes to allow that.
-    pub(super) async fn claim(&self) -> Arc<Term> {
+    pub(super) async fn claim(&self, claims: &mut Claims) -> Arc<Term> {
         let mut pause = PAUSE_MIN;
         loop {
+            claims.explained = claims.explained.map(|epoch| epoch.saturating_add(1));
             if let Ok((epoch, floor_us)) = self.host.noted(Concern::Writes, self.try_claim().await) {
                 self.host.figures.claims.add(1);
+                self.look_for_rival(claims, epoch);
                 return Arc::new(Term::new(
                     self.host.clone(),
                     self.outlets.clone(),
@@ -54,6 +64,22 @@ impl Opener {
         let runtime = &self.host.runtime;
         let random = mix(runtime.incarnation().raw() ^ runtime.new_reference().raw());
         sleep(runtime, time * (512 + random % 512) as u32 / 1_024).await;
+    }
+
+    /// One foreign claim can be a late one of the previous owner. Several are those of another cluster.
+    fn look_for_rival(&self, claims: &mut Claims, Epoch(epoch): Epoch) {
+        if claims.explained.replace(epoch).is_none_or(|explained| epoch <= explained) {
+            return;
+        }
+
+        let now = self.host.now();
+        if claims.overtaken_at.replace(now).is_some_and(|at| now < at + LASTS) {
+            let name = shard_name(self.host.kind, self.shard);
+            let text = format!(
+                "nodes outside of this cluster keep claiming {name} in the store; give each cluster its own store"
+            );
+            self.host.occurred(Concern::Rival, text);
+        }
     }
 
     async fn try_claim(&self) -> Result<(Epoch, u64), StoreError> {

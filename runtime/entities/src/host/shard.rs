@@ -6,21 +6,27 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
+use parking_lot::Mutex;
 use regatta::server::{Codec, LocalOnly, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, Received, ReplyTo, Server, ServerRef, sometimes};
+use tokio::sync::oneshot;
 
 use super::activation::{Activate, Activation};
-use super::job::{Job, Resident, Responder, Term, Ticket};
-use super::opener::{Opener, PAUSE_MIN};
+use super::blocked::Blockers;
+use super::concerns::Concern;
+use super::cycles::Listed;
+use super::job::{Job, Resident, Responder, Term, Ticket, Work};
+use super::opener::{Claims, Opener, PAUSE_MIN};
 use super::shared::Host;
 use crate::placement::shard_of;
-use crate::protocol::{Answer, Ask, Attempt, is_key};
+use crate::protocol::{Answer, Ask, Place, is_key};
 
 pub(crate) struct Shard {
     host: Arc<Host>,
     number: u32,
     activate: Activate,
     term: Option<Arc<Term>>,
+    has_had_term: bool,
     /// Its order does not depend on the hashes, so a simulation repeats.
     entities: IndexMap<Arc<str>, Slot>,
     /// Where the search for an entity to stop goes on.
@@ -43,9 +49,18 @@ pub(crate) enum Notice {
     Ended,
     /// A timer of this key is due.
     Wake(String),
+    /// Behind a lock, because notices are cloned.
+    Errand(Arc<Mutex<Option<Errand>>>),
     Sweep,
     /// Take no more calls, finish the others, and end.
     Close,
+}
+
+/// What an operator wants of a key.
+pub(crate) enum Errand {
+    /// Its process, if it is in memory.
+    Find(String, oneshot::Sender<Option<(Pid, Arc<Resident>)>>),
+    Work(String, Work, Responder),
 }
 
 impl Server for Shard {
@@ -62,29 +77,45 @@ impl Server for Shard {
         let pid = ctx.pid();
         ctx.spawn_link(move |ctx| keep_open(ctx, opener, pid));
         ctx.cast_self_every::<Self>(LocalOnly(Notice::Sweep), host.settings.idle_timeout / u32::from(SWEEPS));
-        Ok(Self { host, number, activate, term: None, entities: IndexMap::new(), hand: 0, closes_by: None })
+        Ok(Self {
+            host,
+            number,
+            activate,
+            term: None,
+            has_had_term: false,
+            entities: IndexMap::new(),
+            hand: 0,
+            closes_by: None,
+        })
     }
 
-    async fn call(
-        &mut self,
-        Ask::Call { key, attempt }: Ask,
-        caller: ReplyTo<Self>,
-        ctx: &mut Context,
-    ) -> Next {
+    async fn call(&mut self, ask: Ask, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+        let (key, attempt, from) = match ask {
+            Ask::Call { key, attempt } => (key, attempt, None),
+            Ask::Nested { key, attempt, from } => (key, attempt, Some(from)),
+        };
         self.host.figures.calls.add(1);
-        self.dispatch(&key, Some(attempt), Responder::new(|answer| caller.reply(answer)), ctx).await;
+        self.dispatch(&key, Work::Call(attempt), from, Responder::new(caller), ctx).await;
         Next::Continue
     }
 
     async fn cast(&mut self, LocalOnly(notice): Self::Cast, ctx: &mut Context) -> Next {
         match notice {
             Notice::Opened(term) => {
+                // A timer may have been due when the previous term ended.
+                if std::mem::replace(&mut self.has_had_term, true) {
+                    self.host.alarm.notify_one();
+                }
                 self.end_term();
+                self.host.open.lock().insert(self.number, Arc::downgrade(&term));
                 self.term = Some(term);
-                self.host.open.lock().insert(self.number);
             }
             Notice::Ended => self.end_term(),
-            Notice::Wake(key) => self.dispatch(&key, None, Responder::none(), ctx).await,
+            Notice::Wake(key) => self.dispatch(&key, Work::Wake, None, Responder::none(), ctx).await,
+            Notice::Errand(errand) => {
+                let errand = errand.lock().take();
+                self.run(errand, ctx).await;
+            }
             Notice::Sweep => self.sweep(),
             Notice::Close => return self.close(ctx),
         }
@@ -100,13 +131,32 @@ impl Server for Shard {
 }
 
 impl Shard {
+    async fn run(&mut self, errand: Option<Errand>, ctx: &mut Context) {
+        match errand {
+            Some(Errand::Find(key, found)) => {
+                let _gone =
+                    found.send(self.entities.get(&*key).map(|slot| (slot.pid, slot.resident.clone())));
+            }
+            Some(Errand::Work(key, work, responder)) => self.dispatch(&key, work, None, responder, ctx).await,
+            None => {}
+        }
+    }
+
     async fn dispatch(
         &mut self,
         key: &str,
-        attempt: Option<Attempt>,
+        work: Work,
+        from: Option<Box<Place>>,
         responder: Responder,
         ctx: &mut Context,
     ) {
+        // An operator's work runs no handler.
+        if matches!(work, Work::Call(_) | Work::Wake)
+            && let Some(reason) = Blockers::refusal(&self.host, key)
+        {
+            self.host.figures.failures.add(1);
+            return responder.answer(Answer::Failed(reason));
+        }
         let index = match self.admit(key) {
             Ok(index) => index,
             Err(answer) => return responder.answer(answer),
@@ -114,15 +164,33 @@ impl Shard {
 
         let slot = &mut self.entities[index];
         slot.idle_sweeps = 0;
-        let ticket = match &attempt {
-            Some(_) if slot.resident.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE => {
+        let was_queued = slot.resident.jobs() > 0;
+        let ticket = match &work {
+            Work::Call(_) if slot.resident.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE => {
+                let text = format!(
+                    "{} has {} calls under way, and takes no more",
+                    self.host.the(key),
+                    slot.resident.jobs()
+                );
+                self.host.occurred(Concern::Flooded, text);
                 return responder.answer(self.overloaded());
             }
-            Some(attempt) => Some(Ticket::new(&slot.resident, attempt.body.len())),
-            None => Ticket::of_wake(&slot.resident),
+            Work::Call(attempt) => {
+                let from_bytes = from.as_ref().map_or(0, |from| from.kind.len() + from.key.len());
+                Some(Ticket::new(&slot.resident, attempt.body.len() + from_bytes))
+            }
+            Work::Wake => Ticket::of_wake(&slot.resident),
+            Work::Show | Work::Delete => Some(Ticket::new(&slot.resident, 0)),
         };
         let Some(ticket) = ticket else { return };
-        let job = LocalOnly(Job { attempt, responder, ticket });
+
+        let (responder, listed) = match (&work, from) {
+            (Work::Call(attempt), Some(from)) => {
+                (Responder::none(), Some(Listed::new(&slot.resident, *from, attempt.id, responder)))
+            }
+            _ => (responder, None),
+        };
+        let job = LocalOnly(Job { work, responder, listed, was_queued, ticket });
 
         // An operator may have killed the process. The job has told its caller to try again.
         let sent = ctx.cast(&ServerRef::<Activation>::from_pid(slot.pid), job).await;
@@ -135,13 +203,17 @@ impl Shard {
     fn admit(&mut self, key: &str) -> Result<usize, Answer> {
         let is_open = self.closes_by.is_none() && self.term.as_ref().is_some_and(|term| !term.is_over());
         if !is_open {
-            return Err(self.host.store_error().map_or(Answer::Moving, Answer::Store));
+            return Err(self.host.concerns.text(Concern::Writes).map_or(Answer::Moving, Answer::Store));
         }
         if self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max {
             return Err(self.overloaded());
         }
-        if let Some(index) = self.entities.get_index_of(key) {
-            return Ok(index);
+        if let Some((index, _, slot)) = self.entities.get_full(key) {
+            let Some(spoiled) = slot.resident.spoiled() else { return Ok(index) };
+            if slot.resident.jobs() > 0 || self.host.now() < spoiled.at + SPOILED_PAUSE {
+                return Err(Answer::Store(spoiled.reason.clone()));
+            }
+            self.stop(index);
         }
 
         // The caller has another number of shards, from nodes that are gone or disagree.
@@ -218,7 +290,11 @@ impl Shard {
     fn end_term(&mut self) {
         let Some(term) = self.term.take() else { return };
         term.end();
-        self.host.open.lock().remove(&self.number);
+        let mut open = self.host.open.lock();
+        if open.get(&self.number).is_some_and(|listed| listed.as_ptr() == Arc::as_ptr(&term)) {
+            open.remove(&self.number);
+        }
+        drop(open);
         (0..self.entities.len()).rev().for_each(|index| self.stop(index));
     }
 }
@@ -239,8 +315,9 @@ async fn keep_open(ctx: Context, opener: Opener, pid: Pid) -> ExitReason {
     }
 
     let shard = ServerRef::<Shard>::from_pid(pid);
+    let mut claims = Claims::default();
     loop {
-        let term = opener.claim().await;
+        let term = opener.claim(&mut claims).await;
         if ctx.cast(&shard, LocalOnly(Notice::Opened(term.clone()))).await.is_ok() {
             term.ended().await;
         }
@@ -254,6 +331,8 @@ async fn keep_open(ctx: Context, opener: Opener, pid: Pid) -> ExitReason {
 const SWEEPS: u8 = 4;
 /// One entity that is stuck may fill one of so many parts of the host's queue.
 const ENTITY_SHARE: u64 = 16;
+/// How long a key that the store has refused is not tried again, so that it does not slow every batch.
+const SPOILED_PAUSE: Duration = Duration::from_millis(500);
 const ROOM_TRIES: usize = 8;
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 const CLOSE_LOOK_EVERY: Duration = Duration::from_millis(2);

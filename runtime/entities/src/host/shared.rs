@@ -1,13 +1,23 @@
 //! What the processes of one host share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use regatta::Runtime;
-use regatta::cluster::{Report, Reporter};
+use regatta::attach::OperateEntity;
+use regatta::cluster::{Blocked, Report, Reporter};
+use regatta::{ClusterNode, Pid, Runtime};
+use tokio::sync::Notify;
 
+use super::blocked::{self, Blockers};
+use super::concerns::{Concern, Concerns, LASTS};
+use super::cycles::Waiters;
 use super::figures::Figures;
+use super::job::Term;
+use super::stuck::Waiting;
+use super::usage::Busiest;
 use crate::entity::Extensions;
 use crate::placement::Layout;
 use crate::store::StoreError;
@@ -18,45 +28,59 @@ pub(crate) struct Settings {
     pub(crate) store: Option<Box<dyn AnyStore>>,
     pub(crate) shards: u32,
     pub(crate) idle_timeout: Duration,
+    pub(crate) handler_timeout: Option<Duration>,
+    pub(crate) start_timeout: Duration,
+    pub(crate) blocked_timeout: Duration,
     pub(crate) entities_max: u64,
     pub(crate) queued_bytes_max: u64,
     pub(crate) state_bytes_max: usize,
     pub(crate) reads_on_lease: bool,
     pub(crate) extensions: Extensions,
+    pub(crate) call_with_json: CallWithJson,
 }
+
+type CallWithJson = fn(&Runtime, OperateEntity) -> BoxFuture<'static, Result<Vec<u8>, String>>;
 
 pub(crate) struct Host {
     pub(super) kind: &'static str,
     pub(super) layout: Layout,
     pub(super) settings: Settings,
+    pub(super) node: ClusterNode,
     pub(super) runtime: Runtime,
+    pub(super) steward: OnceLock<Pid>,
     pub(super) figures: Figures,
-    /// The shards that take calls.
-    pub(super) open: Mutex<BTreeSet<u32>>,
-    concerns: Mutex<BTreeMap<Concern, String>>,
+    pub(super) concerns: Concerns,
+    /// The terms of the shards that take calls.
+    pub(super) open: Mutex<BTreeMap<u32, Weak<Term>>>,
+    /// Has the alarm look at once.
+    pub(super) alarm: Notify,
+    pub(super) waiting: Waiting,
+    pub(super) waiters: Waiters,
+    pub(super) blockers: Blockers,
+    pub(super) busiest: Busiest,
+    store_recovered_at: Mutex<Option<Instant>>,
     failure_logged_at: Mutex<Option<Instant>>,
 }
 
-/// A kind of problem. The log says when it begins and ends, and `check` reports it in between.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Concern {
-    Disagreement,
-    NoOwner,
-    /// Claims and commits of the store fail. A full disk, for one, still allows reads.
-    Writes,
-    Reads,
-}
-
 impl Host {
-    pub(super) fn new(kind: &'static str, layout: Layout, settings: Settings, runtime: Runtime) -> Self {
+    pub(super) fn new(kind: &'static str, layout: Layout, settings: Settings, node: &ClusterNode) -> Self {
+        let runtime = node.runtime().clone();
         Self {
             kind,
             layout,
             settings,
+            node: node.clone(),
+            busiest: Busiest::new(runtime.clock().now()),
             runtime,
+            steward: OnceLock::new(),
             figures: Figures::default(),
+            concerns: Concerns::new(kind),
             open: Mutex::default(),
-            concerns: Mutex::default(),
+            alarm: Notify::new(),
+            waiting: Waiting::default(),
+            waiters: Waiters::default(),
+            blockers: Blockers::default(),
+            store_recovered_at: Mutex::default(),
             failure_logged_at: Mutex::default(),
         }
     }
@@ -65,43 +89,45 @@ impl Host {
         self.settings.store.as_deref()
     }
 
+    pub(super) fn now(&self) -> Instant {
+        self.runtime.clock().now()
+    }
+
+    pub(super) fn terms(&self) -> Vec<Arc<Term>> {
+        self.open.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// An entity in a sentence.
+    pub(super) fn the(&self, key: &str) -> String {
+        format!("the {} `{}`", self.kind, key.escape_debug())
+    }
+
     /// Notes how an operation of the store has ended.
     pub(super) fn noted<T>(&self, concern: Concern, result: Result<T, StoreError>) -> Result<T, StoreError> {
-        if result.is_err() {
-            self.figures.store_errors.add(1);
+        let was_failing = self.concerns.set(concern, result.as_ref().err().map(ToString::to_string));
+        match &result {
+            Ok(_) if was_failing => *self.store_recovered_at.lock() = Some(self.now()),
+            Ok(_) => {}
+            Err(error) => {
+                self.figures.store_errors.add(1);
+                let recovered_at = *self.store_recovered_at.lock();
+                if !was_failing && recovered_at.is_some_and(|at| self.now() < at + LASTS) {
+                    self.occurred(Concern::Unsteady, error.to_string());
+                }
+            }
         }
-        self.set_concern(concern, result.as_ref().err().map(ToString::to_string));
         result
     }
 
-    /// The error of the last claim or commit, if that has failed.
-    pub(super) fn store_error(&self) -> Option<String> {
-        self.concerns.lock().get(&Concern::Writes).cloned()
-    }
-
-    pub(super) fn set_concern(&self, concern: Concern, text: Option<String>) {
-        let kind = self.kind;
-        let mut concerns = self.concerns.lock();
-        match text {
-            Some(text) => {
-                if !concerns.contains_key(&concern) {
-                    tracing::warn!(kind, "{}", concern.describe(kind, &text));
-                }
-                concerns.insert(concern, text);
-            }
-            None => {
-                if let Some(text) = concerns.remove(&concern) {
-                    tracing::info!(kind, "no longer so: {}", concern.describe(kind, &text));
-                }
-            }
-        }
+    pub(super) fn occurred(&self, concern: Concern, text: String) {
+        self.concerns.occurred(concern, text, self.now());
     }
 
     /// Counts what an entity could not handle, and logs one failure a second.
     pub(super) fn failed(&self, reason: &str) {
         self.figures.failures.add(1);
 
-        let now = self.runtime.clock().now();
+        let now = self.now();
         let mut logged_at = self.failure_logged_at.lock();
         if logged_at.is_none_or(|at| now >= at + Duration::from_secs(1)) {
             *logged_at = Some(now);
@@ -115,21 +141,17 @@ impl Host {
     }
 }
 
-impl Concern {
-    fn describe(self, kind: &str, text: &str) -> String {
-        match self {
-            Self::Writes => format!("the store of `{kind}` does not commit: {text}"),
-            Self::Reads => format!("the store of `{kind}` cannot be read: {text}"),
-            Self::Disagreement | Self::NoOwner => text.to_owned(),
-        }
-    }
-}
-
 impl Reporter for Host {
     fn report(&self, report: &mut Report) {
         self.figures.report(report, self.kind, self.open.lock().len());
-        for (concern, text) in self.concerns.lock().iter() {
-            report.concern("entities", concern.describe(self.kind, text));
+        let of_store = self.store().map(AnyStore::concerns).unwrap_or_default();
+        let of_store = of_store.into_iter().map(|text| format!("the store of `{}`: {text}", self.kind));
+        for text in self.concerns.sentences().into_iter().chain(of_store) {
+            report.concern("entities", text);
         }
+    }
+
+    fn on_blocked(&self, blocked: &Blocked) {
+        blocked::give_up(self, blocked);
     }
 }

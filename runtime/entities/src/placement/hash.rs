@@ -4,11 +4,15 @@ pub(crate) fn shard_of(key: &str, shards: u32) -> u32 {
     (text(key) % u64::from(shards)) as u32
 }
 
-/// FNV-1a, mixed so that its low bits depend on all bytes.
 pub(super) fn text(text: &str) -> u64 {
-    mix(text
-        .bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)))
+    bytes(text.as_bytes())
+}
+
+/// FNV-1a, mixed so that its low bits depend on all bytes.
+pub(crate) fn bytes(bytes: &[u8]) -> u64 {
+    mix(bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)))
 }
 
 /// The finaliser of SplitMix64.

@@ -5,6 +5,7 @@
 //! | `entities/cart` | the local name of a node's keeper |
 //! | `entities/cart/17` | the confirmed name of a shard |
 //! | `entities/cart/hosts/256/<store id>` | the group of the keepers that are ready, with this number of shards and this store |
+//! | `entities/cart/stewards` | the group of the stewards, which answer the questions of other hosts |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
 
@@ -72,6 +73,10 @@ pub(crate) fn keeper_name(kind: &str) -> String {
 
 pub(crate) fn shard_name(kind: &str, shard: u32) -> String {
     format!("entities/{kind}/{shard}")
+}
+
+pub(crate) fn stewards_group(kind: &str) -> String {
+    format!("entities/{kind}/stewards")
 }
 
 fn hosts_prefix(kind: &str) -> String {

@@ -10,6 +10,6 @@ mod hash;
 mod layout;
 mod plan;
 
-pub(crate) use hash::{mix, shard_of};
-pub(crate) use layout::{Layout, SHARDS_MAX, is_kind, keeper_name, shard_name};
+pub(crate) use hash::{bytes as bytes_hash, mix, shard_of};
+pub(crate) use layout::{Layout, SHARDS_MAX, is_kind, keeper_name, shard_name, stewards_group};
 pub(crate) use plan::{Candidate, Plan};

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use regatta::Bytes;
@@ -46,6 +47,29 @@ pub trait Store: Send + Sync + 'static {
         now_us: u64,
         max: u32,
     ) -> impl Future<Output = Result<Vec<String>, StoreError>> + Send;
+
+    /// The first `max` keys of these shards from `first` on, in the order of their bytes. Operators and exports need this;
+    /// the default refuses it.
+    fn keys(
+        &self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &str,
+        max: u32,
+    ) -> impl Future<Output = Result<Vec<String>, StoreError>> + Send {
+        let _ = (kind, shards, first, max);
+        async { Err(StoreError::new("this store cannot list keys; implement `Store::keys`")) }
+    }
+
+    /// Each kind that was opened, with its number of shards. Exports need this; the default refuses it.
+    fn kinds(&self) -> impl Future<Output = Result<Vec<(String, u32)>, StoreError>> + Send {
+        async { Err(StoreError::new("this store cannot list kinds; implement `Store::kinds`")) }
+    }
+
+    /// What is wrong with the store although it works, for `check`. This must not wait.
+    fn concerns(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// What [`Store::open`] finds.
@@ -95,13 +119,39 @@ pub struct Change {
 
 /// Why an operation of a store has failed. It may have taken effect all the same.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0}")]
-pub struct StoreError(String);
+#[error("{text}")]
+pub struct StoreError {
+    text: String,
+    pub(crate) scope: Scope,
+}
+
+/// What an error says beyond its text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Unknown,
+    /// Waiting does not help.
+    Lasting,
+    /// A commit has had no effect, and would have had one without these keys.
+    Keys(Vec<Arc<str>>),
+}
 
 impl StoreError {
     /// An error with this text.
     pub fn new(text: impl Into<String>) -> Self {
-        Self(text.into())
+        Self { text: text.into(), scope: Scope::Unknown }
+    }
+
+    /// An error that waiting does not mend, such as a wrong password. A node that gets it from [`Store::open`] gives up at once.
+    #[must_use]
+    pub fn lasting(self) -> Self {
+        Self { scope: Scope::Lasting, ..self }
+    }
+
+    /// An error of a [`Store::commit`] that has had no effect at all, because these keys cannot be written for now. The node
+    /// commits the others without them.
+    #[must_use]
+    pub fn because_of(self, keys: Vec<Arc<str>>) -> Self {
+        Self { scope: Scope::Keys(keys), ..self }
     }
 
     /// An error with the text of another, and those of its sources that it does not repeat.
@@ -116,7 +166,7 @@ impl StoreError {
             }
         }
         // PostgreSQL puts details on lines of their own.
-        Self(text.replace('\n', "; "))
+        Self::new(text.replace('\n', "; "))
     }
 
     /// Refuses tables of another format than the one that this release has.
@@ -124,9 +174,10 @@ impl StoreError {
     pub(super) fn unless_format_1(format: i32) -> Result<(), Self> {
         match format {
             1 => Ok(()),
-            _ => Err(Self(format!(
+            _ => Err(Self::new(format!(
                 "its tables have format {format}, and this release reads 1; upgrade Regatta"
-            ))),
+            ))
+            .lasting()),
         }
     }
 }
@@ -157,5 +208,23 @@ impl<S: Store> Store for Arc<S> {
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
         S::due(self, kind, shards, now_us, max).await
+    }
+
+    async fn keys(
+        &self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &str,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        S::keys(self, kind, shards, first, max).await
+    }
+
+    async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
+        S::kinds(self).await
+    }
+
+    fn concerns(&self) -> Vec<String> {
+        S::concerns(self)
     }
 }

@@ -1,5 +1,7 @@
 //! A [`Store`] of any type, so that the host is compiled once.
 
+use std::ops::Range;
+
 use futures_util::future::BoxFuture;
 
 use super::contract::{Commit, Epoch, Opened, Store, StoreError};
@@ -12,6 +14,14 @@ pub(crate) trait AnyStore: Send + Sync {
     fn load<'a>(&'a self, kind: &'static str, shard: u32, key: &'a str) -> Outcome<'a, Option<Vec<u8>>>;
     fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Outcome<'_, Vec<u32>>;
     fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>>;
+    fn keys<'a>(
+        &'a self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &'a str,
+        max: u32,
+    ) -> Outcome<'a, Vec<String>>;
+    fn concerns(&self) -> Vec<String>;
 }
 
 impl<S: Store> AnyStore for S {
@@ -33,5 +43,19 @@ impl<S: Store> AnyStore for S {
 
     fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>> {
         Box::pin(Store::due(self, kind, shards, now_us, max))
+    }
+
+    fn keys<'a>(
+        &'a self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &'a str,
+        max: u32,
+    ) -> Outcome<'a, Vec<String>> {
+        Box::pin(Store::keys(self, kind, shards, first, max))
+    }
+
+    fn concerns(&self) -> Vec<String> {
+        Store::concerns(self)
     }
 }

@@ -18,6 +18,7 @@ mod simulated;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 
+pub(crate) use contract::Scope;
 pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;

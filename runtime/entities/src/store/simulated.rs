@@ -1,6 +1,7 @@
 //! A store in memory, with the faults of a database behind a network.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -201,6 +202,30 @@ impl Store for Simulated {
             Ok(due.into_iter().take(max as usize).map(|(_, key)| key.to_string()).collect())
         };
         self.exchange(find).await
+    }
+
+    async fn keys(
+        &self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &str,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        let list = |tables: &mut Tables| {
+            let shards = shards.filter_map(|shard| tables.shards.get(&(kind, shard)));
+            let mut keys: Vec<_> =
+                shards.flat_map(|shard| shard.records.keys()).filter(|key| ***key >= *first).collect();
+            keys.sort_unstable();
+            Ok(keys.into_iter().take(max as usize).map(ToString::to_string).collect())
+        };
+        self.exchange(list).await
+    }
+
+    async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
+        self.exchange(|tables| {
+            Ok(tables.shard_counts.iter().map(|(kind, shards)| ((*kind).to_owned(), *shards)).collect())
+        })
+        .await
     }
 }
 

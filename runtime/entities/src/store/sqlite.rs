@@ -1,5 +1,6 @@
 //! A store in one SQLite file.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,6 +11,8 @@ use tokio::sync::Mutex;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 
 /// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
+///
+/// SQLite keeps its latest commits in another file of the same folder. So containers must share the folder, not only the file.
 ///
 /// Each commit is synced to the disk. The file has one writer at a time: a process that is suspended within a commit keeps
 /// all others from writing, and from taking over its shards, until it goes on or is killed.
@@ -28,10 +31,16 @@ impl Sqlite {
     /// has locked the file.
     ///
     /// # Errors
-    /// The file cannot be opened, is no database, or was written by a later release. It was not changed then.
+    /// The file cannot be opened, is no database, is mounted by itself, or was written by a later release. It was not changed then.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, StoreError> {
         let path = path.as_ref();
         let open = || {
+            if is_mount_point(path) {
+                return Err(StoreError::new(
+                    "the file is mounted by itself, so the latest commits would stay outside of the volume and get lost; mount its folder",
+                ));
+            }
+
             let mut writer = connect(path)?;
             let id = prepare(&mut writer)?;
             let reader = connect(path)?;
@@ -111,6 +120,39 @@ impl Store for Sqlite {
         };
         run(&self.reader, find).await
     }
+
+    async fn keys(
+        &self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &str,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        let first = first.as_bytes().to_vec();
+        let list = move |db: &mut Connection| {
+            let mut keys = Vec::<Vec<u8>>::new();
+            for shard in shards {
+                for key in
+                    db.prepare_cached(KEYS)?.query_map(params![kind, shard, first, max], |row| row.get(0))?
+                {
+                    keys.push(key?);
+                }
+                keys.sort();
+                keys.truncate(max as usize);
+            }
+            Ok(keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect())
+        };
+        run(&self.reader, list).await
+    }
+
+    async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
+        let list = |db: &mut Connection| {
+            db.prepare("SELECT kind, shards FROM regatta_kinds ORDER BY kind")?
+                .query_map([], |row| row.try_into())?
+                .collect()
+        };
+        run(&self.reader, list).await
+    }
 }
 
 /// Applies a commit if it has the epoch of its shard.
@@ -142,6 +184,21 @@ async fn run<T: Send + 'static>(
         locked.map_err(|_| StoreError::new("the database is locked, or its disk is too slow"))?;
     let done = tokio::task::spawn_blocking(move || work(&mut connection)).await;
     Ok(done.map_err(|error| StoreError::of(&error))??)
+}
+
+/// Only Linux tells, in a list whose fifth column has the mount points with octal escapes.
+fn is_mount_point(path: &Path) -> bool {
+    let (Ok(path), Ok(mounts)) = (path.canonicalize(), std::fs::read("/proc/self/mountinfo")) else {
+        return false;
+    };
+    let escape = |byte: &u8| match byte {
+        b' ' | b'\t' | b'\n' | b'\\' => format!("\\{byte:03o}").into_bytes(),
+        _ => vec![*byte],
+    };
+    let listed: Vec<u8> = path.as_os_str().as_encoded_bytes().iter().flat_map(escape).collect();
+
+    let mut lines = mounts.split(|byte| *byte == b'\n');
+    path.is_file() && lines.any(|line| line.split(|byte| *byte == b' ').nth(4) == Some(&listed))
 }
 
 fn connect(path: &Path) -> rusqlite::Result<Connection> {
@@ -200,6 +257,8 @@ const CLAIM: &str =
     "INSERT INTO regatta_shards VALUES (?, ?, 1) ON CONFLICT DO UPDATE SET epoch = epoch + 1 RETURNING epoch";
 const HAS_EPOCH: &str = "SELECT 1 FROM regatta_shards WHERE kind = ? AND shard = ? AND epoch = ?";
 const LOAD: &str = "SELECT record FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
+const KEYS: &str =
+    "SELECT key FROM regatta_entities WHERE kind = ? AND shard = ? AND key >= ? ORDER BY key LIMIT ?";
 const PUT: &str = "
     INSERT INTO regatta_entities VALUES (?, ?, ?, ?, ?)
     ON CONFLICT DO UPDATE SET record = excluded.record, due_us = excluded.due_us";

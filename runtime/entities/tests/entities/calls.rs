@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
-use regatta_entities::store::Simulated;
+use regatta_entities::store::{Simulated, Store};
 use regatta_entities::{Cause, Entities};
 
 use super::world::{Do, LONG, SHARDS, SHORT, Tally, alone, builder, counts, gauge, health, host, run, until};
@@ -180,6 +180,49 @@ fn calls_wait_at_the_limit_of_bytes_and_go_on_when_a_stuck_entity_is_killed() {
         node.runtime().kill(stuck.expect("it has a label").pid);
         assert_eq!(tallies.call("stuck", Do::Add).await, Ok(2));
         until(async || gauge(&node, "queued_bytes").await == 0).await;
+    });
+}
+
+#[test]
+fn a_stuck_handler_is_reported_until_it_ends_and_without_a_store_no_limit_ends_it() {
+    run(async {
+        let node = alone();
+        let builder = Entities::<Tally>::builder().shards(1).handler_timeout(Duration::from_millis(1));
+        let tallies = host(builder, &node).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+        tallies.with_timeout(SHORT).call("k", Do::Hang(String::new())).await.expect_err("it hangs");
+
+        let is_reported = async || {
+            let concerns = health(&node).await.concerns;
+            concerns
+                .iter()
+                .any(|concern| concern.text.starts_with("the tally `k` has been in one handler for "))
+        };
+        until(is_reported).await;
+
+        let processes = node.remote_processes("n0").await.expect("it answers");
+        node.runtime().kill(processes.iter().find(|it| it.label == "tally/k").expect("it has a label").pid);
+        until(async || !is_reported().await).await;
+    });
+}
+
+#[test]
+fn a_call_or_a_timer_that_waits_beyond_the_limit_is_undone() {
+    run(async {
+        let (node, store) = (alone(), Arc::<Simulated>::default());
+        let tallies = host(builder(&store).shards(1).handler_timeout(Duration::from_millis(50)), &node).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+
+        assert_eq!(
+            tallies.call("k", Do::Hang(String::new())).await.expect_err("it hangs").to_string(),
+            "the tally `k` has not finished within its `handler_timeout` of 50ms; the call has had no effect"
+        );
+
+        // This timer adds one before it hangs.
+        assert_eq!(tallies.call("k", Do::AddIn("hang".into(), Duration::ZERO)).await, Ok(1));
+        let now_us = node.runtime().clock().unix_us();
+        until(async || store.due("tally", vec![0], now_us, 1).await == Ok(Vec::new())).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(2));
     });
 }
 

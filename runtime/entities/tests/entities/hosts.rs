@@ -6,27 +6,13 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use regatta::{ClusterClient, ClusterNode};
-use regatta_console::{Command, Console};
 use regatta_entities::store::{Simulated, StoreId};
 use regatta_entities::{Entities, HostError};
 
 use super::world::{
-    Do, LONG, SHARDS, Tally, alone, builder, cluster, gauge, health, host, identity, run, until,
+    Do, LONG, SHARDS, Tally, alone, ask, builder, cluster, gauge, health, host, identity, run, until,
+    until_spread,
 };
-
-async fn ask(node: &ClusterNode, command: &str) -> String {
-    let command = Command::parse(command).expect("a command");
-    Console::new(node.attach(), node.name()).run(&command).await.to_string()
-}
-
-async fn until_spread(nodes: &[ClusterNode]) {
-    let even = u64::from(SHARDS) / nodes.len() as u64;
-    until(async || {
-        let shards = join_all(nodes.iter().map(|node| gauge(node, "shards"))).await;
-        shards.iter().sum::<u64>() == u64::from(SHARDS) && shards.iter().all(|shards| *shards >= even)
-    })
-    .await;
-}
 
 #[test]
 fn a_client_calls_entities_on_all_nodes_and_notices_nothing_when_one_leaves() {

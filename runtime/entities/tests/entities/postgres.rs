@@ -16,12 +16,41 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start() -> Self {
+        let server = Self::without_data();
+        server.run("initdb", ["--pgdata=data", "--username=test", "--auth=trust", "--no-sync"]);
+        server.resume();
+        server
+    }
+
+    /// A standby of this server.
+    pub(crate) fn replicate(&self) -> Self {
+        let standby = Self::without_data();
+        standby.run(
+            "pg_basebackup",
+            [
+                "--pgdata=data",
+                "--write-recovery-conf",
+                "--no-sync",
+                "--checkpoint=fast",
+                "--dbname",
+                &self.url(),
+            ],
+        );
+        standby.resume();
+        standby
+    }
+
+    pub(crate) fn sql(&self, sql: &str) -> String {
+        self.run("psql", ["--no-psqlrc", "--no-align", "--tuples-only", "--command", sql, &self.url()])
+            .trim()
+            .to_owned()
+    }
+
+    fn without_data() -> Self {
         let server = Self { folder: tempfile::tempdir_in("/tmp").expect("a folder") };
         if rustix::process::geteuid().is_root() {
             std::os::unix::fs::chown(&server.folder, Some(NOBODY), Some(NOBODY)).expect("root may");
         }
-        server.run("initdb", ["--pgdata=data", "--username=test", "--auth=trust", "--no-sync"]);
-        server.resume();
         server
     }
 
@@ -30,14 +59,30 @@ impl Server {
         format!("host={} user=test dbname=postgres", self.folder.path().display())
     }
 
+    /// The folder of its socket.
+    pub(crate) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
     /// Ends the server without a checkpoint.
     pub(crate) fn crash(&self) {
         self.run("pg_ctl", ["stop", "--pgdata=data", "--mode=immediate"]);
     }
 
     pub(crate) fn resume(&self) {
-        let options = format!("--options=-c listen_addresses= -k {}", self.folder.path().display());
+        self.resume_with("");
+    }
+
+    pub(crate) fn resume_with(&self, options: &str) {
+        let options = format!("--options=-c listen_addresses= -k {} {options}", self.folder.path().display());
         self.run("pg_ctl", ["start", "--pgdata=data", "--log=log", "--wait", &options]);
+    }
+
+    /// Loads what `pg_dump` has written.
+    pub(crate) fn restore(&self, dump: &Path) {
+        // The server's user may not be able to read the original.
+        std::fs::copy(dump, self.folder.path().join("dump.sql")).expect("it is copied");
+        self.run("psql", ["--no-psqlrc", "--set=ON_ERROR_STOP=1", "--file=dump.sql", &self.url()]);
     }
 
     /// Runs a program of PostgreSQL, and returns its output.
@@ -47,7 +92,7 @@ impl Server {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: &str) -> Command {
         let mut command = Command::new(find(program));
         command.current_dir(&self.folder).env("LC_ALL", "C");
         if rustix::process::geteuid().is_root() {

@@ -34,7 +34,7 @@ fn twenty_restarts_and_faults_lose_and_repeat_no_write() {
 
     run_within(Duration::from_secs(560), async {
         let mut cluster = Cluster::start().await;
-        let load = Load::start(&cluster.client);
+        let load = Load::start(cluster.client.runtime());
 
         for turn in 0..20 {
             cluster.end(turn % 3, Signal::TERM).await;
@@ -80,17 +80,17 @@ async fn serve(url: &str) -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Each writer adds to keys of its own in turn, so it knows the one right reply to each call.
-struct Load {
+pub(crate) struct Load {
     writers: Vec<tokio::task::JoinHandle<u64>>,
     is_over: Arc<AtomicBool>,
     failures: Arc<AtomicU64>,
 }
 
 impl Load {
-    fn start(client: &ClusterClient) -> Self {
+    pub(crate) fn start(runtime: &Runtime) -> Self {
         let mut load = Self { writers: Vec::new(), is_over: Arc::default(), failures: Arc::default() };
         for writer in 0..WRITERS {
-            let tallies = Entities::new(client.runtime());
+            let tallies = Entities::new(runtime);
             load.writers.push(tokio::spawn(write(
                 writer,
                 tallies,
@@ -101,7 +101,7 @@ impl Load {
         load
     }
 
-    async fn finish(self) {
+    pub(crate) async fn finish(self) {
         self.is_over.store(true, Ordering::SeqCst);
         let writes: u64 =
             join_all(self.writers).await.into_iter().map(|writes| writes.expect("each reply is right")).sum();

@@ -1,5 +1,6 @@
 //! What is stored: versions, timers, and records that expire.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -65,6 +66,45 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
             old.call("written", Do::Add).await.expect_err("it is too new").to_string(),
             "the tally `written` has state of version 2, and this build reads up to 1; the call has had no effect"
         );
+    });
+}
+
+/// Without tags, the field is not written, and then missed.
+#[derive(Default, Serialize, Deserialize)]
+struct Note {
+    text: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tags: Vec<String>,
+}
+
+impl Entity for Note {
+    const KIND: &'static str = "note";
+    /// A text and its tags. The reply is the text before.
+    type Call = (String, Vec<String>);
+    type Reply = String;
+
+    async fn call(&mut self, (text, tags): Self::Call, _: &mut EntityContext<'_>) -> String {
+        std::mem::replace(self, Self { text, tags }).text
+    }
+}
+
+#[test]
+fn a_call_that_leaves_state_which_cannot_be_read_again_is_undone() {
+    run(async {
+        let builder = Entities::<Note>::builder().shards(1).store(Arc::<Simulated>::default());
+        let notes = host(builder, &alone()).await;
+        let write = async |text: &str, tags: &[&str]| {
+            notes.call("k", (text.to_owned(), tags.iter().map(ToString::to_string).collect())).await
+        };
+        assert_eq!(write("first", &["tag"]).await.as_deref(), Ok(""));
+
+        let error = write("second", &[]).await.expect_err("it is refused");
+        assert!(
+            error.to_string().starts_with("the note `k` has left a state that could not be read again"),
+            "{error}"
+        );
+        assert!(error.to_string().contains("tags") && !error.may_have_happened(), "{error}");
+        assert_eq!(write("third", &["tag"]).await.as_deref(), Ok("first"));
     });
 }
 
@@ -208,7 +248,9 @@ fn a_timer_does_not_fire_before_its_commit() {
         chargers.call("k", "earlier".to_owned()).await.expect("a reply");
 
         // The wake-up for the earlier timer waits behind a call whose commit is going to be refused.
-        assert_eq!(chargers.call("k", "charge".to_owned()).now_or_never(), None);
+        // Its future is kept, because an entity drops a call that no one waits for, and not polled, because it would try again.
+        let mut charge = pin!(chargers.call("k", "charge".to_owned()));
+        assert_eq!((&mut charge).now_or_never(), None);
         clock.skip(HOUR);
         until(async || gauge(&node, "queued_bytes").await > 1_024).await;
         store.claim("charger", 0).await.expect("a claim");

@@ -1,5 +1,8 @@
 //! The contract of a store, for each of them; and what only one has.
 
+use std::path::Path;
+use std::process::Command;
+
 use futures_util::future::join_all;
 use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{Change, Commit, Epoch, Postgres, Simulated, Sqlite, Store};
@@ -16,7 +19,7 @@ fn commit(shard: u32, epoch: Epoch, changes: impl Into<Vec<Change>>) -> Commit {
 }
 
 /// `one` and `other` are two clients of an empty store.
-async fn keeps_the_contract(one: impl Store, other: impl Store) {
+pub(crate) async fn keeps_the_contract(one: impl Store, other: impl Store) {
     let (opened, again) = tokio::join!(one.open("cart", 8), other.open("cart", 8));
     assert_eq!(opened.as_ref().map(|opened| opened.shards), Ok(8));
     assert_eq!(again, opened);
@@ -26,6 +29,7 @@ async fn keeps_the_contract(one: impl Store, other: impl Store) {
     fences(&one, &other).await;
     keeps_any_bytes(&one).await;
     finds_what_is_due(&one).await;
+    lists_keys_and_kinds(&one).await;
     loses_no_accepted_commit_to_a_claim(&one, &other).await;
 }
 
@@ -85,6 +89,22 @@ async fn finds_what_is_due(store: &impl Store) {
 
     store.commit("cart", vec![commit(3, epoch, [put("first", b"r", None)])]).await.expect("a commit");
     assert_eq!(due(vec![3], 10, 9).await, "");
+}
+
+async fn lists_keys_and_kinds(store: &impl Store) {
+    for (shard, keys) in [(0, ["b", "ü"]), (1, ["a", "c"]), (2, ["aa", "z"])] {
+        let epoch = store.claim("room", shard).await.expect("a claim");
+        store
+            .commit("room", vec![commit(shard, epoch, keys.map(|key| put(key, b"r", None)))])
+            .await
+            .expect("a commit");
+    }
+
+    let keys =
+        async |shards, first, max| store.keys("room", shards, first, max).await.expect("keys").join(",");
+    assert_eq!(keys(0..9, "", 9).await, "a,aa,b,c,z,ü");
+    assert_eq!(keys(0..2, "a\0", 2).await, "b,c");
+    assert_eq!(store.kinds().await, Ok(vec![("cart".to_owned(), 8), ("room".to_owned(), 9)]));
 }
 
 /// What a new owner loads after its claim is the last that the previous one has had accepted.
@@ -157,7 +177,36 @@ fn sqlite_refuses_a_file_of_a_later_release_or_of_another_program_and_leaves_it(
     assert_eq!(std::fs::read_to_string(&path).expect("it is there"), letter);
 }
 
-async fn session(server: &Server) -> Client {
+/// It runs itself again where the file is mounted, as in a container.
+#[test]
+#[ignore = "needs the right to make a mount namespace"]
+fn sqlite_refuses_a_file_that_is_mounted_without_its_folder() {
+    if let Some(mounted) = std::env::var_os("MOUNTED_FILE") {
+        let error = Sqlite::open(&mounted).expect_err("it is refused").to_string();
+        assert!(error.ends_with("mount its folder"), "{error}");
+        Sqlite::open(Path::new(&mounted).with_file_name("beside.db"))
+            .expect("another file of the folder opens");
+        return;
+    }
+
+    let folder = tempfile::tempdir().expect("a folder");
+    let [volume, mounted] = ["volume.db", "my store.db"].map(|name| folder.path().join(name));
+    for file in [&volume, &mounted] {
+        std::fs::write(file, "").expect("it is written");
+    }
+
+    let script = r#"mount --bind "$1" "$MOUNTED_FILE" && exec "$0" --ignored mounted_without_its_folder"#;
+    let output = Command::new("unshare")
+        .args(["--map-root-user", "--mount", "sh", "-c", script])
+        .args([std::env::current_exe().expect("this program"), volume.clone()])
+        .env("MOUNTED_FILE", mounted)
+        .output()
+        .expect("util-linux is installed");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    assert_eq!(std::fs::read(volume).expect("it is there"), b"");
+}
+
+pub(crate) async fn session(server: &Server) -> Client {
     let (client, connection) = tokio_postgres::connect(&server.url(), NoTls).await.expect("it connects");
     tokio::spawn(connection);
     client
@@ -234,5 +283,47 @@ fn postgres_loads_neither_from_a_standby_nor_from_a_server_that_lacks_the_claim(
         let error =
             Postgres::new(&standby).expect("settings").load("cart", 0, "k").await.expect_err("it only reads");
         assert!(error.to_string().contains("does not allow writes"), "{error}");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn postgres_reads_only_the_rows_that_it_needs_of_a_table_that_was_analysed_while_small() {
+    let server = Server::start();
+    run(async {
+        let admin = session(&server).await;
+        let store = Postgres::new(&server.url()).expect("settings");
+        store.open("cart", 8).await.expect("it opens");
+        let epoch = store.claim("cart", 0).await.expect("a claim");
+        let use_each_statement = async |key: &str| {
+            let delete = Change { key: key.into(), record: None, due_us: None };
+            for change in [put(key, b"r", Some(5)), put(key, b"s", Some(5)), delete] {
+                let record = change.record.as_deref().map(<[u8]>::to_vec);
+                assert_eq!(store.commit("cart", vec![commit(0, epoch, [change])]).await, Ok(vec![0]));
+                let due = store.due("cart", vec![0, 1], 9, 9).await.expect("keys");
+                assert_eq!(due.len(), usize::from(record.is_some()));
+                assert_eq!(store.load("cart", 0, key).await, Ok(record));
+            }
+        };
+
+        let one_row = "ALTER TABLE regatta_entities SET (autovacuum_enabled = off);
+                       INSERT INTO regatta_entities VALUES ('cart', 0, 'only', 'r', NULL); ANALYZE";
+        admin.batch_execute(one_row).await.expect("SQL");
+        use_each_statement("early").await;
+
+        let grow = "INSERT INTO regatta_entities SELECT 'cart', 0, n::text::bytea, 'r' FROM generate_series(1, 20000) AS n";
+        admin.batch_execute(grow).await.expect("SQL");
+        use_each_statement("late").await;
+
+        // A session reports what it has read when it ends.
+        drop(store);
+        let count = async |sql| admin.query_one(sql, &[]).await.expect("SQL").get::<_, i64>(0);
+        let sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'regatta-entities'";
+        until(async || count(sessions).await == 0).await;
+
+        let read =
+            "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'regatta_entities'";
+        let rows = count(read).await;
+        assert!((1..100).contains(&rows), "{rows} rows were read");
     });
 }

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use regatta::attach::{GetHealth, Health};
 use regatta::topic::Topic;
 use regatta::{Clock, ClusterNode, Identity, Runtime, SystemClock};
+use regatta_console::{Command, Console};
 use regatta_entities::store::Simulated;
 use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
 use serde::{Deserialize, Serialize};
@@ -63,7 +65,7 @@ pub(crate) fn alone_with_clock() -> (ClusterNode, Arc<Ahead>) {
     (bind("n0", Runtime::builder().clock(clock.clone()).build(), &identity(), 1), clock)
 }
 
-fn bind(name: &str, runtime: Runtime, identity: &Identity, expected: usize) -> ClusterNode {
+pub(crate) fn bind(name: &str, runtime: Runtime, identity: &Identity, expected: usize) -> ClusterNode {
     let builder = ClusterNode::builder(name, runtime, identity).expect_nodes(expected);
     builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts")
 }
@@ -93,6 +95,26 @@ pub(crate) async fn host<E: Entity>(builder: EntitiesBuilder<E>, node: &ClusterN
 
 pub(crate) async fn health(node: &ClusterNode) -> Health {
     node.attach().ask(node.name(), &GetHealth {}).await.expect("it answers").reply
+}
+
+/// Waits until the node has a concern with this text.
+pub(crate) async fn until_concern(node: &ClusterNode, text: &str) {
+    until(async || health(node).await.concerns.iter().any(|concern| concern.text.contains(text))).await;
+}
+
+pub(crate) async fn until_spread(nodes: &[ClusterNode]) {
+    let even = u64::from(SHARDS) / nodes.len() as u64;
+    until(async || {
+        let shards = join_all(nodes.iter().map(|node| gauge(node, "shards"))).await;
+        shards.iter().sum::<u64>() == u64::from(SHARDS) && shards.iter().all(|shards| *shards >= even)
+    })
+    .await;
+}
+
+/// What the prompt shows for a command.
+pub(crate) async fn ask(node: &ClusterNode, command: &str) -> String {
+    let command = Command::parse(command).expect("a command");
+    Console::new(node.attach(), node.name()).run(&command).await.to_string()
 }
 
 pub(crate) async fn gauge(node: &ClusterNode, name: &str) -> u64 {

@@ -1,29 +1,51 @@
 //! A store in PostgreSQL.
 //!
-//! A commit is one statement, so the server finishes it without its client. `line` has the connections, `sql` the statements.
+//! A commit is one statement, so the server finishes it without its client.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `line`, `session` | a connection that is made again after a failure; one that was made, with or without a pooler |
+//! | `database`, `hosts` | how connections are made, and where they lead |
+//! | `history` | notices that the server has lost commits |
+//! | `sql` | the tables and the statements |
+//! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
 
+mod database;
+mod history;
+mod hosts;
+#[cfg(feature = "postgres-tls")]
+mod libpq;
 mod line;
+mod session;
 mod sql;
+#[cfg(feature = "postgres-tls")]
+mod tls;
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use tokio_postgres::config::TargetSessionAttrs;
-use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::types::FromSql;
+use tokio_postgres::types::{FromSql, ToSql};
 use tokio_postgres::{Config, NoTls, Row, Socket};
 
-use self::line::{Line, Trouble};
-use self::sql::Query;
+use self::database::Database;
+use self::history::{History, Mark};
+use self::line::Line;
+use self::sql::{Query, Settings};
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. They need a session of their own: no pooler in transaction mode.
+/// connections, which clones share. They may lead through PgBouncer, in either mode.
+///
+/// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
+/// `connect_timeout` of up to 4 s.
 ///
 /// ```
 /// use regatta_entities::store::Postgres;
@@ -37,8 +59,16 @@ pub struct Postgres {
     claims: Arc<Line>,
     commits: Arc<Line>,
     reads: Arc<Line>,
-    /// The latest epoch of each shard that was claimed here. After a fail-over, the lines may lead to different servers.
-    claimed: Arc<Mutex<BTreeMap<(&'static str, u32), Epoch>>>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    database: Arc<Database>,
+    history: History,
+    /// Keys whose rows were locked when they were last written. A commit asks before it waits for them again.
+    locked: Mutex<BTreeSet<Arc<str>>>,
+    /// Whether the server has said that it does not sync commits.
+    is_lax: AtomicBool,
 }
 
 impl Postgres {
@@ -50,16 +80,77 @@ impl Postgres {
         Ok(Self::with_tls(url.parse().map_err(|error| StoreError::of(&error))?, NoTls))
     }
 
-    /// A store that uses TLS, for example that of the crate `tokio-postgres-rustls`.
+    /// A store that uses TLS of your own. With `sslmode=prefer`, the default, it logs a warning and uses plain text if the server has no TLS.
     pub fn with_tls<T>(mut config: Config, tls: T) -> Self
     where
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send + TlsConnect<Socket, Future: Send>>,
         T: Clone + Send + Sync + 'static,
     {
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        let dial = line::dial(config, tls);
-        let line = || Arc::new(Line::new(&dial));
-        Self { claims: line(), commits: line(), reads: line(), claimed: Arc::default() }
+        let database = Arc::new(Database::new(config, tls));
+        let line = |lock_timeout| Arc::new(Line::new(&database, Settings { lock_timeout }));
+        let (claims, commits, reads) = (line("1s"), line("100ms"), line("1s"));
+        let shared =
+            Shared { database, history: History::default(), locked: Mutex::default(), is_lax: false.into() };
+        Self { claims, commits, reads, shared: Arc::new(shared) }
+    }
+
+    /// Asks for the password before each connection, for tokens that expire. This applies to all clones.
+    ///
+    /// ```
+    /// use regatta_entities::store::{Postgres, StoreError};
+    ///
+    /// let token = || async { std::fs::read_to_string("/run/token").map_err(|error| StoreError::of(&error)) };
+    /// let store = Postgres::new("postgres://shop@localhost/shop")?.with_password(token);
+    /// # Ok::<(), StoreError>(())
+    /// ```
+    #[must_use]
+    pub fn with_password<F>(self, password: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<String, StoreError>> + Send + 'static,
+    {
+        *self.shared.database.password.lock() = Some(Arc::new(move || Box::pin(password())));
+        self
+    }
+
+    /// Fails with the keys whose rows another session has locked, if there are any.
+    async fn refuse_locked(&self, kind: &'static str, columns: &Columns<'_>) -> Result<(), StoreError> {
+        let rows = self.commits.query(Query::Locked, &[&kind, &columns.homes, &columns.keys]).await?;
+        let keys: Vec<Arc<str>> = texts(&rows)?.into_iter().map(Arc::from).collect();
+
+        let mut locked = self.shared.locked.lock();
+        locked.retain(|key| !columns.keys.contains(&key.as_bytes()));
+        locked.extend(keys.iter().cloned());
+        while locked.len() > LOCKED_MAX {
+            locked.pop_first();
+        }
+
+        match keys[..] {
+            [] => Ok(()),
+            _ => Err(StoreError::new("another session has locked its row; see `pg_locks`").because_of(keys)),
+        }
+    }
+
+    /// Waits only briefly for a lock, and then looks whether it is that of a key. One of a claim is waited for again.
+    async fn write(
+        &self,
+        kind: &'static str,
+        fence: &[&(dyn ToSql + Sync)],
+        columns: &Columns<'_>,
+    ) -> Result<Vec<Row>, StoreError> {
+        let was_locked = self.shared.locked.lock().iter().any(|key| columns.keys.contains(&key.as_bytes()));
+        if was_locked {
+            self.refuse_locked(kind, columns).await?;
+        }
+
+        let values = [fence, &[&columns.homes, &columns.keys, &columns.records, &columns.dues]].concat();
+        for _ in 1..LOCK_WAITS {
+            match self.commits.query(Query::Commit, &values).await {
+                Err(trouble) if trouble.is_lock_timeout() => self.refuse_locked(kind, columns).await?,
+                result => return Ok(result?),
+            }
+        }
+        Ok(self.commits.query(Query::Commit, &values).await?)
     }
 }
 
@@ -74,9 +165,11 @@ impl Store for Postgres {
         let number = shard.cast_signed();
         let claim = async || self.claims.query(Query::Claim, &[&kind, &number]).await;
 
+        let history = &self.shared.history;
+        let before = history.epoch(kind, shard);
         let rows = match claim().await {
             // The last bytes of the previous owner's commit have not arrived, so the server holds its locks.
-            Err(Trouble::Server(error)) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => {
+            Err(trouble) if trouble.is_lock_timeout() => {
                 self.reads.query(Query::EndStalled, &[]).await?;
                 claim().await?
             }
@@ -84,18 +177,18 @@ impl Store for Postgres {
         };
 
         let epoch = Epoch(only::<i64>(&rows, 0)?.cast_unsigned());
-        self.claimed
-            .lock()
-            .entry((kind, shard))
-            .and_modify(|latest| *latest = epoch.max(*latest))
-            .or_insert(epoch);
+        if Some(epoch) <= before && history.epoch(kind, shard).is_some() {
+            history.lost();
+        }
+        history.claimed(kind, shard, epoch);
         Ok(epoch)
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        let claimed = self.claimed.lock().get(&(kind, shard)).copied();
+        let claimed = self.shared.history.epoch(kind, shard);
         let rows = self.reads.query(Query::Load, &[&kind, &shard.cast_signed(), &key.as_bytes()]).await?;
 
+        // After a fail-over, the lines may lead to different servers.
         if only::<Option<i64>>(&rows, 1)?.map(|epoch| Epoch(epoch.cast_unsigned())) < claimed {
             self.reads.reset().await;
             return Err(StoreError::new(
@@ -105,7 +198,10 @@ impl Store for Postgres {
         only(&rows, 0)
     }
 
-    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+    async fn commit(&self, kind: &'static str, mut commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+        let history = &self.shared.history;
+        let mark = history.mark(kind);
+        commits.retain(|commit| !history.is_void(kind, commit.shard));
         let shards: Vec<i32> = commits.iter().map(|commit| commit.shard.cast_signed()).collect();
         let epochs: Vec<i64> = commits.iter().map(|commit| commit.epoch.0.cast_signed()).collect();
 
@@ -113,20 +209,30 @@ impl Store for Postgres {
         for commit in &commits {
             columns.add(commit);
         }
-        let Columns { homes, keys, records, dues } = columns;
-
-        let rows = if keys.is_empty() {
-            self.commits.query(Query::Check, &[&kind, &shards, &epochs]).await?
+        let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
+        let rows = if columns.keys.is_empty() {
+            self.commits.query(Query::Check, &fence).await?
         } else {
-            self.commits
-                .query(Query::Commit, &[&kind, &shards, &epochs, &homes, &keys, &records, &dues])
-                .await?
+            self.write(kind, &fence, &columns).await?
         };
+
+        let mut accepted: Vec<i32> = only(&rows, 0)?;
+        if !only::<bool>(&rows, 1)? {
+            history.lost();
+            accepted.clear();
+        }
+        if !self.shared.is_lax.swap(!only::<bool>(&rows, 2)?, Relaxed) && self.shared.is_lax.load(Relaxed) {
+            tracing::warn!("{LAX}");
+        }
+        if !columns.keys.is_empty() && !accepted.is_empty() {
+            history.committed(kind, Mark { row: only(&rows, 3)?, count: only(&rows, 4)? });
+        }
+
         // The refusal may be that of a server which is no longer the primary.
-        if rows.len() < shards.len() {
+        if accepted.len() < shards.len() {
             self.commits.reset().await;
         }
-        rows.iter().map(|row| value(row, 0).map(i32::cast_unsigned)).collect()
+        Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
 
     async fn due(
@@ -139,7 +245,33 @@ impl Store for Postgres {
         let shards: Vec<i32> = shards.into_iter().map(u32::cast_signed).collect();
         let rows =
             self.reads.query(Query::Due, &[&kind, &shards, &now_us.cast_signed(), &i64::from(max)]).await?;
-        rows.iter().map(|row| Ok(String::from_utf8_lossy(value(row, 0)?).into_owned())).collect()
+        texts(&rows)
+    }
+
+    async fn keys(
+        &self,
+        kind: &'static str,
+        shards: Range<u32>,
+        first: &str,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        let (start, end) = (shards.start.cast_signed(), shards.end.cast_signed());
+        texts(
+            &self
+                .reads
+                .query(Query::Keys, &[&kind, &start, &end, &first.as_bytes(), &i64::from(max)])
+                .await?,
+        )
+    }
+
+    async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
+        let rows = self.reads.query(Query::Kinds, &[]).await?;
+        rows.iter().map(|row| Ok((value(row, 0)?, value::<i32>(row, 1)?.cast_unsigned()))).collect()
+    }
+
+    fn concerns(&self) -> Vec<String> {
+        let lax = self.shared.is_lax.load(Relaxed).then(|| LAX.to_owned());
+        self.shared.history.concern().into_iter().chain(lax).collect()
     }
 }
 
@@ -169,6 +301,11 @@ impl<'a> Columns<'a> {
     }
 }
 
+/// The keys in the first column.
+fn texts(rows: &[Row]) -> Result<Vec<String>, StoreError> {
+    rows.iter().map(|row| Ok(String::from_utf8_lossy(value(row, 0)?).into_owned())).collect()
+}
+
 fn only<'a, T: FromSql<'a>>(rows: &'a [Row], column: usize) -> Result<T, StoreError> {
     value(rows.first().ok_or_else(|| StoreError::new("the server has returned no row"))?, column)
 }
@@ -176,3 +313,9 @@ fn only<'a, T: FromSql<'a>>(rows: &'a [Row], column: usize) -> Result<T, StoreEr
 fn value<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T, StoreError> {
     row.try_get(column).map_err(|error| StoreError::of(&error))
 }
+
+const LAX: &str =
+    "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
+/// How often a commit waits for a lock.
+const LOCK_WAITS: u32 = 10;
+const LOCKED_MAX: usize = 256;

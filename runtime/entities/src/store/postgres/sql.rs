@@ -1,6 +1,8 @@
 //! The tables and the statements.
 
-/// A statement that each connection prepares.
+use tokio_postgres::types::Type;
+
+/// A statement of the store.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Query {
     Open,
@@ -9,12 +11,55 @@ pub(super) enum Query {
     Load,
     Check,
     Commit,
+    Locked,
     Due,
+    Keys,
+    Kinds,
 }
 
 impl Query {
-    pub(super) const ALL: [Self; 7] =
-        [Self::Open, Self::Claim, Self::EndStalled, Self::Load, Self::Check, Self::Commit, Self::Due];
+    pub(super) const ALL: [Self; 10] = [
+        Self::Open,
+        Self::Claim,
+        Self::EndStalled,
+        Self::Load,
+        Self::Check,
+        Self::Commit,
+        Self::Locked,
+        Self::Due,
+        Self::Keys,
+        Self::Kinds,
+    ];
+
+    /// Those of its parameters.
+    pub(super) const fn types(self) -> &'static [Type] {
+        match self {
+            Self::EndStalled | Self::Kinds => &[],
+            Self::Open | Self::Claim => const { &[Type::TEXT, Type::INT4] },
+            Self::Load => const { &[Type::TEXT, Type::INT4, Type::BYTEA] },
+            Self::Check => {
+                const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT4, Type::INT8] }
+            }
+            Self::Commit => {
+                const {
+                    &[
+                        Type::TEXT,
+                        Type::INT4_ARRAY,
+                        Type::INT8_ARRAY,
+                        Type::INT4,
+                        Type::INT8,
+                        Type::INT4_ARRAY,
+                        Type::BYTEA_ARRAY,
+                        Type::BYTEA_ARRAY,
+                        Type::INT8_ARRAY,
+                    ]
+                }
+            }
+            Self::Locked => const { &[Type::TEXT, Type::INT4_ARRAY, Type::BYTEA_ARRAY] },
+            Self::Due => const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8, Type::INT8] },
+            Self::Keys => const { &[Type::TEXT, Type::INT4, Type::INT4, Type::BYTEA, Type::INT8] },
+        }
+    }
 
     pub(super) const fn text(self) -> &'static str {
         match self {
@@ -36,51 +81,104 @@ impl Query {
                 "SELECT (SELECT record FROM regatta_entities WHERE kind = $1 AND shard = $2 AND key = $3),
                         (SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $2)"
             }
+            // This and a commit return the shards that have their epoch, whether the server has the mark `$4` with the count
+            // `$5`, and whether it syncs commits.
             Self::Check => {
-                "SELECT shard FROM regatta_shards JOIN unnest($2::int[], $3::bigint[]) AS claimed (shard, epoch)
-                 USING (shard, epoch) WHERE kind = $1"
+                "SELECT ARRAY(
+                     SELECT shard FROM regatta_shards JOIN unnest($2, $3) AS claimed (shard, epoch)
+                     USING (shard, epoch) WHERE kind = $1
+                 ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0),
+                 current_setting('synchronous_commit') <> 'off'"
             }
-            // The lock keeps a claim from passing between the check and the end of the transaction.
+            // The lock keeps a claim from passing between the check and the end of the transaction. The rows to delete are
+            // looked up one by one: a join that is planned while the table is small reads all rows of the kind.
             Self::Commit => {
-                "WITH owned AS (
-                     SELECT shard FROM regatta_shards JOIN unnest($2::int[], $3::bigint[]) AS claimed (shard, epoch)
-                     USING (shard, epoch) WHERE kind = $1 FOR SHARE OF regatta_shards
+                "WITH history AS (
+                     SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0) AS is_whole
+                 ), owned AS (
+                     SELECT shard FROM regatta_shards JOIN unnest($2, $3) AS claimed (shard, epoch)
+                     USING (shard, epoch) WHERE kind = $1 AND (SELECT is_whole FROM history) FOR SHARE OF regatta_shards
+                 ), mark AS (
+                     INSERT INTO regatta_shards SELECT $1, -1 - shard, 1 FROM owned LIMIT 1
+                     ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING shard, epoch
                  ), changes AS (
-                     SELECT * FROM unnest($4::int[], $5::bytea[], $6::bytea[], $7::bigint[])
-                         AS change (shard, key, record, due_us)
+                     SELECT * FROM unnest($6, $7, $8, $9) AS change (shard, key, record, due_us)
                      WHERE shard IN (SELECT shard FROM owned)
                  ), put AS (
                      INSERT INTO regatta_entities SELECT $1, shard, key, record, due_us FROM changes WHERE record IS NOT NULL
                      ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us
                  ), deleted AS (
-                     DELETE FROM regatta_entities AS old USING changes
-                     WHERE changes.record IS NULL AND (old.kind, old.shard, old.key) = ($1, changes.shard, changes.key)
+                     DELETE FROM regatta_entities WHERE ctid = ANY (ARRAY(
+                         SELECT (SELECT ctid FROM regatta_entities WHERE kind = $1 AND shard = changes.shard AND key = changes.key)
+                         FROM changes WHERE record IS NULL
+                     ))
                  )
-                 SELECT shard FROM owned"
+                 SELECT ARRAY(SELECT shard FROM owned), (SELECT is_whole FROM history),
+                     current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark)"
+            }
+            Self::Locked => {
+                "SELECT key FROM unnest($2, $3) AS wanted (shard, key)
+                 WHERE (SELECT true FROM regatta_entities WHERE kind = $1 AND shard = wanted.shard AND key = wanted.key)
+                   AND (SELECT true FROM regatta_entities WHERE kind = $1 AND shard = wanted.shard AND key = wanted.key
+                        FOR UPDATE SKIP LOCKED) IS NULL"
             }
             Self::Due => {
                 "SELECT key FROM regatta_entities WHERE kind = $1 AND shard = ANY ($2) AND due_us <= $3
                  ORDER BY due_us LIMIT $4"
             }
+            Self::Keys => {
+                "SELECT key FROM generate_series($2, $3 - 1) AS wanted, LATERAL (
+                     SELECT key FROM regatta_entities WHERE kind = $1 AND shard = wanted AND key >= $4 ORDER BY key LIMIT $5
+                 ) AS page ORDER BY key LIMIT $5"
+            }
+            Self::Kinds => "SELECT kind, shards FROM regatta_kinds ORDER BY kind",
         }
     }
 }
 
-/// Unless it waits for a replica, the server gives a statement up before its client does. Plans are made once, while the tables may still be small, so they
-/// must not depend on that.
-pub(super) const SETTINGS: &str = "
-    SET application_name = 'regatta-entities';
-    SET default_transaction_isolation = 'read committed';
-    SET statement_timeout = '4s';
-    SET lock_timeout = '1s';
-    SET enable_seqscan = off;
-    SET plan_cache_mode = force_generic_plan;
-    SET jit = off";
+/// What the statements of one line run with.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Settings {
+    pub(super) lock_timeout: &'static str,
+}
+
+impl Settings {
+    /// Unless it waits for a replica, the server gives a statement up before its client does. Plans are made once, while the
+    /// tables may still be small, so they must not depend on that.
+    const fn all(self) -> [(&'static str, &'static str); 6] {
+        [
+            ("statement_timeout", "4s"),
+            ("lock_timeout", self.lock_timeout),
+            ("idle_in_transaction_session_timeout", "4s"),
+            ("enable_seqscan", "off"),
+            ("plan_cache_mode", "force_generic_plan"),
+            ("jit", "off"),
+        ]
+    }
+
+    /// For the start of a session.
+    pub(super) fn as_options(self) -> String {
+        let options = self.all().map(|(name, value)| format!("-c {name}={value}")).join(" ");
+        format!(r"{options} -c default_transaction_isolation=read\ committed")
+    }
+
+    /// Begins a transaction, after which the session is as it was.
+    pub(super) fn as_transaction(self) -> String {
+        let locals = self.all().map(|(name, value)| format!("SET LOCAL {name} = '{value}'")).join("; ");
+        format!("BEGIN ISOLATION LEVEL READ COMMITTED; {locals}")
+    }
+}
+
+pub(super) const APPLICATION: &str = "regatta-entities";
+
+/// The format of the tables, and whether the session has got the settings that it was started with.
+pub(super) const FACTS: &str = "SELECT format, (SELECT source = 'client' FROM pg_settings WHERE name = 'enable_seqscan') FROM regatta_store";
 
 /// Only the first node needs the right to create tables. The advisory lock is for nodes that start at the same time.
 pub(super) const TABLES: &str = "
     DO $$ BEGIN
         IF to_regclass('regatta_store') IS NULL THEN
+            SET LOCAL lock_timeout = '2s';
             PERFORM pg_advisory_xact_lock(hashtext('regatta-entities'));
             CREATE TABLE regatta_store (format int NOT NULL, id bigint NOT NULL);
             INSERT INTO regatta_store VALUES (1, hashtextextended(gen_random_uuid()::text, 0));

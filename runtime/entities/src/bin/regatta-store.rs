@@ -1,0 +1,76 @@
+//! Exports a kind of entities from a store, and imports it into another.
+
+#![expect(clippy::print_stderr, reason = "it is a command")]
+
+use std::error::Error;
+use std::fs::File;
+use std::io::{BufReader, BufWriter};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Parser;
+use regatta_entities::store::{Postgres, Sqlite, Store};
+use regatta_entities::transfer;
+
+/// Export a kind of entities to JSON lines, or import it. Stop the nodes that host it first.
+///
+/// A STORE is the file of SQLite, or the URL of PostgreSQL, which the PG* variables complete.
+#[derive(Parser)]
+#[command(name = "regatta-store", version)]
+enum Command {
+    /// Write all entities of a kind to a new file.
+    Export { store: String, kind: String, file: PathBuf },
+    /// Read a file into a store that has no other entities of its kind.
+    Import {
+        file: PathBuf,
+        store: String,
+        /// The number of shards [default: that of the export].
+        #[arg(long)]
+        shards: Option<u32>,
+    },
+}
+
+type Outcome = Result<String, Box<dyn Error>>;
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    let outcome = Command::parse().run().await;
+    match &outcome {
+        Ok(done) => eprintln!("{done}"),
+        Err(error) => eprintln!("error: {error}"),
+    }
+    ExitCode::from(u8::from(outcome.is_err()))
+}
+
+impl Command {
+    async fn run(&self) -> Outcome {
+        let (Self::Export { store, .. } | Self::Import { store, .. }) = self;
+        if store.contains([':', '=']) {
+            return self.run_on(Postgres::configure(store)?).await;
+        }
+        if matches!(self, Self::Export { .. }) && !Path::new(store).exists() {
+            return Err(format!("{store}: there is no such file").into());
+        }
+        self.run_on(Sqlite::open(store)?).await
+    }
+
+    async fn run_on(&self, store: impl Store) -> Outcome {
+        let (Self::Export { file, .. } | Self::Import { file, .. }) = self;
+        let named = |error| format!("{}: {error}", file.display());
+
+        match self {
+            Self::Export { kind, .. } => {
+                let lines = File::create_new(file).map_err(named)?;
+                let exported = transfer::export(&store, kind.clone().leak(), BufWriter::new(&lines)).await;
+                let count = exported.inspect_err(|_| drop(std::fs::remove_file(file)))?;
+                lines.sync_all().map_err(named)?;
+                Ok(format!("exported {count} of `{kind}`"))
+            }
+            Self::Import { shards, .. } => {
+                let kind = transfer::kind_of(BufReader::new(File::open(file).map_err(named)?))?.leak();
+                let lines = BufReader::new(File::open(file).map_err(named)?);
+                Ok(format!("imported {} of `{kind}`", transfer::import(&store, kind, *shards, lines).await?))
+            }
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! A node whose workers are all blocked gives up its shards, and the other hosts refuse the keys that block it.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use regatta::ServerRef;
+use regatta::cluster::Blocked;
+
+use super::shared::Host;
+use super::steward::{self, Question, Steward};
+use crate::placement::{keeper_name, shard_name};
+
+/// The keys that have blocked nodes.
+#[derive(Default)]
+pub(super) struct Blockers {
+    /// By the label of the key's process.
+    known: Mutex<BTreeMap<String, Blocker>>,
+    /// Whether this node has given up its shards, and its keeper does not know that yet.
+    has_given_up: AtomicBool,
+}
+
+struct Blocker {
+    /// The incarnation of the first node that it has blocked.
+    node: u64,
+    is_repeated: bool,
+    reported_at: Instant,
+}
+
+/// Runs on the node's fallback thread, each second. No process runs, so this does their part.
+pub(super) fn give_up(host: &Host, blocked: &Blocked) {
+    // The only host keeps its shards, and refuses no key.
+    let (runtime, stewards) = (&host.runtime, steward::of_other_hosts(host));
+    if blocked.time < host.settings.blocked_timeout || stewards.is_empty() {
+        return;
+    }
+
+    // First, so that the others know the keys before they have their shards.
+    let prefix = format!("{}/", host.kind);
+    let labels = blocked.processes.iter().filter_map(|process| process.label.as_deref());
+    let labels: Vec<String> = labels.filter(|label| label.starts_with(&prefix)).map(str::to_owned).collect();
+    host.blockers.note(runtime.incarnation().raw(), labels.clone(), host.now());
+    for steward in stewards.iter().filter(|_| !labels.is_empty()) {
+        let told = Question::Blocked { node: runtime.incarnation().raw(), labels: labels.clone() };
+        let _again_in_a_second = runtime.cast(&ServerRef::<Steward>::from_pid(*steward), told).now_or_never();
+    }
+
+    if host.blockers.has_given_up.swap(true, Ordering::SeqCst) {
+        return;
+    }
+    tracing::warn!(kind = host.kind, "every worker is blocked, so the node gives its shards to other hosts");
+    if let Some(keeper) = runtime.whereis(keeper_name(host.kind)) {
+        runtime.leave_group(host.layout.group(host.kind), keeper);
+    }
+    host.terms().iter().for_each(|term| term.end());
+    host.open.lock().clear();
+
+    for name in (0..host.layout.shards).map(|shard| shard_name(host.kind, shard)) {
+        // Killed, so that it claims nothing when a worker is free again.
+        if let Some(shard) = runtime.whereis(&name) {
+            runtime.kill(shard);
+            host.node.unregister_global(&name);
+        }
+    }
+}
+
+impl Blockers {
+    pub(super) fn take_given_up(&self) -> bool {
+        self.has_given_up.swap(false, Ordering::SeqCst)
+    }
+
+    pub(super) fn note(&self, node: u64, labels: Vec<String>, now: Instant) {
+        let mut known = self.known.lock();
+        known.retain(|_, blocker| now < blocker.reported_at + REMEMBERED);
+
+        for label in labels.into_iter().filter(|label| label.len() <= LABEL_BYTES_MAX) {
+            if known.len() < KEYS_MAX || known.contains_key(&label) {
+                let blocker =
+                    known.entry(label).or_insert(Blocker { node, is_repeated: false, reported_at: now });
+                blocker.is_repeated |= blocker.node != node;
+                blocker.reported_at = now;
+            }
+        }
+    }
+
+    /// Why a key is refused, if it is.
+    pub(super) fn refusal(host: &Host, key: &str) -> Option<String> {
+        let known = host.blockers.known.lock();
+        if known.is_empty() {
+            return None;
+        }
+        Some(format!("{} {}", host.the(key), known.get(&label(host.kind, key))?.reason(host.now())?))
+    }
+
+    /// A sentence about the keys that are refused, if there are any.
+    pub(super) fn concern(&self, now: Instant) -> Option<String> {
+        let known = self.known.lock();
+        let mut refused = known.iter().filter_map(|(label, blocker)| Some((label, blocker.reason(now)?)));
+        let (first, reason) = refused.next()?;
+        let others = match refused.count() {
+            0 => String::new(),
+            more => format!("; so are {more} more"),
+        };
+        Some(format!("`{}` {reason}{others}", first.escape_debug()))
+    }
+
+    pub(super) fn forget(&self, kind: &str, key: &str) {
+        self.known.lock().remove(&label(kind, key));
+    }
+}
+
+impl Blocker {
+    fn reason(&self, now: Instant) -> Option<&'static str> {
+        let (time, reason) = if self.is_repeated {
+            (REFUSED_LONG, "has blocked one node after another, and is refused")
+        } else {
+            (REFUSED_SHORT, "blocks a worker of another node, and is refused while it does")
+        };
+        (now < self.reported_at + time).then_some(reason)
+    }
+}
+
+/// As the runtime keeps it.
+fn label(kind: &str, key: &str) -> String {
+    let mut label = format!("{kind}/{key}");
+    label.truncate(label.floor_char_boundary(LABEL_BYTES_MAX));
+    label
+}
+
+const LABEL_BYTES_MAX: usize = 255;
+const KEYS_MAX: usize = 256;
+/// For how long after the last report a key is refused: one that has blocked one node, and one that has blocked several.
+const REFUSED_SHORT: Duration = Duration::from_secs(5);
+const REFUSED_LONG: Duration = Duration::from_secs(600);
+const REMEMBERED: Duration = Duration::from_secs(3_600);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_refused_while_it_blocks_one_node_and_for_long_after_a_second() {
+        let (blockers, start) = (Blockers::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        blockers.note(1, vec!["job/a".to_owned()], at(0));
+        blockers.note(1, vec!["job/a".to_owned()], at(1));
+        assert!(blockers.concern(at(5)).is_some_and(|text| text.ends_with("while it does")));
+        assert_eq!(blockers.concern(at(6)), None);
+
+        blockers.note(2, vec!["job/a".to_owned()], at(100));
+        assert_eq!(
+            blockers.concern(at(699)).as_deref(),
+            Some("`job/a` has blocked one node after another, and is refused")
+        );
+        assert_eq!(blockers.concern(at(700)), None);
+    }
+}

@@ -1,0 +1,137 @@
+//! One connection, and how a statement with its settings is run on it.
+//!
+//! A session of our own gets its settings when it starts, and prepares its statements. Behind a pooler, each statement may meet
+//! another session of the server, which others use too. So it is sent as a transaction with local settings, and without a name.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Error, Row, Statement};
+
+use super::sql::{self, Query, Settings};
+use crate::store::contract::StoreError;
+
+pub(super) struct Session {
+    client: Client,
+    mode: Mode,
+    /// The number of its host.
+    pub(super) host: usize,
+    /// How often a connection had turned out to be silent when it was made.
+    pub(super) silences: u64,
+    /// The queries that have ended. A server that is only slow goes on answering.
+    pub(super) answers: AtomicU64,
+    _driver: Driver,
+}
+
+enum Mode {
+    /// The statements, in the order of [`Query::ALL`].
+    Own(Vec<Statement>),
+    /// What begins a transaction. The lock keeps the three parts of each together.
+    Pooled(String, Mutex<()>),
+}
+
+/// The task of a connection. Dropping this closes the socket, even if the server is silent.
+pub(super) struct Driver(pub(super) JoinHandle<Result<(), Error>>);
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Why a query has no result.
+pub(super) enum Trouble {
+    Server(Error),
+    Other(StoreError),
+}
+
+impl Session {
+    /// Creates the tables if need be. The session is taken for its own if it `may_be_own` and has the settings.
+    pub(super) async fn begin(
+        (client, driver): (Client, Driver),
+        settings: Settings,
+        may_be_own: bool,
+        host: usize,
+        silences: u64,
+    ) -> Result<Self, Trouble> {
+        let begin = settings.as_transaction();
+        client.batch_execute(&format!("{begin}; {}; COMMIT", sql::TABLES)).await?;
+        let facts = client.query_typed_one(sql::FACTS, &[]).await?;
+        StoreError::unless_format_1(facts.try_get(0)?).map_err(Trouble::Other)?;
+
+        let mode = if may_be_own && facts.try_get(1)? {
+            let mut statements = Vec::new();
+            for query in Query::ALL {
+                statements.push(client.prepare_typed(query.text(), query.types()).await?);
+            }
+            Mode::Own(statements)
+        } else {
+            Mode::Pooled(begin, Mutex::default())
+        };
+        Ok(Self { client, mode, host, silences, answers: AtomicU64::new(0), _driver: driver })
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.client.is_closed()
+    }
+
+    pub(super) async fn run(&self, query: Query, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, Error> {
+        let (begin, turn) = match &self.mode {
+            Mode::Own(statements) => return self.client.query(&statements[query as usize], values).await,
+            Mode::Pooled(begin, turn) => (begin, turn),
+        };
+
+        // The first poll sends all three, so the server finishes the transaction without its client.
+        let typed: Vec<_> = values.iter().copied().zip(query.types().iter().cloned()).collect();
+        let mut all = pin!(futures_util::future::join3(
+            self.client.batch_execute(begin),
+            self.client.query_typed(query.text(), &typed),
+            self.client.batch_execute("COMMIT"),
+        ));
+        let (begun, rows, committed) = poll_fn(|poller| {
+            let _together = turn.lock();
+            all.as_mut().poll(poller)
+        })
+        .await;
+
+        let rows = begun.and(rows)?;
+        committed.map(|()| rows)
+    }
+}
+
+impl Trouble {
+    /// The server's SQLSTATE.
+    pub(super) fn code(&self) -> &str {
+        match self {
+            Self::Server(error) => error.code().map_or("", |state| state.code()),
+            Self::Other(_) => "",
+        }
+    }
+
+    /// Whether the statement was given up because another session holds a lock. It has had no effect then.
+    pub(super) fn is_lock_timeout(&self) -> bool {
+        self.code() == "55P03"
+    }
+}
+
+impl From<Error> for Trouble {
+    fn from(error: Error) -> Self {
+        Self::Server(error)
+    }
+}
+
+impl From<Trouble> for StoreError {
+    fn from(trouble: Trouble) -> Self {
+        // The login is refused, or a privilege is missing.
+        let is_lasting = trouble.code().starts_with("28") || trouble.code() == "42501";
+        match trouble {
+            Trouble::Server(error) if is_lasting => Self::of(&error).lasting(),
+            Trouble::Server(error) => Self::of(&error),
+            Trouble::Other(error) => error,
+        }
+    }
+}

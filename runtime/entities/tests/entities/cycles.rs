@@ -1,0 +1,77 @@
+//! Handlers that call each other.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use regatta::ClusterNode;
+use regatta_entities::store::Simulated;
+use regatta_entities::{Entities, Entity, EntityContext};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Barrier;
+
+use super::world::{LONG, SHARDS, cluster, host, identity, run, until_concern, until_spread};
+
+/// Counts its calls.
+#[derive(Default, Serialize, Deserialize)]
+struct Hop(u64);
+
+impl Entity for Hop {
+    const KIND: &'static str = "hop";
+    /// The keys that are still to be visited. At `|`, the call waits for another one.
+    type Call = String;
+    /// The count of the last entity.
+    type Reply = Result<u64, String>;
+
+    async fn call(&mut self, route: String, ctx: &mut EntityContext<'_>) -> Self::Reply {
+        self.0 += 1;
+        if route.starts_with('|') {
+            ctx.extension::<Arc<Barrier>>().expect("there is one").wait().await;
+        }
+        let Some((next, rest)) = route.trim_start_matches('|').split_at_checked(1) else { return Ok(self.0) };
+
+        let hops = Entities::<Self>::new(ctx.runtime()).with_timeout(10 * LONG);
+        Box::pin(hops.call(next, rest.to_owned())).await.map_err(|error| error.to_string())?
+    }
+}
+
+async fn three_hosts() -> (Vec<ClusterNode>, Entities<Hop>) {
+    let nodes = cluster(3, &identity()).await;
+    let (store, barrier) = (Arc::<Simulated>::default(), Arc::new(Barrier::new(2)));
+    let builder =
+        || Entities::<Hop>::builder().shards(SHARDS).store(store.clone()).extension(barrier.clone());
+    let hops = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);
+    until_spread(&nodes).await;
+    (nodes, hops)
+}
+
+#[test]
+fn a_call_that_leads_back_to_its_handler_fails_without_an_effect_and_names_the_cycle() {
+    run(async {
+        let (nodes, hops) = three_hosts().await;
+        let call = async |key, route: &str| hops.call(key, route.to_owned()).await.expect("a reply");
+        assert_eq!(call("a", "bcdef").await, Ok(1));
+
+        let failure = |path| Err(format!("the calls form a cycle: {path}; the call has had no effect"));
+        assert_eq!(call("a", "a").await, failure("hop/a -> hop/a"));
+        assert_eq!(call("a", "bcdefb").await, failure("hop/f -> hop/b -> hop/c -> hop/d -> hop/e -> hop/f"));
+        assert_eq!([call("a", "").await, call("b", "").await], [Ok(4), Ok(3)]);
+
+        let concerns =
+            nodes.iter().map(|node| Box::pin(until_concern(node, "calls have formed a cycle: hop/")));
+        futures_util::future::select_all(concerns).await;
+    });
+}
+
+#[test]
+fn of_two_handlers_that_call_each_other_at_the_same_time_one_fails() {
+    run(async {
+        let (_nodes, hops) = three_hosts().await;
+        for (one, other) in [("a", "b"), ("c", "d"), ("e", "f")] {
+            let replies =
+                join_all([hops.call(one, format!("|{other}")), hops.call(other, format!("|{one}"))]).await;
+            let mut replies: Vec<_> = replies.into_iter().map(|reply| reply.expect("a reply")).collect();
+            replies.sort();
+            assert!(matches!(&replies[..], [Ok(2), Err(error)] if error.contains("cycle")), "{replies:?}");
+        }
+    });
+}

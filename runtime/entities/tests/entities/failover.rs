@@ -1,0 +1,144 @@
+//! PostgreSQL behind a URL with several hosts, of which some are silent as a dead machine is.
+
+use std::future::pending;
+use std::path::Path;
+use std::time::Instant;
+
+use futures_util::future::join_all;
+use regatta_entities::Entities;
+use regatta_entities::store::{Commit, Postgres, Store};
+use tempfile::TempDir;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::watch;
+
+use super::postgres::Server;
+use super::processes::Load;
+use super::world::{Do, SHARDS, Tally, cluster, health, host, identity, run, until, until_spread};
+
+const SOCKET: &str = ".s.PGSQL.5432";
+
+/// A way to a server that can fall silent. It then passes nothing on, and closes nothing.
+struct Relay {
+    folder: TempDir,
+    is_silent: watch::Sender<bool>,
+}
+
+impl Relay {
+    fn start(server: &Server, is_silent: bool) -> Self {
+        let folder = tempfile::tempdir_in("/tmp").expect("a folder");
+        let listener = UnixListener::bind(folder.path().join(SOCKET)).expect("it listens");
+        let target = server.folder().join(SOCKET);
+        let (is_silent, silence) = watch::channel(is_silent);
+
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                let server = UnixStream::connect(&target).await.expect("the server runs");
+                tokio::spawn(pass_on(client, server, silence.clone()));
+            }
+        });
+        Self { folder, is_silent }
+    }
+}
+
+async fn pass_on(mut client: UnixStream, mut server: UnixStream, mut silence: watch::Receiver<bool>) {
+    tokio::select! {
+        biased;
+        _ = silence.wait_for(|is_silent| *is_silent) => {}
+        _ = tokio::io::copy_bidirectional(&mut client, &mut server) => return,
+    }
+    pending::<()>().await;
+}
+
+fn store(hosts: &[&Path], more: &str) -> Postgres {
+    let hosts: Vec<_> = hosts.iter().map(|folder| folder.display().to_string()).collect();
+    Postgres::new(&format!("host={} user=test dbname=postgres {more}", hosts.join(","))).expect("settings")
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn postgres_reaches_the_host_behind_more_silent_ones_than_one_query_has_time_for() {
+    let server = Server::start();
+    run(async {
+        let silent = Relay::start(&server, true);
+        let dead = silent.folder.path();
+        let store = store(&[dead, dead, dead, server.folder()], "");
+
+        until(async || store.open("cart", 8).await.is_ok()).await;
+        assert_eq!(store.load("cart", 0, "k").await, Ok(None), "another connection goes there at once");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn postgres_replaces_all_connections_when_one_is_silent() {
+    let server = Server::start();
+    run(async {
+        let first = Relay::start(&server, false);
+        let store = store(&[first.folder.path(), server.folder()], "");
+        store.open("cart", 8).await.expect("it opens");
+        let epoch = store.claim("cart", 0).await.expect("a claim");
+        let commit = async || store.commit("cart", vec![Commit { shard: 0, epoch, changes: vec![] }]).await;
+        assert_eq!(commit().await, Ok(vec![0]));
+        assert_eq!(store.load("cart", 0, "k").await, Ok(None));
+
+        first.is_silent.send_replace(true);
+        let error = commit().await.expect_err("it is silent");
+        assert_eq!(error.to_string(), "the server has not answered within 5 s");
+
+        assert_eq!(store.load("cart", 0, "k").await, Ok(None));
+        assert_eq!(commit().await, Ok(vec![0]));
+        store.claim("cart", 1).await.expect("a claim");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn postgres_gives_the_reason_of_each_host_if_none_takes_writes() {
+    let server = Server::start();
+    run(async {
+        let silent = Relay::start(&server, true);
+        let (dead, standby) = (silent.folder.path(), server.folder());
+        let store = store(&[dead, standby], "options='-c default_transaction_read_only=on'");
+
+        let error = store.open("cart", 8).await.expect_err("there is no primary").to_string();
+        let (first, second) = error.split_once("; ").expect("two reasons");
+        assert_eq!(first, format!("{}: no answer within 2 s", dead.display()));
+        assert!(second.starts_with(&standby.display().to_string()), "{error}");
+        assert!(second.ends_with("does not allow writes"), "{error}");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_synchronous_standby_takes_over_from_a_silent_primary_under_load_and_no_write_is_lost_or_doubled() {
+    let primary = Server::start();
+    let standby = primary.replicate();
+    primary.sql("ALTER SYSTEM SET synchronous_standby_names = '*'");
+    primary.sql("SELECT pg_reload_conf()");
+    run(async {
+        until(async || primary.sql("SELECT sync_state FROM pg_stat_replication") == "sync").await;
+        let relay = Relay::start(&primary, false);
+        let nodes = cluster(3, &identity()).await;
+        let builder = || {
+            Entities::<Tally>::builder()
+                .shards(SHARDS)
+                .store(store(&[relay.folder.path(), standby.folder()], ""))
+        };
+        let tallies = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);
+        until_spread(&nodes).await;
+        let load = Load::start(nodes[0].runtime());
+        until(async || tallies.call("0/0", Do::Read).await.is_ok_and(|count| count >= 2)).await;
+
+        relay.is_silent.send_replace(true);
+        let begun = Instant::now();
+        standby.run("pg_ctl", ["promote", "--pgdata=data", "--wait"]);
+        let keys: Vec<String> = (0..100).map(|key| key.to_string()).collect();
+        assert_eq!(join_all(keys.iter().map(|key| tallies.call(key, Do::Add))).await, vec![Ok(1); 100]);
+        println!("100 keys answer {:.1?} after the primary fell silent", begun.elapsed());
+
+        load.finish().await;
+        for node in &nodes {
+            assert!(!health(node).await.concerns.iter().any(|concern| concern.text.contains("lost commits")));
+        }
+    });
+}

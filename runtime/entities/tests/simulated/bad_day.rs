@@ -1,0 +1,205 @@
+//! Faults of a bad day, and whether the other keys go on beside them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use regatta_entities::store::{Commit, Epoch, Opened, Simulated, Store, StoreError};
+use regatta_entities::{Entities, Entity, EntityContext};
+use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+pub(crate) fn add(behaviours: &mut Behaviours) {
+    behaviours.add("bad-day-host", host);
+    behaviours.add("one-bad-key", one_bad_key);
+    behaviours.add("bad-day", bad_day);
+    behaviours.add("progress", progress);
+}
+
+/// What is wrong with the way to the store.
+#[derive(Default)]
+struct Faults {
+    /// The nodes that do not reach it.
+    cut: Mutex<BTreeSet<String>>,
+    /// Whether they learn that only after 5 s.
+    is_silent: AtomicBool,
+    is_locked: AtomicBool,
+}
+
+/// The store as one node sees it. It writes 50 MB a second.
+struct Way {
+    store: Arc<Simulated>,
+    faults: Arc<Faults>,
+    node: String,
+}
+
+impl Way {
+    async fn reach(&self) -> Result<&Simulated, StoreError> {
+        if !self.faults.cut.lock().contains(&self.node) {
+            return Ok(&self.store);
+        }
+        sleep(Duration::from_millis(if self.faults.is_silent.load(Relaxed) { 5_000 } else { 1 })).await;
+        Err(StoreError::new("the store is not reached"))
+    }
+}
+
+impl Store for Way {
+    async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
+        self.reach().await?.open(kind, shards).await
+    }
+
+    async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
+        self.reach().await?.claim(kind, shard).await
+    }
+
+    async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        self.reach().await?.load(kind, shard, key).await
+    }
+
+    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+        let store = self.reach().await?;
+        let changes = || commits.iter().flat_map(|commit| &commit.changes);
+        if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
+            sleep(Duration::from_millis(2)).await;
+            return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
+        }
+
+        let bytes: usize =
+            changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
+        sleep(Duration::from_millis(bytes as u64 / 50_000)).await;
+        store.commit(kind, commits).await
+    }
+
+    async fn due(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        now_us: u64,
+        max: u32,
+    ) -> Result<Vec<String>, StoreError> {
+        self.reach().await?.due(kind, shards, now_us, max).await
+    }
+}
+
+const BAD: &str = "bad";
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Trouble {
+    None,
+    Locked,
+    Stuck,
+    Flooded,
+    Huge,
+}
+
+const TROUBLES: [Trouble; 4] = [Trouble::Locked, Trouble::Stuck, Trouble::Flooded, Trouble::Huge];
+
+#[derive(Default, Serialize, Deserialize)]
+struct Seat {
+    count: u64,
+    ballast: String,
+}
+
+impl Entity for Seat {
+    const KIND: &'static str = "seat";
+    type Call = Trouble;
+    type Reply = ();
+
+    async fn call(&mut self, trouble: Trouble, _: &mut EntityContext<'_>) {
+        self.count += 1;
+        self.ballast = "x".repeat(if trouble == Trouble::Huge { 1_000_000 } else { 0 });
+        if trouble == Trouble::Stuck {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+async fn host(_: Inbox, setup: Setup) {
+    let node = setup.cluster_node().expect("the node runs");
+    let way = Way { store: setup.shared(), faults: setup.shared(), node: setup.node.clone() };
+    let builder = Entities::<Seat>::builder().shards(6).store(way).handler_timeout(Duration::from_secs(2));
+    let _leaves = builder.start_timeout(Duration::MAX).host(&node).await;
+}
+
+fn seats(setup: &Setup) -> Entities<Seat> {
+    Entities::new(setup.cluster_node().expect("the node runs").runtime())
+}
+
+/// Keeps the bad key in trouble with so many callers, until it is dropped.
+async fn plague(setup: &Setup, trouble: Trouble, callers: usize, pause: Duration) {
+    setup.shared::<Faults>().is_locked.store(trouble == Trouble::Locked, Relaxed);
+    let seats = seats(setup);
+    let insist = async || loop {
+        let _troubled = seats.call(BAD, trouble).await;
+        sleep(pause).await;
+    };
+    join_all((0..callers).map(|_| insist())).await;
+}
+
+/// For each trouble of one key, takes a name if the others keep 0.8 of their rate.
+async fn one_bad_key(mut inbox: Inbox, setup: Setup) {
+    inbox.next().await;
+    let seats = seats(&setup);
+    let rate = async || {
+        let until = Instant::now() + Duration::from_secs(1);
+        let caller = async |key: u32| {
+            let mut calls = 0;
+            while Instant::now() < until && seats.call(&key.to_string(), Trouble::None).await.is_ok() {
+                calls += 1;
+            }
+            calls
+        };
+        f64::from(join_all((0..4).map(caller)).await.into_iter().sum::<u32>())
+    };
+
+    let alone = rate().await;
+    for trouble in [Trouble::Flooded, Trouble::Huge, Trouble::Locked, Trouble::Stuck] {
+        let callers = if trouble == Trouble::Flooded { 100 } else { 1 };
+        let kept = tokio::select! {
+            biased;
+            beside = rate() => beside / alone,
+            () = plague(&setup, trouble, callers, Duration::ZERO) => 0.0,
+        };
+        tracing::info!("beside a key that is {trouble:?}, the others keep {kept:.2} of their rate");
+        hold_name(&setup, &format!("{trouble:?}"), kept >= 0.8);
+    }
+    std::future::pending::<()>().await;
+}
+
+/// At its first message, one node loses the store and one key gets into trouble, both for good and as the seed says. With
+/// the argument `all`, all nodes lose the store instead.
+async fn bad_day(mut inbox: Inbox, setup: Setup) {
+    let (faults, mut random) = (setup.shared::<Faults>(), Random::apart(setup.seed, "bad day"));
+    inbox.next().await;
+    faults.is_silent.store(random.happens(0.5), Relaxed);
+    if setup.number("all", 0) == 1 {
+        return faults.cut.lock().extend(["n1", "n2", "n3"].map(str::to_owned));
+    }
+
+    faults.cut.lock().insert(format!("n{}", 1 + random.below(3)));
+    plague(&setup, TROUBLES[random.below(3) as usize], 4, Duration::from_millis(200)).await;
+}
+
+/// Holds a name while all keys but the bad one answer.
+async fn progress(_: Inbox, setup: Setup) {
+    let seats = seats(&setup).with_timeout(Duration::from_secs(1));
+    let keys: Vec<String> = (0..20).map(|key| key.to_string()).collect();
+    loop {
+        let replies = join_all(keys.iter().map(|key| seats.call(key, Trouble::None))).await;
+        hold_name(&setup, "progress", replies.iter().all(Result::is_ok));
+        sleep(Duration::from_millis(500)).await;
+    }
+}
+
+fn hold_name(setup: &Setup, name: &str, holds: bool) {
+    let Some((node, pid)) = setup.cluster_node().zip(regatta::actor::current()) else { return };
+    if holds {
+        node.register_global(name, pid)
+    } else {
+        node.unregister_global(name)
+    };
+}

@@ -8,7 +8,12 @@ pub(crate) struct Dice(Random);
 
 impl Dice {
     pub(crate) fn new(seed: u64) -> Self {
-        Self(Random::apart(seed, "swarm"))
+        Self::apart(seed, "swarm")
+    }
+
+    /// Dice whose draws change nothing that is drawn for another purpose.
+    pub(crate) fn apart(seed: u64, purpose: &str) -> Self {
+        Self(Random::apart(seed, purpose))
     }
 
     pub(crate) fn happens(&mut self, chance: f64) -> bool {

@@ -1,7 +1,7 @@
 //! Open loads: requests are sent at given times, and response times count from when a request was due.
 //!
-//! A dedicated thread sends them ([`pacing`](super::pacing)); `senders` processes receive the replies. A pause of the system
-//! delays every request that is due in it, so there is no coordinated omission to correct.
+//! A dedicated thread sends them, or in a simulation a process ([`pacing`](super::pacing)); `senders` processes receive the
+//! replies. A pause of the system delays every request that is due in it, so there is no coordinated omission to correct.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use regatta::{Context, Pid, SendError};
+use regatta::{Context, Pid, Runtime, SendError};
 use regatta_scenario::document::Percentiles;
 use regatta_scenario::model::Load;
 use regatta_scenario::random::Random;
@@ -19,7 +19,7 @@ use super::cost::Reading;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
-use super::pacing::{Clock, SystemClock, pace, wake_early};
+use super::pacing::{Clock, SystemClock, VirtualClock, blocking, pace, wake_early};
 use super::payload::Sizes;
 use super::schedule::{self, Rates};
 use super::source::{REPLY_WITHIN, Source};
@@ -63,7 +63,7 @@ impl Offer {
 
 /// What the generator and the collectors share. Times are nanoseconds since the start.
 struct Schedule {
-    clock: SystemClock,
+    time: Time,
     /// When each request is due.
     due: Vec<u64>,
     /// When each was sent.
@@ -73,6 +73,89 @@ struct Schedule {
     meter: Option<Arc<Meter>>,
 }
 
+impl Schedule {
+    fn now(&self) -> u64 {
+        match &self.time {
+            Time::Real(clock) => clock.now(),
+            Time::Virtual(clock) => clock.now(),
+        }
+    }
+}
+
+/// The clock of a load.
+#[derive(Clone)]
+enum Time {
+    Real(SystemClock),
+    Virtual(VirtualClock),
+}
+
+impl Time {
+    /// For a load that starts in a moment.
+    fn of(from: &Source) -> Self {
+        match &from.virtual_clock {
+            Some(clock) => Self::Virtual(VirtualClock { clock: clock.clone(), start: clock.now() + LEAD }),
+            None => Self::Real(SystemClock(Instant::now() + LEAD)),
+        }
+    }
+}
+
+/// Sends the requests of a schedule.
+struct Generator<F> {
+    runtime: Runtime,
+    schedule: Arc<Schedule>,
+    to: Pid,
+    /// The processes that receive the replies, in turns.
+    collectors: Vec<Pid>,
+    sizes: Sizes,
+    /// When a request that finds no room is given up.
+    give_up: u64,
+    before_each: F,
+}
+
+impl<F: FnMut(usize) + Send + 'static> Generator<F> {
+    /// Starts to send. The result is how late the requests were.
+    fn start(self, from: &Source) -> Result<oneshot::Receiver<Histogram<u64>>, LoadError> {
+        match self.schedule.time.clone() {
+            Time::Virtual(clock) => Ok(from.spawn(move |_| self.run(clock)).1),
+            Time::Real(clock) => {
+                let (done, late) = oneshot::channel();
+                let generate = move || {
+                    wake_early();
+                    // The harness may have given up the run.
+                    let _ = done.send(blocking(self.run(clock)));
+                };
+                let spawned = thread::Builder::new().name("load generator".to_owned()).spawn(generate);
+                spawned.map_err(LoadError::Generator)?;
+                Ok(late)
+            }
+        }
+    }
+
+    async fn run(self, clock: impl Clock) -> Histogram<u64> {
+        let Self { runtime, schedule, to, collectors, sizes, give_up, mut before_each } = self;
+        let mut buffer = Vec::new();
+        let mut sent = vec![0; collectors.len()];
+
+        let send = |index| {
+            before_each(index);
+            let collector = index % collectors.len();
+            buffer.resize(sizes.of_number(index as u64), 0);
+            message::seal(&mut buffer, Kind::Request, collectors[collector], index as u64);
+            schedule.sent_at[index].store(schedule.now(), Relaxed);
+            let result = runtime.try_send(to, buffer.clone());
+            sent[collector] += u64::from(result.is_ok());
+            !matches!(result, Err(SendError::Busy | SendError::MailboxFull))
+        };
+        let late = pace(&clock, &schedule.due, give_up, send).await;
+
+        for (pid, sent) in collectors.into_iter().zip(sent) {
+            // A collector that has ended needs no number.
+            let _ = runtime.try_send(pid, message::write(Kind::Data, pid, sent, &[]));
+        }
+        late
+    }
+}
+
 /// Runs the offer; [`punctual`] checks the generator. `before_each` runs before each request on the pacing thread, where a test
 /// can stall it.
 pub(super) async fn run(
@@ -80,7 +163,7 @@ pub(super) async fn run(
     from: &Source,
     to: Pid,
     offer: Offer,
-    mut before_each: impl FnMut(usize) + Send + 'static,
+    before_each: impl FnMut(usize) + Send + 'static,
 ) -> Result<Trial, LoadError> {
     let mut random = Random::apart(offer.seed, "arrivals");
     let warm = offer.warmup.as_nanos() as u64;
@@ -95,13 +178,7 @@ pub(super) async fn run(
     let Some(last) = due.last().copied().filter(|_| requests > 0) else { return Err(LoadError::Nothing) };
     let senders = (load.senders.max(1) as usize).min(due.len());
     let sent_at = due.iter().map(|_| AtomicU64::new(0)).collect();
-    let schedule = Arc::new(Schedule {
-        clock: SystemClock(Instant::now() + LEAD),
-        due,
-        sent_at,
-        warm,
-        meter: from.meter.clone(),
-    });
+    let schedule = Arc::new(Schedule { time: Time::of(from), due, sent_at, warm, meter: from.meter.clone() });
     let empty = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
     let reading = Reading::now(from);
     let (pids, collectors): (Vec<Pid>, Vec<_>) = (0..senders)
@@ -110,32 +187,18 @@ pub(super) async fn run(
             from.spawn(move |context| collect(context, schedule, trial))
         })
         .unzip();
-    let (runtime, sizes) = (from.node.runtime().clone(), Sizes::of(load, offer.seed));
-    let (done, generated) = oneshot::channel();
-    let generate = move || {
-        wake_early();
-        let (mut buffer, mut sent) = (Vec::new(), vec![0; senders]);
-        let give_up = last.saturating_add(SEND_WITHIN.as_nanos() as u64);
-        let late = pace(&schedule.clock, &schedule.due, give_up, |index| {
-            before_each(index);
-            let sender = index % senders;
-            buffer.resize(sizes.of_number(index as u64), 0);
-            message::seal(&mut buffer, Kind::Request, pids[sender], index as u64);
-            schedule.sent_at[index].store(schedule.clock.now(), Relaxed);
-            let result = runtime.try_send(to, buffer.clone());
-            sent[sender] += u64::from(result.is_ok());
-            !matches!(result, Err(SendError::Busy | SendError::MailboxFull))
-        });
-        for (pid, sent) in pids.into_iter().zip(sent) {
-            // A collector that has ended needs no number.
-            let _ = runtime.try_send(pid, message::write(Kind::Data, pid, sent, &[]));
-        }
-        // The harness may have given up the run.
-        let _ = done.send(late);
+
+    let generator = Generator {
+        runtime: from.node.runtime().clone(),
+        schedule,
+        to,
+        collectors: pids,
+        sizes: Sizes::of(load, offer.seed),
+        give_up: last.saturating_add(SEND_WITHIN.as_nanos() as u64),
+        before_each,
     };
-    let spawned = thread::Builder::new().name("load generator".to_owned()).spawn(generate);
-    spawned.map_err(LoadError::Generator)?;
-    let late = generated.await?;
+    let late = generator.start(from)?.await?;
+
     let (mut trial, mut service) = (empty, histogram());
     for collector in collectors {
         let (one, one_service) = collector.await?;
@@ -181,7 +244,7 @@ async fn collect(mut context: Context, schedule: Arc<Schedule>, mut trial: Trial
             }
             continue;
         };
-        let now = schedule.clock.now();
+        let now = schedule.now();
         let Some(Message { kind, number, .. }) = received.message().and_then(Message::read) else { continue };
         if kind == Kind::Data {
             sent = Some(number);

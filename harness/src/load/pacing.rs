@@ -3,11 +3,16 @@
 //! It sleeps until shortly before a request is due and spins the rest, so it is late by microseconds and not by a
 //! timer's tick. How late it was is recorded for each request. Waiting for a connection that takes no more is not
 //! lateness: the system causes it, so it belongs to the response time.
+//!
+//! A simulation has no threads. There a process sends them, and waits on the [virtual clock](VirtualClock).
 
+use std::future::poll_fn;
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use futures_util::FutureExt;
 use hdrhistogram::Histogram;
 
 use super::intervals::histogram;
@@ -44,11 +49,11 @@ pub(super) fn wake_early() {
 /// What [`pace`] reads the time from, and waits with. Times are nanoseconds since the start of the load.
 pub(super) trait Clock {
     fn now(&self) -> u64;
-    /// Returns when [`Self::now`] is at least `at`.
-    fn wait_until(&self, at: u64);
+    /// Completes when [`Self::now`] is at least `at`.
+    fn wait_until(&self, at: u64) -> impl Future<Output = ()>;
 }
 
-/// The system's clock; the load starts at this moment.
+/// The system's clock; the load starts at this moment. Waiting blocks the thread.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SystemClock(pub(super) Instant);
 
@@ -57,7 +62,7 @@ impl Clock for SystemClock {
         self.0.elapsed().as_nanos() as u64
     }
 
-    fn wait_until(&self, at: u64) {
+    async fn wait_until(&self, at: u64) {
         let at = self.0 + Duration::from_nanos(at);
         thread::sleep(at.saturating_duration_since(Instant::now()).saturating_sub(SPIN));
         while Instant::now() < at {
@@ -66,11 +71,36 @@ impl Clock for SystemClock {
     }
 }
 
+/// The clock of a simulation, which is exact.
+#[derive(Clone)]
+pub(super) struct VirtualClock {
+    pub(super) clock: Arc<dyn regatta::Clock>,
+    /// When the load starts.
+    pub(super) start: Instant,
+}
+
+impl Clock for VirtualClock {
+    fn now(&self) -> u64 {
+        self.clock.now().saturating_duration_since(self.start).as_nanos() as u64
+    }
+
+    async fn wait_until(&self, at: u64) {
+        let mut timer = self.clock.timer();
+        timer.set(self.start + Duration::from_nanos(at));
+        poll_fn(|cx| timer.poll(cx)).await;
+    }
+}
+
+/// Runs work on this thread that waits only for a clock that blocks.
+pub(super) fn blocking<T>(work: impl Future<Output = T>) -> T {
+    work.now_or_never().expect("a clock that blocks never yields")
+}
+
 /// Sends a request at each of `times`, which are in order. `send` returns `false` if the connection takes no more for now:
 /// then it is called again after a pause, but not later than `give_up`.
 ///
 /// Returns how late the requests were for reasons of the generator, in nanoseconds.
-pub(super) fn pace(
+pub(super) async fn pace(
     clock: &impl Clock,
     times: &[u64],
     give_up: u64,
@@ -80,14 +110,14 @@ pub(super) fn pace(
     // Since when the generator itself has been free to send.
     let mut free = 0;
     for (index, due) in times.iter().enumerate() {
-        clock.wait_until(*due);
+        clock.wait_until(*due).await;
         late.saturating_record(clock.now().saturating_sub(free.max(*due)).max(1));
         let mut waited = false;
         while !send(index) {
             if clock.now() >= give_up {
                 return late;
             }
-            clock.wait_until(clock.now() + BUSY_PAUSE_NS);
+            clock.wait_until(clock.now() + BUSY_PAUSE_NS).await;
             waited = true;
         }
         if waited {
@@ -123,7 +153,7 @@ mod tests {
             self.0.get()
         }
 
-        fn wait_until(&self, at: u64) {
+        async fn wait_until(&self, at: u64) {
             self.0.set(self.0.get().max(at));
         }
     }
@@ -137,13 +167,13 @@ mod tests {
     fn a_generator_that_stalls_knows_that_it_was_late() {
         let clock = TestClock::default();
         let mut sent = 0;
-        let late = pace(&clock, &forty(), u64::MAX, |index| {
+        let late = blocking(pace(&clock, &forty(), u64::MAX, |index| {
             if index == 10 {
                 clock.pass(20 * MS);
             }
             sent += 1;
             true
-        });
+        }));
         assert_eq!(sent, 40);
         // Those that were due while it stalled left afterwards: the first of them 19 ms late, the last one 1 ms.
         assert!(late.equivalent(late.max(), 19 * MS), "{}", late.max());
@@ -154,7 +184,7 @@ mod tests {
     fn waiting_for_a_full_connection_is_not_the_generators_lateness() {
         let clock = TestClock::default();
         let (mut busy_until, mut tried, mut sent) = (0, 0, 0);
-        let late = pace(&clock, &forty(), u64::MAX, |index| {
+        let late = blocking(pace(&clock, &forty(), u64::MAX, |index| {
             if index == 10 && busy_until == 0 {
                 busy_until = clock.now() + 50 * MS;
             }
@@ -162,7 +192,7 @@ mod tests {
             let taken = clock.now() >= busy_until;
             sent += u32::from(taken);
             taken
-        });
+        }));
         assert!(tried > 41, "it tried again and again");
         assert_eq!(sent, 40);
         assert_eq!(late.max(), 1, "it was never late");
@@ -171,7 +201,7 @@ mod tests {
     #[test]
     fn a_connection_that_never_takes_more_ends_it() {
         let clock = TestClock::default();
-        let late = pace(&clock, &[0, 1, 2], 5 * MS, |_| false);
+        let late = blocking(pace(&clock, &[0, 1, 2], 5 * MS, |_| false));
         assert_eq!(
             (late.len(), clock.now()),
             (1, 5 * MS),
@@ -182,7 +212,7 @@ mod tests {
     #[test]
     fn the_systems_clock_is_not_early() {
         let clock = SystemClock(Instant::now() + Duration::from_millis(1));
-        clock.wait_until(MS);
+        blocking(clock.wait_until(MS));
         assert!(clock.now() >= MS);
     }
 }

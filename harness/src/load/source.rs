@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta::{ClusterNode, Context, Pid, Received};
+use regatta::{Clock, ClusterNode, Context, Pid, Received};
 use tokio::sync::oneshot;
 
 use super::meter::Meter;
@@ -30,6 +30,8 @@ pub(crate) struct Source {
     pub(crate) socket: Box<dyn Fn() -> Option<SocketCounts> + Send + Sync>,
     /// Gets all response times, if the run is watched.
     pub(crate) meter: Option<Arc<Meter>>,
+    /// The clock of the simulation, if the node is in one.
+    pub(crate) virtual_clock: Option<Arc<dyn Clock>>,
 }
 
 impl Source {

@@ -57,7 +57,7 @@ async fn pair(pauses: bool) -> (Source, ClusterNode, Pid) {
             let _ = context.send(request.from, request.reply(context.pid(), None)).await;
         }
     });
-    (Source { node: a, socket: Box::new(|| None), meter: None }, b, echo.pid())
+    (Source { node: a, socket: Box::new(|| None), meter: None, virtual_clock: None }, b, echo.pid())
 }
 
 fn offer(rate: f64, length: Duration) -> Offer {

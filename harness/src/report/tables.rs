@@ -25,6 +25,14 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     let rate = format!("{} {what}/s", grouped(shown.rate.round() as u64));
 
     let mut summary = match load.rate_margin {
+        // Only these read the exact clock of a simulation.
+        _ if world == World::Sim && load.offered_rate > 0.0 => {
+            format!(
+                "median {} µs, p99 {} µs at {rate}, in virtual time",
+                micros(load.p50_us),
+                micros(load.p99_us)
+            )
+        }
         _ if world == World::Sim => {
             format!(
                 "{} {what}, {:.2} datagrams per message",
@@ -46,7 +54,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     summary
 }
 
-/// Loads, latency before throughput. Empty without loads in real time: in `sim`, loads are counted and not timed.
+/// Loads, latency before throughput. Empty without loads in real time: `sim` does not show speed.
 pub(super) fn loads(reports: &[RunReport]) -> Vec<Line> {
     let (mut latency, mut throughput) = (Vec::new(), Vec::new());
     for report in reports.iter().filter(|report| report.world != World::Sim) {

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Deselected, Figures, Outcome};
+use regatta_scenario::document::{Deselected, Figures, Outcome, Stall};
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
@@ -167,6 +167,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         self.previous_build(report);
         for (id, load) in &report.figures {
             self.load(id, load, report.world, "");
+            if let Some(stall) = load.stall() {
+                self.stall(&stall, "");
+            }
         }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
@@ -212,6 +215,13 @@ impl<'a, 'o> Reporter<'a, 'o> {
     fn load(&mut self, id: &str, load: &Figures, world: World, note: &str) {
         let id = self.dim(&name_text(id));
         writeln!(self.out, "{INDENT}  {id}  {}{note}", tables::load_summary(load, world));
+    }
+
+    /// Writes, below the line of a load, the stall that its percentiles hide.
+    fn stall(&mut self, stall: &Stall, note: &str) {
+        let label = self.out.paint("stall", Style::new().yellow());
+        writeln!(self.out, "{INDENT}    {label}  {stall}{note}");
+        writeln!(self.out, "{INDENT}           {}", self.dim(Stall::ADVICE));
     }
 
     /// Writes which processes ended abnormally, and which waited for others. For a run that passed, one line must do,
@@ -261,6 +271,11 @@ impl<'a, 'o> Reporter<'a, 'o> {
                     runs[0].world,
                     &format!(" (the median of {})", plural(figures.len(), "run")),
                 );
+            }
+
+            let stalls: Vec<Stall> = figures.iter().filter_map(|load| load.stall()).collect();
+            if let Some(worst) = stalls.iter().max_by(|one, other| one.share.total_cmp(&other.share)) {
+                self.stall(worst, &format!(" (the worst of {} with a stall)", plural(stalls.len(), "run")));
             }
         }
 

@@ -23,8 +23,8 @@ pub(crate) const fn runs_programs(world: World) -> bool {
 
 fn supports(world: World, need: Capability) -> bool {
     match (need.0, need.1) {
-        // Both need real threads.
-        ("fault kind", "cpu-hog") | ("model", "open") => world != World::Sim,
+        // These need real threads.
+        ("fault kind", "cpu-hog") | ("model", "curve" | "search over rates") => world != World::Sim,
         _ => world == World::Docker || !needs_container(need),
     }
 }

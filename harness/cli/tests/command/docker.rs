@@ -223,7 +223,8 @@ fn the_kernel_kills_a_node_that_is_out_of_memory_and_a_run_that_fails_leaves_not
 
     // containerd loses the event `oom` now and then. So the proof is a SIGKILL that the engine has not sent.
     let format = "--format={{with .Actor.Attributes}}{{index . \"regatta.owner\"}} {{.name}} {{index . \"exitCode\"}}{{end}} {{.Action}}";
-    let events = docker(&["events", "--since=10m", "--until=0s", "--filter=type=container", format]);
+    // The command rounds its times down to seconds, so `0s` would leave out the latest events.
+    let events = docker(&["events", "--since=10m", "--until=-2s", "--filter=type=container", format]);
     let mut its = events.lines().filter(|line| line.contains(&format!("/{id}/")) && line.contains("-n2-"));
     let end = its.find(|line| line.ends_with(" die") || line.ends_with(" kill"));
     assert!(end.is_some_and(|line| line.ends_with(" 137 die")), "{events}");

@@ -149,9 +149,58 @@ fn a_flood_has_the_sizes_of_its_mix() {
 }
 
 #[test]
-fn a_ramp_needs_real_time() {
-    let ramp =
-        "[[load]]\nid = 'l'\nafter = 'up'\nfrom = 'n1'\nto = 'e'\nmodel = 'ramp'\nrate = 10\nrate_end = 90\n";
-    let ended = regatta(&["run", "--world", "sim"], ramp);
-    assert_eq!(ended.code, Some(69), "{}", ended.text);
+fn a_search_over_rates_and_a_curve_need_real_time() {
+    for model in ["search", "curve"] {
+        let load = format!("[[load]]\nid = 'l'\nafter = 'up'\nfrom = 'n1'\nto = 'e'\nmodel = '{model}'\n");
+        let ended = regatta(&["run", "--world", "sim"], &load);
+        assert_eq!(ended.code, Some(69), "{}", ended.text);
+    }
+}
+
+#[test]
+fn a_ramp_keeps_its_times_in_a_simulation() {
+    assert_passes(
+        "[[load]]\nid = 'l'\nafter = 'up'\nfrom = 'n1'\nto = 'e'\nmodel = 'ramp'\nrate = 10\nrate_end = 90\n\
+         arrivals = 'constant'\nduration = '2s'\n\
+         [[expect]]\nid = 'all'\nfinally = 'loads.l.replies == 100 && loads.l.max_us < 500'\n",
+    );
+}
+
+/// A load of 2 s over round trips of 2 ms, followed by the steps that `during` has.
+fn load_with(model: &str, during: &str) -> String {
+    format!(
+        "[network]\ndefault = {{ latency = '1ms' }}
+         [[load]]\nid = 'l'\nafter = 'up'\nfrom = 'n1'\nto = 'e'\nduration = '2s'\n{model}\n{during}"
+    )
+}
+
+const PAUSE: &str = "[[step]]\nsleep = '1s'\n[[step]]\npause = { node = 'n2' }
+                     [[step]]\nsleep = '300ms'\n[[step]]\nresume = { node = 'n2' }\n";
+
+#[test]
+fn a_pause_shows_in_the_p99_of_an_open_load_in_a_simulation() {
+    let open = load_with("model = 'open'\nrate = 500", PAUSE);
+    let expect = "[[expect]]\nid = 'seen'
+                  finally = 'loads.l.errors == 0 && loads.l.p50_us < 2500 && loads.l.p99_us > 250000'";
+    let ended = regatta(&["run", "--twice"], &(open + expect));
+
+    assert_eq!(ended.code, Some(0), "{}", ended.text);
+    assert!(ended.text.contains("in virtual time") && !ended.text.contains("stall"), "{}", ended.text);
+}
+
+#[test]
+fn reports_point_out_the_pause_that_the_p99_of_a_closed_load_hides() {
+    let hidden = "[[expect]]\nid = 'hidden'\nfinally = 'loads.l.p99_us < 4000'";
+    let stalled = load_with("model = 'closed'", PAUSE) + hidden;
+    let steady = load_with("model = 'closed'", "") + hidden;
+
+    for verb in [&["run"][..], &["run", "--seeds", "0..2"], &["bench", "--rounds", "1"]] {
+        let ended = regatta(verb, &stalled);
+        assert_eq!(ended.code, Some(0), "{}", ended.text);
+        assert!(ended.text.contains("took 15 % of the time"), "{}", ended.text);
+        assert!(ended.text.contains("model = \"open\""), "{}", ended.text);
+
+        let ended = regatta(verb, &steady);
+        assert!(ended.code == Some(0) && !ended.text.contains("stall"), "{}", ended.text);
+    }
 }

@@ -11,12 +11,13 @@ use regatta_perf::report::Report;
 use regatta_perf::results::{self, Document};
 use regatta_perf::self_test::SelfTest;
 use regatta_perf::tiers::Verdict;
+use regatta_scenario::document::explore::{self, Exploration};
 use regatta_scenario::document::{FORMAT, Machine, RunDocument};
 use serde_json::{Value, json};
 
 use crate::folder::Folder;
 
-const RELEASES: [&str; 2] = ["d55e2d3", "9403cfb"];
+const RELEASES: [&str; 3] = ["d55e2d3", "9403cfb", "c8fd2e4f"];
 /// The machines that the fixtures are from.
 const MACHINES: [&str; 2] = ["8309fa16342d4ef6", "387a4fd2ca13f3c4"];
 
@@ -133,18 +134,36 @@ fn documents(project: &Folder) -> Vec<(Value, Value)> {
     ]
 }
 
+#[track_caller]
+fn assert_keeps_every_field(stored: &Value, now: &Value) {
+    for (place, value) in leaves(stored, "").iter().filter(|(place, _)| !place.ends_with("/schema")) {
+        assert!(now.pointer(place).is_some_and(|now| is_same(now, value)), "{place} of {}", stored["schema"]);
+    }
+}
+
 #[test]
 fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
     for (stored, now) in documents(&project("9403cfb")) {
         assert_eq!(now["schema"], stored["schema"].as_str().expect("a schema").replace("/1", "/2"));
-        for (place, value) in leaves(&stored, "").iter().filter(|(place, _)| !place.ends_with("/schema")) {
-            assert!(
-                now.pointer(place).is_some_and(|now| is_same(now, value)),
-                "{place} of {}",
-                stored["schema"]
-            );
-        }
+        assert_keeps_every_field(&stored, &now);
     }
+}
+
+#[test]
+fn every_field_that_c8fd2e4f_stored_keeps_its_place_and_value() {
+    let project = project("c8fd2e4f");
+    for (stored, now) in documents(&project) {
+        assert!(
+            stored["schema"].as_str().is_some_and(|schema| schema.ends_with("/2")),
+            "{}",
+            stored["schema"]
+        );
+        assert_keeps_every_field(&stored, &now);
+    }
+
+    let file = project.path().join("results/runs/explore.json");
+    let exploration: Exploration = explore::FORMAT.read(&file).expect("readable").expect("it exists");
+    assert_keeps_every_field(&json_of(&file), &json!(exploration));
 }
 
 #[test]
@@ -261,9 +280,12 @@ fn a_stored_scenario_that_check_refuses_is_replayed_with_a_warning() {
 fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
     let project = project("d55e2d3");
     ends(&project, "bench --stored before", 0, "Latency, µs");
-    let later = self::project("9403cfb");
-    let later = later.path().join("results/runs/before").display().to_string();
-    for (baseline, run) in [("before", &*later), (&later, "before"), (&later, &later)] {
+    let projects = ["9403cfb", "c8fd2e4f"].map(self::project);
+    let [later, latest] =
+        projects.each_ref().map(|project| project.path().join("results/runs/before").display().to_string());
+    let pairs =
+        [("before", &*later), (&later, "before"), (&later, &later), (&later, &latest), (&latest, "before")];
+    for (baseline, run) in pairs {
         let report = ends(
             &project,
             &format!("bench --stored {run} --baseline {baseline}"),
@@ -290,7 +312,8 @@ fn the_report_of_a_stored_run_is_that_of_its_format() {
 
 #[test]
 fn a_gate_uses_the_accepted_values_and_the_self_test_of_each_release() {
-    for (release, file) in RELEASES.into_iter().zip(["exact/path.json", "scenarios/exact/path.json"]) {
+    for release in RELEASES {
+        let file = if release == "d55e2d3" { "exact/path.json" } else { "scenarios/exact/path.json" };
         let project = project(release);
         project.write("scenarios/exact/path.toml", SHORT);
         let accepted = json_of(&project.path().join("results/exact").join(file));
@@ -417,8 +440,10 @@ fn a_replay_finds_the_scenario_file_from_any_folder_and_after_the_project_has_mo
 }
 
 #[test]
-fn the_audit_log_of_9403cfb_is_intact() {
-    ends(&project("9403cfb"), "acl verify audit.log", 0, "intact");
+fn the_audit_log_of_each_release_that_has_one_is_intact() {
+    for release in ["9403cfb", "c8fd2e4f"] {
+        ends(&project(release), "acl verify audit.log", 0, "intact");
+    }
 }
 
 #[test]

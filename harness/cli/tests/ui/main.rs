@@ -250,6 +250,41 @@ fn three_nodes_are_watched_and_one_is_killed() {
     browser.sees("action", "has ended: killed");
 }
 
+/// Never replies.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Stuck;
+
+impl regatta_entities::Entity for Stuck {
+    const KIND: &'static str = "stuck";
+    type Call = ();
+    type Reply = ();
+
+    async fn call(&mut self, (): (), _: &mut regatta_entities::EntityContext<'_>) {
+        std::future::pending::<()>().await;
+    }
+}
+
+#[test]
+fn a_slow_key_is_shown_as_text() {
+    let (home, tokio) = (project(), tokio::runtime::Runtime::new().expect("a runtime"));
+    let identity = regatta::Identity::generate().expect("an identity");
+    identity.save(home.path().join("identity")).expect("it is saved");
+    let node = tokio.block_on(async {
+        let builder = regatta::ClusterNode::builder("a", regatta::Runtime::new(), &identity).expect_nodes(1);
+        let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("it starts");
+        let stuck =
+            regatta_entities::Entities::<Stuck>::builder().shards(1).host(&node).await.expect("it hosts");
+        tokio::spawn(async move { stuck.call("<b>ann</b>", ()).await });
+        node
+    });
+
+    let address = node.local_addr().expect("it runs");
+    let (_server, url) = serve(home.path(), &format!("127.0.0.1:0 --attach {address} --identity identity"));
+    let browser = Browser::open(&url);
+    browser.sees("keys", "stuck/<b>ann</b>");
+    browser.assert_sound();
+}
+
 #[test]
 fn a_scenario_starts_whatever_characters_its_file_and_cell_have() {
     let home = tempfile::tempdir().expect("a folder");

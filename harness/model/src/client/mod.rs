@@ -3,6 +3,7 @@
 //! Each `[[process]]` with the behaviour `player` is a *role*. One process after another plays it: when one has ended, the
 //! next starts with the role's next act, or after a second. The first role on a node also starts the node's *witness*.
 
+mod flood;
 mod messages;
 mod names;
 mod payload;

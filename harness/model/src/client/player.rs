@@ -79,6 +79,8 @@ impl Player {
             Act::Send { .. } | Act::Broadcast { .. } | Act::Call { .. } | Act::Cast { .. } => {
                 self.send(act).await;
             }
+            Act::Sink => self.start_sink(),
+            Act::Flood(flood) => self.start_flood(act, flood),
             Act::Timer { .. } | Act::Cancel | Act::Alias { .. } | Act::Unalias => self.timer_or_alias(act),
             Act::Link { .. }
             | Act::Unlink { .. }

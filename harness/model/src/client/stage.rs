@@ -10,6 +10,7 @@ use regatta::{ClusterNode, Incarnation, Pid, ProcessHandle};
 use regatta_harness::behaviour::Setup;
 use tokio::sync::mpsc;
 
+use super::flood::Floods;
 use super::{spawn, witness};
 use crate::trace::{Act, Answer, Entry, KIND, Kind, Mailbox, OpId, Record, Target, Via};
 
@@ -73,6 +74,10 @@ impl Stage {
         let node = self.setup.cluster_node()?;
         let is_this_start = Arc::ptr_eq(self.directory.lock().nodes.get(&node.id().incarnation)?, &self.here);
         is_this_start.then_some(node)
+    }
+
+    pub(super) fn floods(&self) -> Arc<Floods> {
+        self.setup.shared()
     }
 
     pub(super) fn record(&self, record: &Record) {

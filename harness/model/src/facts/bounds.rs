@@ -18,7 +18,10 @@ impl<'a> Facts<'a> {
         // It may queue behind all other messages of the run, with the smallest window that a connection has then.
         let window = if is_rough || !path.disturbed.is_empty() { 2_000 } else { 4_000 };
         let resending = if is_rough { 3 * SECOND } else { 0 };
-        let transit = 100 * MS + resending + round_trip * (8 + path.bytes / window);
+        // Beside floods it has its share of the path. Their backlogs are no excuse.
+        let shares = path.bytes * (1 + path.flooders);
+        let transit =
+            100 * MS + resending + round_trip * (8 + shares / window) + 2 * self.network.time_for(shares);
         clear_after(&path.disturbed, time, transit)
     }
 
@@ -103,7 +106,20 @@ impl<'a> Facts<'a> {
     /// Whether all that two nodes send each other in the run fits into one flight, which no packet of theirs has to wait for.
     pub(crate) fn is_unhindered(&self, one: &Node<'_>, other: &Node<'_>, time: Time) -> bool {
         let path = self.network.path(one, other);
-        !self.network.is_rough && path.bytes <= 1_500 && self.is_calm(one, other, Span::new(0, time))
+        !self.network.is_rough
+            && path.bytes <= 1_500
+            && path.floods.iter().all(|began| *began > time)
+            && self.is_calm(one, other, Span::new(0, time))
+    }
+
+    /// When the floods between two nodes began.
+    pub(crate) fn floods(&self, one: &Node<'_>, other: &Node<'_>) -> &[Time] {
+        &self.network.path(one, other).floods
+    }
+
+    /// How long the narrowest path takes for so many bytes; no time if none is narrow.
+    pub(crate) fn time_for(&self, bytes: u64) -> Time {
+        self.network.time_for(bytes)
     }
 
     /// The longest round trip without faults.

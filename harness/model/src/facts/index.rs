@@ -22,6 +22,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) processes: BTreeMap<Pid, Process>,
     /// In the order of their start.
     pub(crate) ops: Vec<Op>,
+    /// For each flood that has ended, the bytes that have arrived of each sender since it had settled.
+    pub(crate) carried: BTreeMap<OpId, Vec<u64>>,
     /// What the client itself has found.
     pub(crate) wrong: Vec<Violation>,
     pub(super) network: Network,
@@ -35,6 +37,7 @@ impl<'a> Facts<'a> {
             nodes: Vec::new(),
             processes: BTreeMap::new(),
             ops: Vec::new(),
+            carried: BTreeMap::new(),
             wrong: Vec::new(),
             network: Network::of(run),
         };
@@ -92,6 +95,7 @@ impl<'a> Facts<'a> {
                 op.span.until = at;
                 op.answer = Some(answer);
             }
+            Record::Carried { op, bytes } => drop(self.carried.insert(op, bytes)),
             Record::Wrong { rule, details } => {
                 self.wrong.push(Violation::new(rule, format!("at {}, {details}", shown(at))));
             }
@@ -183,6 +187,12 @@ impl<'a> Facts<'a> {
         }
         for (from, to, bytes) in traffic {
             self.network.add_bytes(from, to, bytes);
+        }
+
+        for op in &self.ops {
+            let (Act::Flood(flood), Some(sink)) = (&op.act, op.other()) else { continue };
+            let (from, to) = (self.node_of(op.by).index, self.node_of(sink).index);
+            self.network.add_flood(from, to, op.span.from, flood.senders);
         }
     }
 

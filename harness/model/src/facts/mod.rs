@@ -1,6 +1,6 @@
 //! The trace, indexed: nodes, processes and operations with their times, and what follows from the faults.
 //!
-//! The trace shows an effect a little after it happened, and never shows when a packet arrived. So the facts answer with
+//! The trace shows an effect a little after it happened, and shows an arrival only if a process was idle. So the facts answer with
 //! bounds: by when a signal has certainly arrived, by when a process has certainly read its mailbox. Each bound errs on the
 //! side of the runtime: a rule that uses it can miss a bug, but does not invent one.
 

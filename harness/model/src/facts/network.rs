@@ -15,6 +15,8 @@ pub(super) struct Network {
     paths: Vec<Path>,
     /// The longest round trip without faults.
     pub(super) round_trip: Time,
+    /// The bytes that the narrowest path carries in a second, if one is narrow.
+    pub(super) bytes_per_second: Option<u64>,
     /// Whether packets are lost or overtaken without any fault.
     pub(super) is_rough: bool,
 }
@@ -30,6 +32,10 @@ pub(super) struct Path {
     pub(super) disturbed: Vec<Span>,
     /// The bytes of all messages between the two nodes.
     pub(super) bytes: u64,
+    /// When each flood between the two nodes began, in either direction. Their messages are not in `bytes`.
+    pub(super) floods: Vec<Time>,
+    /// The senders of all these.
+    pub(super) flooders: u64,
 }
 
 impl Network {
@@ -40,11 +46,18 @@ impl Network {
             Effect::Latency(time) | Effect::Jitter(time) => time.as_nanos() as Time,
             _ => 0,
         });
-        let is_rough = effects().any(|effect| !matches!(effect, Effect::Latency(_) | Effect::Duplicate(_)));
+        let is_rough = effects().any(|effect| {
+            !matches!(effect, Effect::Latency(_) | Effect::Duplicate(_) | Effect::Bandwidth(_))
+        });
+        let rates = effects().filter_map(|effect| match effect {
+            Effect::Bandwidth(bits) => Some(bits.div_ceil(8)),
+            _ => None,
+        });
 
         let nodes = run.scenario.nodes.len();
         let paths = vec![Path::default(); nodes * nodes];
-        let mut network = Self { nodes, paths, round_trip: 2 * delays.sum::<Time>() + MS, is_rough };
+        let round_trip = 2 * delays.sum::<Time>() + MS;
+        let mut network = Self { nodes, paths, round_trip, bytes_per_second: rates.min(), is_rough };
         for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {
             run.faults.iter().for_each(|fault| network.add(run, fault, from, to));
         }
@@ -81,6 +94,18 @@ impl Network {
     pub(super) fn add_bytes(&mut self, one: usize, other: usize, bytes: usize) {
         self.paths[one * self.nodes + other].bytes += bytes as u64;
         self.paths[other * self.nodes + one].bytes += bytes as u64;
+    }
+
+    pub(super) fn add_flood(&mut self, one: usize, other: usize, from: Time, senders: u8) {
+        for index in [one * self.nodes + other, other * self.nodes + one] {
+            self.paths[index].floods.push(from);
+            self.paths[index].flooders += u64::from(senders);
+        }
+    }
+
+    /// How long the narrowest path takes for so many bytes.
+    pub(super) fn time_for(&self, bytes: u64) -> Time {
+        self.bytes_per_second.map_or(0, |rate| bytes.saturating_mul(SECOND) / rate.max(1))
     }
 
     pub(super) fn path(&self, from: &Node<'_>, to: &Node<'_>) -> &Path {

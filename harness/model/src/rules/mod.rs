@@ -3,6 +3,7 @@
 //! Most promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
 
 mod addresses;
+mod busy;
 mod calls;
 mod claims;
 mod confirmed;
@@ -49,6 +50,7 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         results::check,
         delivery::check,
         order::check,
+        busy::check,
         mailboxes::check,
         timers::check,
         calls::check,

@@ -3,7 +3,7 @@
 use regatta::ExitReason;
 use regatta::instrument::{self, Site};
 
-use super::claims;
+use super::{busy, claims};
 use crate::facts::{Facts, MOMENT};
 use crate::trace::{Act, Answer, Change, Entry, Failure, How, Kind};
 
@@ -22,6 +22,8 @@ pub(super) fn note(facts: &Facts<'_>) {
         .filter(|op| matches!(op.act, Act::Send { how: How::Plain, .. }) && op.span.length() > MOMENT);
     sometimes(waiting.clone().any(|op| op.has_succeeded()), "a send waits for room");
     sometimes(waiting.any(|op| op.was_refused()), "a send that waits loses its connection");
+
+    sometimes(busy::has_judged_beside_a_flood(facts), "a small message passes a flood");
 
     let reports =
         |change| facts.nodes.iter().flat_map(|node| &node.events).any(|event| event.change == change);

@@ -18,6 +18,17 @@ pub(super) struct Cluster {
     pub(super) text: String,
 }
 
+/// How much the paths between the nodes carry.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Paths {
+    Unlimited,
+    Narrow {
+        mbit: u64,
+    },
+    /// One path, with a megabyte in flight.
+    Long,
+}
+
 pub(super) struct Role {
     pub(super) name: String,
     pub(super) node: usize,
@@ -25,10 +36,11 @@ pub(super) struct Role {
 }
 
 impl Cluster {
-    pub(super) fn draw(dice: &mut Dice, topics: &Topics) -> Self {
+    pub(super) fn draw(dice: &mut Dice, topics: &Topics, paths: Paths) -> Self {
         // Small clusters are faster, and show most bugs. Those of majorities need more nodes.
-        let is_local = !topics.need_agreement() && dice.happens(0.2);
+        let is_local = paths == Paths::Unlimited && !topics.need_agreement() && dice.happens(0.2);
         let count = match (is_local, topics.need_agreement()) {
+            _ if paths == Paths::Long => 2,
             (true, _) => 2,
             (_, true) => dice.pick(&[2, 3, 3, 3, 4, 5]),
             (_, false) => dice.pick(&[2, 2, 2, 2, 3, 3, 3, 3, 4, 5]),
@@ -42,8 +54,8 @@ impl Cluster {
             text: String::new(),
         };
 
-        cluster.add_nodes(dice);
-        cluster.add_network(dice);
+        cluster.add_nodes(dice, paths);
+        cluster.add_network(dice, paths);
         let has_small_mailboxes = topics.has(Topic::Mailboxes) || dice.happens(0.25);
         cluster.add_roles(dice, topics.has(Topic::Calls), has_small_mailboxes);
         cluster
@@ -55,9 +67,9 @@ impl Cluster {
         dice.pick(&roles.collect::<Vec<_>>())
     }
 
-    fn add_nodes(&mut self, dice: &mut Dice) {
+    fn add_nodes(&mut self, dice: &mut Dice, paths: Paths) {
         let mut limits = Vec::new();
-        if dice.happens(0.6) {
+        if paths != Paths::Long && dice.happens(0.6) {
             limits.push(format!("queue_bytes_high = {}", dice.pick(&[2_048, 8_192, 65_536])));
             limits.push(format!("stream_window_bytes = {}", dice.pick(&[4_096, 16_384])));
         }
@@ -91,9 +103,16 @@ impl Cluster {
         }
     }
 
-    fn add_network(&mut self, dice: &mut Dice) {
+    fn add_network(&mut self, dice: &mut Dice, paths: Paths) {
         let latency_us = dice.pick(&[0, 0, 200, 2_000, 2_000, 10_000, 30_000]);
+        let (latency_us, mbit) = match paths {
+            Paths::Unlimited => (latency_us, None),
+            Paths::Narrow { mbit } => (latency_us, Some(mbit)),
+            Paths::Long => (50_000, Some(100)),
+        };
+
         let mut effects = vec![format!("latency = \"{latency_us}us\"")];
+        effects.extend(mbit.map(|mbit| format!("bandwidth = \"{mbit}Mbit\"")));
         if dice.happens(0.15) {
             effects.push(format!("jitter = \"{}us\"", latency_us / 2 + 100));
         }

@@ -178,6 +178,13 @@ impl Faults {
         faults.into_iter().map(|fault| format!("{fault}, hold = \"{hold_ms}ms\"")).collect()
     }
 
+    /// The table of a fault that leaves a small part of each path, so that most of what is in flight is lost.
+    pub(super) fn narrowing(&mut self, dice: &mut Dice, now_ms: u64) -> String {
+        let hold_ms = dice.within(8_000..=12_000);
+        self.until_ms = self.until_ms.max(now_ms + hold_ms);
+        format!("bandwidth = \"{}Mbit\", hold = \"{hold_ms}ms\"", dice.pick(&[1, 1, 1, 1, 5]))
+    }
+
     /// The tables of faults that are in force when the nodes start.
     pub(super) fn before_start(&mut self, dice: &mut Dice, cluster: &Cluster) -> Vec<String> {
         let nodes: Vec<&str> = cluster.nodes.iter().map(String::as_str).collect();

@@ -3,12 +3,13 @@
 use std::ops::RangeInclusive;
 
 use super::acts::{Acts, Next};
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Paths};
 use super::faults::{self, Faults};
+use super::floods::{self, Floods};
 use super::inline::inline;
 use super::topics::Topic;
 use crate::dice::Dice;
-use crate::trace::Act;
+use crate::trace::{Act, FLOOD_SETTLES_MS};
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.
 const CALM_MS: u64 = 10_000;
@@ -22,10 +23,13 @@ const NOTICED_MS: u64 = 4_200;
 pub(crate) fn write(seed: u64) -> String {
     let mut dice = Dice::new(seed);
     let acts = Acts::draw(&mut dice);
-    let cluster = Cluster::draw(&mut dice, &acts.topics);
+    let floods = Floods::draw(seed);
+    let paths = floods.as_ref().map_or(Paths::Unlimited, |floods| floods.paths);
+    let cluster = Cluster::draw(&mut dice, &acts.topics, paths);
     let faults = Faults::draw(&mut dice, &cluster, acts.topics.has(Topic::Nodes));
 
-    let order = if dice.happens(0.6) { "seeded" } else { "fifo" };
+    // A seeded order could put flooding processes before a witness for longer than the moment that it has to record a change.
+    let order = if dice.happens(0.6) && floods.is_none() { "seeded" } else { "fifo" };
     let text = format!(
         "about = \"Random acts and faults, judged by the model of the runtime's semantics.\"\n\
          worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n{}\n\
@@ -35,6 +39,9 @@ pub(crate) fn write(seed: u64) -> String {
 
     let mut file = File { dice, cluster: &cluster, acts, faults, text, now_ms: 0 };
     file.start();
+    if let Some(floods) = floods {
+        file.rush(floods);
+    }
     let fault_chance =
         if cluster.is_local { 0.0 } else { file.dice.pick(&[0.0, 0.01, 0.02, 0.03, 0.05, 0.08]) };
     let siege_chance = if file.acts.topics.need_agreement() { 0.4 } else { 0.1 };
@@ -105,6 +112,31 @@ impl File<'_> {
         self.sleep(self.faults.until_ms.saturating_sub(self.now_ms));
         self.play(0..=12, 0.0);
         self.rest();
+    }
+
+    /// Floods, with small messages and a few other acts beside them. What is left of the backlogs meets the next burst.
+    fn rush(&mut self, mut floods: Floods) {
+        let cluster = self.cluster;
+        self.sleep(self.faults.until_ms.max(ALL_VOTE_MS).saturating_sub(self.now_ms));
+        floods.begin(cluster).iter().for_each(|(role, act)| self.act(&role.name, act));
+        self.sleep(FLOOD_SETTLES_MS);
+
+        if floods.paths == Paths::Long {
+            self.sleep(floods::MEASURED_MS / 2);
+            let fault = self.faults.narrowing(&mut self.dice, self.now_ms);
+            self.fault(&fault);
+            return self.rest();
+        }
+
+        let until_ms = self.now_ms + floods::MEASURED_MS;
+        while self.now_ms < until_ms {
+            let (role, act) = floods.beside(cluster);
+            self.act(&role.name, &act);
+            if self.dice.happens(0.3) {
+                self.play(1..=1, 0.0);
+            }
+            self.sleep_up_to(floods::MEASURED_MS / 3);
+        }
     }
 
     fn play(&mut self, moves: RangeInclusive<u64>, fault_chance: f64) {

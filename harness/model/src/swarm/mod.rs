@@ -8,6 +8,7 @@ mod acts;
 mod cluster;
 mod faults;
 mod file;
+mod floods;
 mod inline;
 mod sequels;
 mod topics;

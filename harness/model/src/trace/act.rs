@@ -1,10 +1,15 @@
 //! What a step can ask of a player: `with = { do = "send", to = "b" }`.
 
+use std::time::Duration;
+
 use regatta::ExitReason;
 use serde::{Deserialize, Serialize};
 
 /// How long a server takes for a `slow` or `late` reply.
 pub(crate) const SLOW_MS: u64 = 300;
+
+/// The promises about a flood hold from so long after its start.
+pub(crate) const FLOOD_SETTLES_MS: u64 = 1_000;
 
 /// The number of an operation, which is also that of its message. Unique in a run, and growing.
 pub(crate) type OpId = u64;
@@ -66,6 +71,9 @@ pub(crate) enum Act {
         #[serde(default)]
         bytes: usize,
     },
+    /// Starts the process that takes the floods to this role.
+    Sink,
+    Flood(Flood),
     Timer {
         to: String,
         ms: u64,
@@ -239,6 +247,24 @@ impl Act {
                 | Self::Call { .. }
                 | Self::Cast { .. }
         )
+    }
+}
+
+/// Processes that send to the sink of the role `to` for a while, as fast as they may.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Flood {
+    pub(crate) to: String,
+    pub(crate) senders: u8,
+    pub(crate) bytes: usize,
+    pub(crate) ms: u16,
+    #[serde(default)]
+    pub(crate) unordered: bool,
+}
+
+impl Flood {
+    pub(crate) fn duration(&self) -> Duration {
+        Duration::from_millis(self.ms.into())
     }
 }
 

@@ -4,8 +4,8 @@ mod act;
 mod record;
 
 pub(crate) use act::{
-    Act, Conflict, Drill, Ending, Factory, Group, Handling, How, Mailbox, OpId, Overflow, Restart, RoleArgs,
-    SLOW_MS, Spawn, Strategy, Supervision, Via,
+    Act, Conflict, Drill, Ending, FLOOD_SETTLES_MS, Factory, Flood, Group, Handling, How, Mailbox, OpId,
+    Overflow, Restart, RoleArgs, SLOW_MS, Spawn, Strategy, Supervision, Via,
 };
 pub(crate) use record::{
     Answer, Change, ChildEvent, ChildState, Entry, Failure, KIND, Kind, Owner, Record, Sight, Target, View,

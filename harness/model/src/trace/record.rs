@@ -56,6 +56,11 @@ pub(crate) enum Record {
         op: OpId,
         answer: Answer,
     },
+    /// What has arrived of each sender of a flood, from when it had settled until it ended.
+    Carried {
+        op: OpId,
+        bytes: Vec<u64>,
+    },
 
     /// The client itself has met something that must not happen.
     Wrong {

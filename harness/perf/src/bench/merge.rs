@@ -144,6 +144,20 @@ mod tests {
     }
 
     #[test]
+    fn the_stalls_of_all_rounds_are_found_in_their_distribution() {
+        for slow in [1, 3, 20, 50] {
+            let round = run(1.0, 1.0, &[(40_000, 10_000), (64_000_000, slow)]);
+            let exact = round.figures["latency"].stall().expect("a stall");
+
+            let merged = merge(&[round.clone(), round.clone(), round]);
+            let found = merged[0].stall().expect("a stall");
+            assert!((2 * slow..=3 * slow).contains(&found.responses), "{found:?}");
+            assert!((0.66..1.001).contains(&(found.share / exact.share)), "{found:?} {exact:?}");
+        }
+        assert_eq!(merge(&[run(1.0, 1.0, &[(40_000, 10_000), (3_000_000, 1)])])[0].stall(), None);
+    }
+
+    #[test]
     fn response_times_of_rounds_are_merged_and_not_averaged() {
         let merged = merge(&[run(1.0, 1.0, &[(1_000, 990)]), run(1.0, 1.0, &[(100_000, 10)])]);
         let times = merged[0].times.expect("response times");

@@ -18,7 +18,7 @@ pub mod store;
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::format::Upgrade;
-use regatta_scenario::document::{Figures, Percentiles, Stretch};
+use regatta_scenario::document::{Figures, Percentiles, Stall, Stretch};
 use serde::{Deserialize, Serialize};
 
 use crate::results::{Document, Origin};
@@ -124,5 +124,23 @@ impl LoadResult {
     #[must_use]
     pub fn median(&self, figure: &str) -> Option<f64> {
         self.figures.get(figure).map(|spread| spread.median)
+    }
+
+    /// The stall that the percentiles of all rounds hide, if the load is a closed one. Its size is a lower bound, because
+    /// the [`distribution`](Self::distribution) has only some of the response times.
+    #[must_use]
+    pub fn stall(&self) -> Option<Stall> {
+        let in_flight = self.median("in_flight").unwrap_or(0.0) as u64;
+        let times = self.times.filter(|_| Stall::can_hide_in(&self.model, in_flight))?;
+
+        // From the slowest response down. Each point stands for the responses from its rank up to the next point.
+        let mut buckets = vec![(times.max_us, 1)];
+        let mut next_rank = times.count;
+        for (quantile, us) in self.distribution.iter().rev() {
+            let rank = ((quantile * times.count as f64).ceil() as u64).min(next_rank);
+            buckets.push((*us, next_rank - rank));
+            next_rank = rank;
+        }
+        Stall::among(times, buckets)
     }
 }

@@ -1,6 +1,7 @@
 //! The report of a benchmark: latency, throughput and costs apart, each figure with its range.
 
-use regatta_scenario::document::{FIGURES, Figures};
+use regatta_scenario::World;
+use regatta_scenario::document::{FIGURES, Figures, Stall};
 use regatta_text::plural;
 
 use super::number::{change, figure, figure_or_dash, short};
@@ -61,6 +62,19 @@ impl Benchmark {
         self.loads.iter().filter(move |load| load.is_latency == is_latency)
     }
 
+    /// A note for each load of a section whose percentiles hide a stall, and one that says what to do.
+    fn stalls(&self, is_latency: bool) -> Vec<Note> {
+        let stalls = self.loads(is_latency).filter_map(|load| {
+            Some(Note::new(Status::Warning, format!("stall in {}: {}", load.title(), load.stall()?)))
+        });
+
+        let mut notes: Vec<Note> = stalls.collect();
+        if !notes.is_empty() {
+            notes.push(Note::new(Status::Neutral, Stall::ADVICE));
+        }
+        notes
+    }
+
     fn latency(&self) -> Section {
         let rows = self.loads(true).filter_map(|load| {
             let times = load.times?;
@@ -71,6 +85,7 @@ impl Benchmark {
         });
         let columns = ["load", "how", "p50", "p90", "p99", "p99.9", "max", "count", "p50 of each round"];
         let mut section = Section::new("Latency, µs", &columns, 2, rows);
+        section.notes = self.stalls(true);
         section.charts.extend(self.distribution());
         let over_time = self.loads(true).filter(|load| load.over_time.len() > 1);
         section.charts.extend(over_time.map(over_time_chart));
@@ -95,6 +110,7 @@ impl Benchmark {
         });
         let columns = ["load", "how", "rate", "of each round", "normalized", "p50, µs", "p99, µs"];
         let mut section = Section::new("Throughput, messages or round trips a second", &columns, 2, rows);
+        section.notes = self.stalls(false);
         section.charts.extend(self.loads(false).filter(|load| load.steps.len() > 1).map(steps_chart));
         section
     }
@@ -142,14 +158,16 @@ impl Benchmark {
 /// How a load sends: `closed, 1 in flight`.
 fn how(load: &LoadResult) -> String {
     let of = |name: &str| load.median(name).unwrap_or(0.0);
-    match load.model.as_str() {
+    let model = match load.model.as_str() {
         "open" => format!("open, {}/s", figure(of("offered_rate"))),
         "ramp" => format!("ramp, {}/s on average", figure(of("offered_rate"))),
         model @ ("closed" | "search") if of("in_flight") > 0.0 => {
             format!("{model}, {} in flight", of("in_flight"))
         }
         model => model.to_owned(),
-    }
+    };
+
+    if load.world == World::Sim.to_string() { format!("{model}, virtual time") } else { model }
 }
 
 fn range(spread: Option<&Spread>) -> String {
@@ -296,6 +314,35 @@ mod tests {
         let text = report.text(false);
         assert!(text.contains("27.00 to 33.00") && text.contains("not measured: load/x"), "{text}");
         assert!(report.markdown().contains("| load/saturation | search, 256 in flight | 120.0 k |"));
+    }
+
+    #[test]
+    fn every_format_points_out_the_stall_of_a_closed_load() {
+        let times = Percentiles {
+            count: 10_000,
+            mean_us: 46.0,
+            p99_us: 65.0,
+            max_us: 64_000.0,
+            ..Percentiles::default()
+        };
+        let stalled =
+            |name, model, in_flight| LoadResult { times: Some(times), ..load(name, model, in_flight) };
+        let loads = vec![
+            stalled("beside", "closed", 1.0),
+            stalled("saturation", "search", 64.0),
+            stalled("rates", "search", 0.0),
+            load("steady", "closed", 1.0),
+        ];
+
+        let report = benchmark(loads).report();
+        for text in [report.text(false), report.markdown(), report.html()] {
+            assert!(
+                text.contains("stall in load/beside: 1 of 10000 responses took 14 % of the time"),
+                "{text}"
+            );
+            assert!(text.contains("stall in load/saturation: ") && text.contains("hide a stall"), "{text}");
+            assert_eq!(text.matches("stall in ").count(), 2, "{text}");
+        }
     }
 
     #[test]

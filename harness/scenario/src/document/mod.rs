@@ -9,6 +9,7 @@ mod machine;
 mod outcome;
 mod processes;
 mod response_times;
+mod stall;
 mod timeline;
 
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ pub use machine::{Machine, RUSTC, revision};
 pub use outcome::{Finding, Outcome};
 pub use processes::{ProcessExit, ProcessWait};
 pub use response_times::{Interval, Percentiles, merge, read_log, write_log};
+pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 
 use crate::vocabulary::Vocabulary;

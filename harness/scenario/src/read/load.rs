@@ -73,8 +73,8 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
         let message = format!("`{}` loads send to one process", model.name());
         f.report("model", message, "write `to = \"svc/echo\"`, or use `model = \"closed\"`");
     }
-    if model.is_open() {
-        f.needs("model", "open");
+    if model.is_open() && matches!(model, LoadModel::Search { .. }) {
+        f.needs("model", "search over rates");
     }
     let slices = f.integer("slices", 1..=SLICES_MAX).optional();
     let one_number = matches!(&model, LoadModel::Closed(in_flight) if in_flight.len() == 1);

@@ -47,6 +47,11 @@ pub(crate) trait NodePlatform: Send + Sync {
         None
     }
 
+    /// The clock of the simulation, if the node is in one. Unlike the node's own clock, no step makes it wrong.
+    fn virtual_clock(&self) -> Option<Arc<dyn regatta::Clock>> {
+        None
+    }
+
     /// Starts a task on the node's executor.
     fn spawn(&self, task: Boxed<()>);
 }
@@ -264,8 +269,12 @@ impl Agent {
     async fn load(&self, load: usize, to: &[Pid], label: &str) -> Result<Option<Figures>, NodeError> {
         let platform = self.platform.clone();
         let meter = self.sampler.as_ref().map(|sampler| sampler.meter.clone());
-        let source =
-            Source { node: self.node.clone(), meter, socket: Box::new(move || platform.socket_counts()) };
+        let source = Source {
+            node: self.node.clone(),
+            meter,
+            virtual_clock: platform.virtual_clock(),
+            socket: Box::new(move || platform.socket_counts()),
+        };
         let tally = self.context.shared.tallies.find(label);
         let load = &self.context.scenario.loads[load];
         load::run(load, &source, to, tally.as_deref(), &self.slices).await.map_err(NodeError::new)

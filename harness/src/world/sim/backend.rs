@@ -19,7 +19,7 @@ use super::crypto;
 use super::executor::{Kind, OwnerId};
 use super::network::SocketId;
 use super::order::SeededOrder;
-use super::simulation::{Sim, SimSocket};
+use super::simulation::{Sim, SimClock, SimSocket};
 use crate::fault::capture::Capture as CapturedDatagrams;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
@@ -157,6 +157,10 @@ impl NodePlatform for SimPlatform {
 
     fn socket_counts(&self) -> Option<SocketCounts> {
         self.sim.network.lock().counts(self.socket)
+    }
+
+    fn virtual_clock(&self) -> Option<Arc<dyn Clock>> {
+        Some(Arc::new(SimClock(self.sim.clone())))
     }
 
     fn spawn(&self, task: Boxed<()>) {

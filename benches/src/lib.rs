@@ -3,6 +3,9 @@
 //! `peers/` is a separate workspace that runs the same workloads on Regatta and on other systems.
 
 pub mod local;
+mod ratio;
+
+pub use ratio::{Ratio, geometric_mean};
 
 /// The median, for an even number of values the mean of the middle two.
 #[must_use]

@@ -3,12 +3,12 @@
 //! The process is **forked** from the trial while that has one thread. The identities of rusm-cluster cannot be serialized,
 //! so the far nodes can only inherit them. The child then builds its own runtime and shares nothing.
 
+use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::exit;
-use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{from_str, to_string};
@@ -121,21 +121,12 @@ impl FarProcess {
 
 impl Drop for FarProcess {
     fn drop(&mut self) {
-        // The child ends when its input ends. If that takes too long, it is killed.
-        let _ = self.writer.shutdown(std::net::Shutdown::Both);
-        let begin = Instant::now();
-        loop {
-            let mut status = 0;
-            // SAFETY: the child was not waited for yet, and the status is a valid integer on this stack.
-            let ended = unsafe { libc::waitpid(self.pid, &raw mut status, libc::WNOHANG) };
-            if ended != 0 {
-                return;
-            }
-            if begin.elapsed() > RESPONSE_TIMEOUT {
-                // SAFETY: a plain system call. The child was not waited for yet, so the id still belongs to it.
-                unsafe { libc::kill(self.pid, libc::SIGKILL) };
-            }
-            thread::sleep(Duration::from_millis(1));
+        // An orderly end takes some systems seconds after a flood, and nothing of the child is needed any more.
+        // SAFETY: plain system calls, and `waitpid` takes a null status. The child was not waited for yet, so the id still
+        // belongs to it.
+        unsafe {
+            libc::kill(self.pid, libc::SIGKILL);
+            libc::waitpid(self.pid, std::ptr::null_mut(), 0);
         }
     }
 }

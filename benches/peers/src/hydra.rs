@@ -59,7 +59,7 @@ impl System for Hydra {
         Ok(())
     }
 
-    fn start(name: &str, (): &()) -> Result<Self, Failure> {
+    fn start(name: &str, _: Ipv4Addr, (): &()) -> Result<Self, Failure> {
         // Processes of hydra panic when a connection ends, as at the end of every trial.
         process::hush("hydra-0.1.40");
         // hydra needs a port number. This one is free again after the statement.

@@ -3,6 +3,7 @@
 //! The workload does not depend on the layout: it starts processes on the runtime of the near node, and sends requests to the
 //! far nodes. The measuring thread is not a worker of any runtime.
 
+use std::net::Ipv4Addr;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::far_process::{Counts, FarProcess, RESPONSE_TIMEOUT, Request, Response};
+use crate::network::Network;
 use crate::process::rss_peak_kib;
 use crate::relay;
 use crate::workload::{self, Failure, NEAR, System, Tally};
@@ -39,6 +41,10 @@ pub(crate) enum Layout {
     #[value(name = "two-processes-mtu1500")]
     #[serde(rename = "two-processes-mtu1500")]
     TwoProcessesMtu1500,
+    /// Like `two-processes`, each in a network namespace, with 100 Mbit/s and a queue of 50 ms between them.
+    #[value(name = "two-processes-shaped")]
+    #[serde(rename = "two-processes-shaped")]
+    TwoProcessesShaped,
 }
 
 impl Layout {
@@ -50,6 +56,7 @@ impl Layout {
             Self::TwoProcesses => "two-processes",
             Self::TwoProcesses1w => "two-processes-1w",
             Self::TwoProcessesMtu1500 => "two-processes-mtu1500",
+            Self::TwoProcessesShaped => "two-processes-shaped",
         }
     }
 
@@ -72,6 +79,8 @@ pub(crate) struct Nodes<S: System> {
     pub(crate) connections: u32,
     far: Far<S>,
     _runtimes: Vec<Runtime>,
+    /// Where the nodes are. It is dropped after them.
+    pub(crate) network: Network,
 }
 
 enum Far<S: System> {
@@ -82,6 +91,7 @@ enum Far<S: System> {
 impl<S: System> Nodes<S> {
     /// Starts the near node and `connections` far ones, and connects them.
     pub(crate) fn start(layout: Layout, connections: u32, loss_per_mille: u32) -> Result<Self, Failure> {
+        let network = Network::enter(layout)?;
         let authority = S::authority()?;
         let near_identity = S::issue(&authority, NEAR)?;
         let identities = (0..connections).map(|connection| S::issue(&authority, &workload::far(connection)));
@@ -90,17 +100,19 @@ impl<S: System> Nodes<S> {
             Layout::OneProcess2w => {
                 let runtime = workers()?;
                 let handle = runtime.handle().clone();
-                let far = FarSide::start(identities, |_| Ok(handle.clone()))?;
+                let far = FarSide::start(network.far, identities, |_| Ok(handle.clone()))?;
                 (handle, Far::Here(far), vec![runtime])
             }
             Layout::RuntimePerNode => {
-                let far = FarSide::start(identities, single_threaded)?;
+                let far = FarSide::start(network.far, identities, single_threaded)?;
                 (single_threaded(NEAR)?, Far::Here(far), Vec::new())
             }
-            Layout::TwoProcesses | Layout::TwoProcessesMtu1500 => {
+            Layout::TwoProcesses | Layout::TwoProcessesMtu1500 | Layout::TwoProcessesShaped => {
                 let far = FarProcess::fork(|| {
+                    network.move_to_far_end()?;
                     let runtime = workers()?;
-                    let mut far = FarSide::<S>::start(identities, |_| Ok(runtime.handle().clone()))?;
+                    let mut far =
+                        FarSide::<S>::start(network.far, identities, |_| Ok(runtime.handle().clone()))?;
                     Ok(move |request| {
                         let _keep = &runtime;
                         far.respond(request).unwrap_or_else(|failure| Response::Failed(failure.to_string()))
@@ -112,7 +124,7 @@ impl<S: System> Nodes<S> {
             Layout::TwoProcesses1w => {
                 let far = FarProcess::fork(|| {
                     let handle = single_threaded("far")?;
-                    let mut far = FarSide::<S>::start(identities, |_| Ok(handle.clone()))?;
+                    let mut far = FarSide::<S>::start(network.far, identities, |_| Ok(handle.clone()))?;
                     Ok(move |request| {
                         far.respond(request).unwrap_or_else(|failure| Response::Failed(failure.to_string()))
                     })
@@ -120,9 +132,10 @@ impl<S: System> Nodes<S> {
                 (single_threaded(NEAR)?, Far::There(far), Vec::new())
             }
         };
-        let near = run_on(&near_runtime, async move { S::start(NEAR, &near_identity) })??;
+        let near = run_on(&near_runtime, async move { S::start(NEAR, network.near, &near_identity) })??;
         let authority = Arc::new(authority);
-        let mut nodes = Self { near, near_runtime, authority, connections, far, _runtimes: runtimes };
+        let mut nodes =
+            Self { near, near_runtime, authority, connections, far, _runtimes: runtimes, network };
         nodes.connect(loss_per_mille)?;
         Ok(nodes)
     }
@@ -194,13 +207,14 @@ struct FarSide<S: System> {
 impl<S: System> FarSide<S> {
     /// Starts a node for each identity, on the runtime that `runtime` returns for its name.
     fn start(
+        host: Ipv4Addr,
         identities: Vec<S::Identity>,
         runtime: impl Fn(&str) -> Result<Handle, Failure>,
     ) -> Result<Self, Failure> {
         let nodes = (0..).zip(identities).map(|(connection, identity)| {
             let name = workload::far(connection);
             let runtime = runtime(&name)?;
-            let node = run_on(&runtime, async move { S::start(&name, &identity) })??;
+            let node = run_on(&runtime, async move { S::start(&name, host, &identity) })??;
             Ok((runtime, node))
         });
         let nodes = nodes.collect::<Result<Vec<_>, Failure>>()?;

@@ -4,6 +4,7 @@
 //! other in random order, so that a slow phase of the machine affects them all. Each trial is a separate process
 //! ([`trial_process`]), which runs [`trial`] and [`workload`].
 
+mod busy;
 mod calls;
 mod clients;
 mod erlang;
@@ -11,7 +12,7 @@ mod far_process;
 mod hydra;
 mod layout;
 mod machine;
-mod namespace;
+mod network;
 mod pem;
 mod plan;
 mod process;
@@ -39,6 +40,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Parser, ValueEnum};
 
+use crate::busy::Body;
 use crate::layout::Layout;
 use crate::machine::{Interference, Machine, Neighbours};
 use crate::plan::Plan;
@@ -76,7 +78,7 @@ struct Options {
     /// The number of rounds [default: 7, with --quick 3].
     #[arg(long)]
     rounds: Option<usize>,
-    /// The measured time of each trial [default: 1000, with --quick 500].
+    /// The measured time of each trial; trials beside a flood take twice as long [default: 1000, with --quick 500].
     #[arg(long, value_name = "MS")]
     window_ms: Option<u64>,
     /// The seed of the random order [default: the time].
@@ -136,6 +138,12 @@ enum Measure {
     Handshake,
     /// Typed calls: the time of one, and the rate of 64 callers.
     Calls,
+    /// Small round trips beside a flood of 1 KiB messages, and the rate of the flood.
+    #[value(name = "beside-1kib")]
+    Beside1Kib,
+    /// The same beside a flood of 1 MiB messages.
+    #[value(name = "beside-1mib")]
+    Beside1Mib,
 }
 
 impl Measure {
@@ -149,6 +157,8 @@ impl Measure {
             Self::Spawn => vec![Probe::Spawn],
             Self::Handshake => vec![Probe::Handshake],
             Self::Calls => vec![Probe::Call, Probe::Calls],
+            Self::Beside1Kib => vec![Probe::Busy(Body::Kib)],
+            Self::Beside1Mib => vec![Probe::Busy(Body::Mib)],
         }
     }
 }
@@ -192,9 +202,6 @@ fn system_names(more: &[&'static str]) -> PossibleValuesParser {
 
 /// Runs one trial in this process.
 fn run_here(trial: &Trial) -> Result<Outcome, String> {
-    if trial.layout == Layout::TwoProcessesMtu1500 {
-        namespace::enter_with_mtu_1500().map_err(|failure| failure.to_string())?;
-    }
     let system = systems::named(&trial.system).ok_or(format!("this build has no system {:?}", trial.system));
     system?.run(trial).map_err(|failure| failure.to_string())
 }
@@ -203,7 +210,6 @@ fn run_here(trial: &Trial) -> Result<Outcome, String> {
 fn run(options: &Options, plan: &Plan) -> Report {
     let rounds = options.rounds.unwrap_or(if options.quick { 3 } else { 7 });
     let window = Duration::from_millis(options.window_ms.unwrap_or(if options.quick { 500 } else { 1000 }));
-    let warm_up = window * 2 / 5;
     let order_seed = options.order_seed.unwrap_or_else(|| {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         u64::from(now.subsec_nanos()) ^ now.as_secs()
@@ -213,24 +219,26 @@ fn run(options: &Options, plan: &Plan) -> Report {
     let mut worst = Interference { other_cores: 0.0, stolen_cores: 0.0 };
     let (mut results, mut failures) = (Results::new(options.base()), Vec::new());
     for round in 1..=rounds {
-        for (cell, systems) in shuffled(&mut random, &plan.0) {
+        for (cell, system) in plan.round(round, rounds, &mut random) {
             let Cell { layout, connections, probe } = cell;
             eprint!("\rround {round} of {rounds}: {:<30}", layout.with_connections(connections));
-            for system in shuffled(&mut random, &systems) {
-                let system = system.name.to_owned();
-                let trial = Trial { system: system.clone(), layout, connections, probe, warm_up, window };
-                let watch = Neighbours::watch();
-                let outcome = trial_process::run(&trial, warm_up + window + GRACE);
-                let now = watch.since();
-                worst.other_cores = worst.other_cores.max(now.other_cores);
-                worst.stolen_cores = worst.stolen_cores.max(now.stolen_cores);
-                if let Err(reason) = &outcome {
-                    let (reason, probe) = (reason.clone(), format!("{probe:?}"));
-                    let system = system.clone();
-                    failures.push(FailedTrial { round, system, layout, connections, probe, reason });
-                }
-                results.add(cell, &system, outcome.ok());
+            let system = system.name.to_owned();
+            let (warm_up, window) = probe.durations(window);
+            let trial = Trial { system: system.clone(), layout, connections, probe, warm_up, window };
+
+            let watch = Neighbours::watch();
+            let outcome = trial_process::run(&trial, warm_up + window + GRACE);
+            let now = watch.since();
+            worst.other_cores = worst.other_cores.max(now.other_cores);
+            worst.stolen_cores = worst.stolen_cores.max(now.stolen_cores);
+
+            if let Err(reason) = &outcome {
+                let reason = reason.clone();
+                let probe = format!("{probe:?}");
+                let system = system.clone();
+                failures.push(FailedTrial { round, system, layout, connections, probe, reason });
             }
+            results.add(cell, &system, outcome.ok());
         }
     }
     eprintln!("\r{:<50}", "");
@@ -246,7 +254,7 @@ fn run(options: &Options, plan: &Plan) -> Report {
             .join(" "),
         order_seed,
         rounds,
-        warm_up_ms: warm_up.as_millis(),
+        warm_up_ms: Probe::RoundTrip.durations(window).0.as_millis(),
         window_ms: window.as_millis(),
         duration_s: begin.elapsed().as_secs_f64(),
         machine,
@@ -272,12 +280,6 @@ fn print(options: &Options, report: &Report) -> std::io::Result<()> {
         }
         None => write!(std::io::stdout(), "{report}"),
     }
-}
-
-fn shuffled<T: Clone>(random: &mut fastrand::Rng, items: &[T]) -> Vec<T> {
-    let mut items = items.to_vec();
-    random.shuffle(&mut items);
-    items
 }
 
 #[cfg(test)]

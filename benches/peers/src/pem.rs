@@ -5,10 +5,11 @@ use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, PKCS_ED25519};
 
+use crate::network::SHAPED_FAR;
 use crate::workload::Failure;
 
-/// The hosts in the certificate. Erlang checks the name, zenoh the address.
-const HOSTS: [&str; 2] = ["localhost", "127.0.0.1"];
+/// The host name of the far node in the certificate.
+pub(crate) const FAR_HOST: &str = "far-host";
 
 /// Writes `ca.pem`, `node.pem` and `node.key` into `folder`.
 pub(crate) fn issue(folder: &Path) -> Result<(), Failure> {
@@ -21,7 +22,9 @@ pub(crate) fn issue(folder: &Path) -> Result<(), Failure> {
         CertifiedIssuer::self_signed(params, KeyPair::generate_for(&PKCS_ED25519).map_err(failed)?);
     let authority = authority.map_err(failed)?;
     let key = KeyPair::generate_for(&PKCS_ED25519).map_err(failed)?;
-    let mut params = CertificateParams::new(HOSTS.map(String::from)).map_err(failed)?;
+    // Erlang checks the name, zenoh the address.
+    let hosts = [FAR_HOST.into(), "127.0.0.1".into(), SHAPED_FAR.to_string()];
+    let mut params = CertificateParams::new(hosts).map_err(failed)?;
     params.distinguished_name.push(DnType::CommonName, "node");
     let leaf = params.signed_by(&key, &authority).map_err(failed)?;
     fs::write(folder.join("ca.pem"), authority.pem())?;

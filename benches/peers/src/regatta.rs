@@ -1,6 +1,6 @@
 //! The crate `regatta`, with its defaults except for `connect_all(false)`.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,8 +78,8 @@ impl<const IDLE: u8> System for Regatta<IDLE> {
         authority.issue(name).map_err(|error| Failure::system("issue a certificate", error))
     }
 
-    fn start(name: &str, identity: &Identity) -> Result<Self, Failure> {
-        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
+    fn start(name: &str, host: Ipv4Addr, identity: &Identity) -> Result<Self, Failure> {
+        let address = SocketAddr::from((host, 0));
         // As on the other systems, far nodes are not connected to each other.
         let mut builder = ClusterNode::builder(name, Runtime::new(), identity).connect_all(false);
         match IDLE {
@@ -87,7 +87,7 @@ impl<const IDLE: u8> System for Regatta<IDLE> {
             SPINS => builder = builder.spin(SPIN),
             _ => {}
         }
-        builder.bind(loopback).map(Self).map_err(|error| Failure::system("bind", error))
+        builder.bind(address).map(Self).map_err(|error| Failure::system("bind", error))
     }
 
     fn address(&self) -> Result<SocketAddr, Failure> {

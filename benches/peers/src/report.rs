@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use regatta_benches::Ratio;
 use serde::Serialize;
 
 use crate::layout::Layout;
@@ -9,7 +10,7 @@ use crate::machine::{Interference, Machine};
 use crate::stats::Row;
 
 /// The version of the JSON document. Every change that affects readers increments it.
-pub(crate) const SCHEMA: &str = "regatta-peers/3";
+pub(crate) const SCHEMA: &str = "regatta-peers/4";
 /// The table warns if interference exceeds this number of processors.
 const NOISY_CORES: f64 = 0.1;
 
@@ -41,9 +42,9 @@ pub(crate) struct Report {
     pub(crate) order_seed: u64,
     /// The number of rounds.
     pub(crate) rounds: usize,
-    /// Warm-up of each trial, in milliseconds.
+    /// Warm-up of each trial, in milliseconds. Beside a flood it lasts one window.
     pub(crate) warm_up_ms: u128,
-    /// Measured time of each trial, in milliseconds.
+    /// Measured time of each trial, in milliseconds. Beside a flood it is twice as long.
     pub(crate) window_ms: u128,
     /// Duration of the run, in seconds.
     pub(crate) duration_s: f64,
@@ -71,7 +72,7 @@ impl Display for Report {
         writeln!(f, "{}", machine.crates.join(" · "))?;
         writeln!(
             f,
-            "{} rounds · {} ms warm-up, {} ms window · 64 B · loopback · revision {} · {:.0} s",
+            "{} rounds · {} ms warm-up, {} ms window · revision {} · {:.0} s",
             self.rounds,
             self.warm_up_ms,
             self.window_ms,
@@ -79,7 +80,7 @@ impl Display for Report {
             self.duration_s
         )?;
         let ratio = format!("× {}", self.base);
-        let head = ["measure", "system", "median", "min", "max", "rounds", &ratio];
+        let head = ["measure", "system", "mean", "min", "max", "rounds", &ratio];
         let mut lines: Vec<[String; 7]> = Vec::new();
         let mut sections = Vec::new();
         for row in &self.rows {
@@ -107,7 +108,7 @@ impl Report {
     fn notes(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "\n× {}: median of the ratios within each round; min and max: over the rounds.",
+            "\nMeans are geometric, over the rounds. × {}: the ratio within a round, with its 95 % interval.",
             self.base
         )?;
         let spread = |row: &&Row| match (row.median, row.min, row.max) {
@@ -133,6 +134,17 @@ impl Report {
                 (&row.system, row.layout.with_connections(row.connections), row.max.unwrap_or(0.0));
             writeln!(f, "{system} lost up to {:.3} % of a flood in {layout}.", share * 100.0)?;
         }
+        for row in self.extra.iter().filter(|row| row.measure.ends_with("_unanswered") && row.max > Some(0.0))
+        {
+            writeln!(
+                f,
+                "{} in {}: {} is up to {:.1} %, so its times are lower bounds.",
+                row.system,
+                row.layout.name(),
+                row.measure,
+                row.max.unwrap_or(0.0) * 100.0
+            )?;
+        }
         for failed in &self.failures {
             let (round, system, layout) =
                 (failed.round, &failed.system, failed.layout.with_connections(failed.connections));
@@ -146,16 +158,23 @@ fn cells(row: &Row, base: &str) -> [String; 7] {
     let value = |value: Option<f64>| value.map_or_else(|| "-".into(), |value| number(value, row.unit));
     let pairs = row.in_flight.map(|k| format!(" ({k} in flight)")).unwrap_or_default();
     let failed = if row.failed > 0 { format!(" ({} failed)", row.failed) } else { String::new() };
-    let ratio = if row.system == base { None } else { row.ratio };
+    let ratio =
+        row.ratio.filter(|_| row.system != base).map(|mean| Ratio { mean, interval: row.ratio_interval });
     [
         row.measure.clone(),
         format!("{}{pairs}", row.system),
-        value(row.median),
+        value(row.mean),
         value(row.min),
         value(row.max),
         format!("{}{failed}", row.rounds),
-        ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}")),
+        ratio.map_or_else(String::new, compared),
     ]
+}
+
+fn compared(ratio: Ratio) -> String {
+    let interval = ratio.interval.map(|[low, high]| format!(" ({low:.2} to {high:.2})")).unwrap_or_default();
+    let verdict = if ratio.is_decided() { "" } else { ", undecided" };
+    format!("{:.2}{interval}{verdict}", ratio.mean)
 }
 
 fn line(f: &mut Formatter<'_>, cells: &[String; 7], widths: &[usize; 7]) -> fmt::Result {
@@ -172,8 +191,10 @@ fn line(f: &mut Formatter<'_>, cells: &[String; 7], widths: &[usize; 7]) -> fmt:
 /// A figure with its significant digits.
 fn number(value: f64, unit: &str) -> String {
     match unit {
+        "us" if value >= 1e4 => format!("{:.1} ms", value / 1e3),
         "us" => format!("{value:.1} µs"),
         "share" => format!("{:.2} %", value * 100.0),
+        "MiB/s" if value < 100.0 => format!("{value:.2} MiB/s"),
         "MiB/s" => format!("{value:.0} MiB/s"),
         _ if value >= 1e6 => format!("{:.2} M/s", value / 1e6),
         _ => format!("{:.1} k/s", value / 1e3),

@@ -1,6 +1,6 @@
 //! rusm-cluster 0.7.0 on rusm-otp 0.7.0, with its ordinary API and defaults.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use rusm_cluster::{ClusterCa, ClusterNode, Identity};
 use rusm_otp::{Context, Runtime};
@@ -38,9 +38,9 @@ impl System for Rusm {
         authority.issue(name).map_err(|error| Failure::system("issue a certificate", error))
     }
 
-    fn start(name: &str, identity: &Identity) -> Result<Self, Failure> {
-        let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
-        let node = ClusterNode::bind(name, Runtime::new(), loopback, identity);
+    fn start(name: &str, host: Ipv4Addr, identity: &Identity) -> Result<Self, Failure> {
+        let address = SocketAddr::from((host, 0));
+        let node = ClusterNode::bind(name, Runtime::new(), address, identity);
         node.map(Self).map_err(|error| Failure::system("bind", error))
     }
 

@@ -1,13 +1,14 @@
-//! Medians, spreads and ratios over the rounds.
+//! Means, spreads and ratios over the rounds.
 //!
-//! A ratio is the median of the ratios within single rounds, in which both systems ran one after the other. A failed trial is
-//! a gap in its series, not a zero.
+//! A ratio comes from the ratios within single rounds, in which both systems ran one after the other. A failed trial is a gap
+//! in its series, not a zero.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regatta_benches::median;
+use regatta_benches::{Ratio, geometric_mean, median};
 use serde::Serialize;
 
+use crate::busy::Body;
 use crate::layout::Layout;
 use crate::trial::{Outcome, Probe};
 
@@ -38,7 +39,9 @@ pub(crate) struct Row {
     /// Pairs of client and echo, for saturation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) in_flight: Option<u32>,
-    /// Median over the rounds; none if all failed.
+    /// Geometric mean over the rounds, and the arithmetic one of a share; none if all failed.
+    pub(crate) mean: Option<f64>,
+    /// Median of the rounds.
     pub(crate) median: Option<f64>,
     /// Least of the rounds.
     pub(crate) min: Option<f64>,
@@ -48,9 +51,11 @@ pub(crate) struct Row {
     pub(crate) rounds: usize,
     /// Rounds without one.
     pub(crate) failed: usize,
-    /// Median over the rounds of this figure divided by that of the base in the same round. None if no round has both, or the
-    /// base has zero.
+    /// Geometric mean over the rounds of this figure divided by that of the base in the same round. None if no round has both
+    /// above zero.
     pub(crate) ratio: Option<f64>,
+    /// The 95 % confidence interval of the ratio, if it rests on several rounds.
+    pub(crate) ratio_interval: Option<[f64; 2]>,
     /// The figure of each round; none where it failed.
     pub(crate) values: Vec<Option<f64>>,
 }
@@ -73,7 +78,7 @@ impl Results {
         &self.base
     }
 
-    /// Adds the outcome of one round, `None` for a failure. Each system needs an entry in each round.
+    /// Adds the outcome of one round, `None` for a failure. A system may leave the run early, but skip no round.
     pub(crate) fn add(&mut self, cell: Cell, system: &str, outcome: Option<Outcome>) {
         self.outcomes.entry((cell, system.into())).or_default().push(outcome);
     }
@@ -94,15 +99,15 @@ impl Results {
         (rows, extra)
     }
 
-    /// A row for each system, layout and number of connections: its saturation at the number in flight with the highest median.
+    /// A row for each system, layout and number of connections: its saturation at the number in flight with the highest mean.
     fn saturation(&self) -> Vec<Row> {
         let mut best: BTreeMap<(Layout, u32, &str), (f64, Cell)> = BTreeMap::new();
         for ((cell, system), rounds) in &self.outcomes {
             if matches!(cell.probe, Probe::Saturation(_)) {
-                let median = median(&present(rounds, SATURATION)).unwrap_or(0.0);
-                let entry = best.entry((cell.layout, cell.connections, system)).or_insert((median, *cell));
-                if median > entry.0 {
-                    *entry = (median, *cell);
+                let mean = geometric_mean(&present(rounds, SATURATION)).unwrap_or(0.0);
+                let entry = best.entry((cell.layout, cell.connections, system)).or_insert((mean, *cell));
+                if mean > entry.0 {
+                    *entry = (mean, *cell);
                 }
             }
         }
@@ -118,13 +123,8 @@ impl Results {
         let rounds = &self.outcomes[&(cell, system.to_owned())];
         let base = self.outcomes.get(&(base, self.base.clone()));
         let values = present(rounds, figure);
-        let ratios: Vec<f64> = rounds
-            .iter()
-            .zip(base.into_iter().flatten())
-            .filter_map(|(ours, base)| {
-                Some(ours.as_ref()?.get(figure)? / base.as_ref()?.get(figure).filter(|x| **x > 0.0)?)
-            })
-            .collect();
+        let ratio = base.and_then(|base| Ratio::of(&by_round(rounds, figure), &by_round(base, figure)));
+
         Row {
             system: system.into(),
             layout: cell.layout,
@@ -132,13 +132,15 @@ impl Results {
             measure: figure.into(),
             unit: unit(figure),
             in_flight: if let Probe::Saturation(k) = cell.probe { Some(k) } else { None },
+            mean: mean(&values, unit(figure)),
             median: median(&values),
             min: values.iter().copied().reduce(f64::min),
             max: values.iter().copied().reduce(f64::max),
             rounds: values.len(),
             failed: rounds.len() - values.len(),
-            ratio: median(&ratios),
-            values: rounds.iter().map(|outcome| outcome.as_ref()?.get(figure).copied()).collect(),
+            ratio: ratio.map(|ratio| ratio.mean),
+            ratio_interval: ratio.and_then(|ratio| ratio.interval),
+            values: by_round(rounds, figure),
         }
     }
 
@@ -151,6 +153,18 @@ impl Results {
 
 /// The sort key of a row: layout, connections, measure in the order of [`MAIN`], number in flight, and the base first.
 type Place = (Layout, u32, usize, String, Option<u32>, bool, String);
+
+fn mean(values: &[f64], unit: &str) -> Option<f64> {
+    // One round with a share of zero would make the geometric mean zero.
+    if unit == "share" && !values.is_empty() {
+        return Some(values.iter().sum::<f64>() / values.len() as f64);
+    }
+    geometric_mean(values)
+}
+
+fn by_round(rounds: &[Option<Outcome>], figure: &str) -> Vec<Option<f64>> {
+    rounds.iter().map(|outcome| outcome.as_ref()?.get(figure).copied()).collect()
+}
 
 fn present(rounds: &[Option<Outcome>], figure: &str) -> Vec<f64> {
     rounds.iter().flatten().filter_map(|outcome| outcome.get(figure).copied()).collect()
@@ -168,6 +182,12 @@ fn figures(probe: Probe, rounds: &[Option<Outcome>]) -> BTreeSet<String> {
         Probe::Handshake => &["handshake_p50_us"],
         Probe::Call => &["call_p50_us"],
         Probe::Calls => &["calls_per_s"],
+        Probe::Busy(Body::Kib) => {
+            &["beside_1kib_p50_us", "beside_1kib_p99_us", "beside_1kib_flood_mib_per_s"]
+        }
+        Probe::Busy(Body::Mib) => {
+            &["beside_1mib_p50_us", "beside_1mib_p99_us", "beside_1mib_flood_mib_per_s"]
+        }
     };
     let seen = rounds.iter().flatten().flat_map(|outcome| outcome.keys().cloned());
     seen.chain(expected.iter().map(ToString::to_string)).collect()
@@ -179,9 +199,10 @@ fn unit(figure: &str) -> &'static str {
         "calls_per_s" => "calls/s",
         "flood_msgs_per_s" => "messages/s",
         "out_of_order" | "flood_lost" => "share",
-        "bulk_mib_per_s" => "MiB/s",
         "flood_backlog_msgs" => "messages",
         "flood_rss_peak_mib" => "MiB",
+        _ if figure.ends_with("_mib_per_s") => "MiB/s",
+        _ if figure.ends_with("_unanswered") => "share",
         _ if figure.ends_with("_us") => "us",
         _ if figure.ends_with("_cores") => "cores",
         _ => "count",
@@ -189,7 +210,7 @@ fn unit(figure: &str) -> &'static str {
 }
 
 const SATURATION: &str = "saturation_rt_per_s";
-const MAIN: [&str; 13] = [
+const MAIN: [&str; 19] = [
     "rtt_p50_us",
     "rtt_p99_us",
     SATURATION,
@@ -203,6 +224,12 @@ const MAIN: [&str; 13] = [
     "calls_per_s",
     "spawn_p50_us",
     "handshake_p50_us",
+    "beside_1kib_p50_us",
+    "beside_1kib_p99_us",
+    "beside_1kib_flood_mib_per_s",
+    "beside_1mib_p50_us",
+    "beside_1mib_p99_us",
+    "beside_1mib_flood_mib_per_s",
 ];
 
 #[cfg(test)]
@@ -213,6 +240,10 @@ mod tests {
         Some([(figure.to_owned(), value)].into())
     }
 
+    fn rounded(figure: Option<f64>) -> Option<f64> {
+        figure.map(|figure| (figure * 1e6).round() / 1e6)
+    }
+
     fn cell(layout: Layout, probe: Probe) -> Cell {
         Cell { layout, connections: 1, probe }
     }
@@ -220,7 +251,7 @@ mod tests {
     #[test]
     fn a_ratio_is_taken_round_by_round() {
         let mut results = Results::new("peer");
-        // The machine is twice as slow in each later round; the median of ratios stays 0.5.
+        // The machine is twice as slow in each later round; the ratio stays 0.5.
         for (peer, ours) in [(10.0, 5.0), (20.0, 10.0), (40.0, 20.0)] {
             results.add(cell(Layout::TwoProcesses, Probe::RoundTrip), "peer", outcome("rtt_p50_us", peer));
             results.add(cell(Layout::TwoProcesses, Probe::RoundTrip), "regatta", outcome("rtt_p50_us", ours));
@@ -228,7 +259,8 @@ mod tests {
         let rows = results.rows().0;
         let ours = rows.iter().find(|row| row.system == "regatta" && row.measure == "rtt_p50_us");
         let ours = ours.expect("the row is there");
-        assert_eq!((ours.median, ours.ratio, ours.rounds), (Some(10.0), Some(0.5), 3));
+        assert_eq!((rounded(ours.mean), rounded(ours.ratio), ours.rounds), (Some(10.0), Some(0.5), 3));
+        assert_eq!(ours.ratio_interval.map(|ends| ends.map(Some).map(rounded)), Some([Some(0.5); 2]));
     }
 
     #[test]
@@ -243,7 +275,7 @@ mod tests {
         let rows = results.rows().0;
         let ours = rows.iter().find(|row| row.system == "regatta" && row.measure == "flood_msgs_per_s");
         let ours = ours.expect("the row is there");
-        assert_eq!((ours.rounds, ours.failed, ours.ratio), (2, 1, Some(2.0)));
+        assert_eq!((ours.rounds, ours.failed, rounded(ours.ratio)), (2, 1, Some(2.0)));
         assert_eq!(ours.values, [Some(8.0), None, Some(100.0)]);
     }
 
@@ -275,7 +307,7 @@ mod tests {
         }
         let (rows, extra) = results.rows();
         let ours = rows.iter().find(|row| row.system == "regatta").expect("the row is there");
-        assert_eq!((ours.in_flight, ours.median, ours.ratio), (Some(64), Some(200.0), Some(4.0)));
+        assert_eq!((ours.in_flight, ours.median, rounded(ours.ratio)), (Some(64), Some(200.0), Some(4.0)));
         assert_eq!(extra.len(), 4, "each number in flight keeps a row of its own");
     }
 }

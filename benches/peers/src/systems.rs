@@ -5,7 +5,7 @@ use crate::hydra::{self, Hydra};
 use crate::layout::Layout;
 use crate::raw::cipher;
 use crate::raw::quinn::Quinn;
-use crate::raw::udp::Udp;
+use crate::raw::udp::{self, Udp};
 use crate::regatta::{DEFAULT, Regatta, SLEEPS, SPINS};
 #[cfg(feature = "remote-actors")]
 use crate::remote::{self, Kameo, Ractor};
@@ -44,7 +44,7 @@ pub(crate) const SYSTEMS: &[Entry] = &[
     entry::<Regatta<SPINS>>(),
     entry::<Quinn<false>>(),
     entry::<Quinn<true>>(),
-    entry::<Udp>(),
+    Entry { layouts: udp::LAYOUTS, ..entry::<Udp>() },
     alone::<Hydra>(hydra::LAYOUTS),
     #[cfg(feature = "remote-actors")]
     alone::<Ractor>(remote::LAYOUTS),
@@ -130,8 +130,10 @@ impl Entry {
             && match probe {
                 Probe::RoundTrip | Probe::Flood => true,
                 Probe::Saturation(in_flight) => in_flight <= self.in_flight_max,
-                Probe::Loss => self.features.reliable,
+                // The relay is on loopback.
+                Probe::Loss => self.features.reliable && layout != Layout::TwoProcessesShaped,
                 Probe::Bulk => self.features.bulk,
+                Probe::Busy(_) => self.features.bulk && connections == 1,
                 Probe::Spawn => self.features.spawn,
                 Probe::Handshake => self.features.handshake,
                 Probe::Call | Probe::Calls => self.features.calls,

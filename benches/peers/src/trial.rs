@@ -11,6 +11,7 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
+use crate::busy::{self, Body};
 use crate::calls::CALLERS;
 use crate::clients::Clients;
 use crate::far_process::{Counts, Request};
@@ -50,6 +51,8 @@ pub(crate) enum Probe {
     Call,
     /// Typed calls per second of [`CALLERS`] callers to one server.
     Calls,
+    /// Small round trips at given times, beside a flood of such messages.
+    Busy(Body),
 }
 
 impl Probe {
@@ -60,6 +63,15 @@ impl Probe {
             Self::Loss => LOSS_IN_FLIGHT,
             Self::Calls => CALLERS,
             _ => 1,
+        }
+    }
+
+    /// The warm-up and the measured time of a trial, in a run whose windows last `window`.
+    pub(crate) fn durations(self, window: Duration) -> (Duration, Duration) {
+        match self {
+            // Queues take long to fill, and a p99 needs many requests.
+            Self::Busy(_) => (window, window * 2),
+            _ => (window * 2 / 5, window),
         }
     }
 }
@@ -100,6 +112,7 @@ pub(crate) fn run<S: System>(trial: &Trial) -> Result<Outcome, Failure> {
         Probe::Handshake => handshake(nodes, trial),
         Probe::Call => callers(&mut nodes, 1)?.latency(trial, "call"),
         Probe::Calls => callers(&mut nodes, CALLERS)?.rate(trial, "calls_per_s"),
+        Probe::Busy(body) => busy::run(nodes, trial, body),
     }
 }
 
@@ -254,12 +267,13 @@ fn handshake<S: System>(mut nodes: Nodes<S>, trial: &Trial) -> Result<Outcome, F
     let address = nodes.far_addresses()?.first().copied().ok_or(Failure::Missing("a far node"))?;
     let (warm_up, window) = (trial.warm_up, trial.window);
     let authority = nodes.authority.clone();
+    let host = nodes.network.near;
     measured("handshake", &nodes.near_runtime, async move {
         let mut histogram = workload::nanoseconds();
         let begin = Instant::now();
         for index in 0..HANDSHAKES_MAX {
             let name = format!("guest-{index}");
-            let node = S::start(&name, &S::issue(&authority, &name)?)?;
+            let node = S::start(&name, host, &S::issue(&authority, &name)?)?;
             let asked = Instant::now();
             node.connect(address).await?;
             if asked - begin >= warm_up {

@@ -3,7 +3,7 @@
 //! The bodies of the processes are generic over [`System`], so all systems do the same work in the same order without virtual
 //! calls. A body uses only the mailbox of the system and its send by name, and counts only what has arrived.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::{Duration, Instant};
@@ -105,8 +105,8 @@ pub(crate) trait System: Clone + Send + Sync + 'static {
     fn authority() -> Result<Self::Authority, Failure>;
     /// A fresh key and certificate for the node `name`.
     fn issue(authority: &Self::Authority, name: &str) -> Result<Self::Identity, Failure>;
-    /// Starts a node on any loopback port.
-    fn start(name: &str, identity: &Self::Identity) -> Result<Self, Failure>;
+    /// Starts a node on any port of `host`. A system without the layout of the shaped path may assume loopback.
+    fn start(name: &str, host: Ipv4Addr, identity: &Self::Identity) -> Result<Self, Failure>;
     /// The address where the node listens.
     fn address(&self) -> Result<SocketAddr, Failure>;
     /// Connects to the node at `address`, including the handshake.
@@ -372,7 +372,7 @@ async fn round_trip<S: System>(
     }
 }
 
-fn echo_name(index: u32) -> String {
+pub(crate) fn echo_name(index: u32) -> String {
     format!("echo-{index}")
 }
 
@@ -380,7 +380,7 @@ fn probe_echo_name(connection: u32) -> String {
     format!("probe-echo-{connection}")
 }
 
-fn client_name(index: u32) -> String {
+pub(crate) fn client_name(index: u32) -> String {
     format!("client-{index}")
 }
 

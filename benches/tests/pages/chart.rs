@@ -1,6 +1,6 @@
 //! The chart: how many times as fast as each peer Regatta is, on a logarithmic scale.
 
-use crate::run::{LOOPBACK, Run, short};
+use crate::run::{Comparison, LOOPBACK, Run, Verdict, short};
 use crate::tables::{HEADLINE, PEERS};
 
 const WIDTH: f64 = 760.0;
@@ -8,13 +8,15 @@ const ROW_HEIGHT: f64 = 17.0;
 const TOP: f64 = 64.0;
 /// Where the factor 1 lies, and how far each doubling is from it.
 const EVEN_X: f64 = 400.0;
-const DOUBLING: f64 = 66.0;
-const TICKS: [f64; 6] = [0.5, 1.0, 2.0, 4.0, 8.0, 16.0];
+const DOUBLING: f64 = 52.0;
+/// The room after the longest bar.
+const LABEL_WIDTH: f64 = 100.0;
+const TICKS: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0];
 /// By peer, from a palette that colour-blind readers can tell apart.
 const COLOURS: [&str; 4] = ["#0072b2", "#56b4e9", "#e69f00", "#999999"];
 
 fn x(factor: f64) -> f64 {
-    (EVEN_X + DOUBLING * factor.log2()).clamp(EVEN_X - DOUBLING, WIDTH - 40.0)
+    (EVEN_X + DOUBLING * factor.log2()).clamp(EVEN_X - DOUBLING, WIDTH - LABEL_WIDTH)
 }
 
 fn text(x: f64, y: f64, attributes: &str, content: &str) -> String {
@@ -31,9 +33,9 @@ pub(crate) fn draw(run: &Run) -> String {
     for (measure, label) in HEADLINE {
         bars += &text(12.0, y + 12.0, "font-weight='bold'", label);
         for ((system, name), colour) in PEERS.into_iter().zip(COLOURS) {
-            let Some(factors) = advantage(run, system, measure) else { continue };
+            let Some(comparison) = run.compare(LOOPBACK, system, measure) else { continue };
             bars += &text(x(0.5) - 8.0, y + 12.0, "text-anchor='end'", name);
-            bars += &bar(y, factors, colour);
+            bars += &bar(y, &comparison, colour);
             y += ROW_HEIGHT;
         }
         y += ROW_HEIGHT;
@@ -43,7 +45,7 @@ pub(crate) fn draw(run: &Run) -> String {
         "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 {WIDTH} {y}' width='{WIDTH}' font-family='sans-serif' \
          font-size='12' fill='#222'>\n<rect width='100%' height='100%' fill='#fff'/>\n"
     );
-    let title = "How many times as fast Regatta is on loopback: median and range of the rounds";
+    let title = "How many times as fast Regatta is on loopback, with 95 % intervals";
     svg += &text(12.0, 24.0, "font-size='15' font-weight='bold'", title);
     for tick in TICKS {
         svg += &text(x(tick), TOP - 14.0, "text-anchor='middle'", &format!("{tick}×"));
@@ -52,20 +54,21 @@ pub(crate) fn draw(run: &Run) -> String {
     svg + &bars + "</svg>\n"
 }
 
-/// The lowest, median and highest factor by which Regatta is better.
-fn advantage(run: &Run, system: &str, measure: &str) -> Option<[f64; 3]> {
-    let ratio = run.ratio(LOOPBACK, system, measure)?;
-    if run.row(LOOPBACK, system, measure)?.is_better_when_lower() {
-        Some([ratio.max, ratio.median, ratio.min].map(f64::recip))
-    } else {
-        Some([ratio.min, ratio.median, ratio.max])
-    }
-}
+/// The bar of an undecided result is hollow.
+fn bar(y: f64, comparison: &Comparison, colour: &str) -> String {
+    let mean = comparison.advantage.mean;
+    let [low, high] = comparison.advantage.interval.unwrap_or([mean; 2]);
+    let (fill, label) = match comparison.verdict {
+        Verdict::Undecided => ("none", format!("{}, undecided", short(mean))),
+        Verdict::Ahead | Verdict::Behind => (colour, short(mean)),
+    };
 
-fn bar(y: f64, [low, median, high]: [f64; 3], colour: &str) -> String {
-    let (left, width) = (x(median).min(EVEN_X), (x(median) - EVEN_X).abs());
+    let left = x(mean).min(EVEN_X);
+    let width = (x(mean) - EVEN_X).abs();
     let middle = y + 7.5;
-    format!("<rect x='{left:.0}' y='{}' width='{width:.0}' height='13' fill='{colour}'/>\n", y + 1.0)
-        + &line((x(low), middle), (x(high), middle), "#222")
-        + &text(x(high).max(EVEN_X) + 6.0, y + 12.0, "", &short(median))
+    format!(
+        "<rect x='{left:.0}' y='{}' width='{width:.0}' height='13' fill='{fill}' stroke='{colour}'/>\n",
+        y + 1.0
+    ) + &line((x(low), middle), (x(high), middle), "#222")
+        + &text(x(high).max(EVEN_X) + 6.0, y + 12.0, "", &label)
 }

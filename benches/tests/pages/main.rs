@@ -9,7 +9,7 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::run::{Failure, REGATTA, Run};
+use crate::run::{Failure, LOOPBACK, REGATTA, Run, SHAPED};
 
 fn path(in_project: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(in_project)
@@ -50,14 +50,26 @@ fn the_chart_shows_the_stored_run() {
 }
 
 #[test]
-fn the_stored_run_has_seven_complete_rounds_of_the_peers_and_no_other_is_kept() {
+fn the_stored_run_has_ten_complete_rounds_of_the_peers_and_no_other_is_kept() {
     let run = Run::stored();
-    assert!(run.rounds >= 7);
+    assert!(run.rounds >= 10, "the stored run has {} rounds. Run scripts/compare", run.rounds);
     for Failure { system } in &run.failures {
         assert!(
             system != REGATTA && tables::PEERS.iter().all(|(peer, _)| peer != system),
             "a trial of {system} failed"
         );
+    }
+
+    for setting in [LOOPBACK, SHAPED] {
+        for (peer, _) in tables::PEERS {
+            for (measure, _) in tables::BUSY {
+                assert!(
+                    run.compare(setting, peer, measure).is_some(),
+                    "{peer} has no {measure} in {}",
+                    setting.0
+                );
+            }
+        }
     }
 
     let files = fs::read_dir(path("results/peers")).expect("the folder is there");

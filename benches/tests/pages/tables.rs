@@ -1,6 +1,8 @@
 //! The generated parts of the pages.
 
-use crate::run::{ETHERNET, LOCAL, LOOPBACK, MANY, REGATTA, Run, Setting, short};
+use crate::run::{
+    Comparison, ETHERNET, LOCAL, LOOPBACK, MANY, REGATTA, Row, Run, SHAPED, Setting, Verdict, short,
+};
 
 /// A system or a measure: its name in the stored run, and on the pages.
 pub(crate) type Named = (&'static str, &'static str);
@@ -30,8 +32,18 @@ const FLOOD: Named = ("flood_msgs_per_s", "one-way messages per second");
 const BULK: Named = ("bulk_mib_per_s", "messages of 1 MiB");
 const CALL: Named = ("call_p50_us", "typed call, p50");
 const CALLS: Named = ("calls_per_s", "typed calls per second");
+const BESIDE_KIB: Named = ("beside_1kib_p99_us", "beside a flood of 1 KiB, p99");
+const BESIDE_MIB: Named = ("beside_1mib_p99_us", "beside a flood of 1 MiB, p99");
 
-pub(crate) const HEADLINE: [Named; 6] = [RTT, RATE, FLOOD, BULK, CALL, CALLS];
+pub(crate) const HEADLINE: [Named; 8] = [RTT, BESIDE_KIB, BESIDE_MIB, RATE, FLOOD, BULK, CALL, CALLS];
+pub(crate) const BUSY: [Named; 6] = [
+    ("beside_1kib_p50_us", "beside a flood of 1 KiB, p50"),
+    BESIDE_KIB,
+    ("beside_1kib_flood_mib_per_s", "rate of the flood of 1 KiB"),
+    ("beside_1mib_p50_us", "beside a flood of 1 MiB, p50"),
+    BESIDE_MIB,
+    ("beside_1mib_flood_mib_per_s", "rate of the flood of 1 MiB"),
+];
 const MESSAGES: [Named; 4] = [RTT, RATE, FLOOD, BULK];
 const ALL: [Named; 8] = [
     RTT,
@@ -60,26 +72,29 @@ const PROCESSES: [Named; 9] = [
 /// The part with this name.
 pub(crate) fn named(name: &str, run: &Run) -> String {
     let with_ours = |others: &[Named]| [&[OURS], others].concat();
-    let compared = |setting, systems: &[Named], measures: &[Named]| {
-        table(systems, measures, |system, measure| cell(run, setting, system, measure))
+    let compared = |setting, others: &[Named], measures: &[Named]| {
+        table(&with_ours(others), measures, |system, measure| cell(run, setting, others, system, measure))
     };
     match name {
         "headline" => table(&with_ours(&PEERS), &HEADLINE, |system, measure| {
-            run.row(LOOPBACK, system, measure)?.figure()
+            run.figure(LOOPBACK, system, measure, run.rounds)
         }),
         "method" => method(run),
-        "peers" => compared(LOOPBACK, &with_ours(&PEERS), &ALL),
-        "ethernet" => compared(ETHERNET, &[OURS, ZENOH_TLS, ZENOH_QUIC], &MESSAGES),
+        "peers" => compared(LOOPBACK, &PEERS, &ALL),
+        "busy" => compared(LOOPBACK, &PEERS, &BUSY),
+        "busy-shaped" => compared(SHAPED, &PEERS, &BUSY),
+        "ethernet" => compared(ETHERNET, &[ZENOH_TLS, ZENOH_QUIC], &MESSAGES),
         "others" => compared(LOOPBACK, &OTHERS, &ALL),
-        "limits" => table(&LIMITS, &MESSAGES, |system, measure| {
+        "limits" => table(&with_ours(&LIMITS), &MESSAGES, |system, measure| {
             // Its transfers stall at times, so they are no limit.
-            cell(run, LOOPBACK, system, measure).filter(|_| (system, measure) != (QUINN.0, BULK.0))
+            cell(run, LOOPBACK, &LIMITS, system, measure).filter(|_| (system, measure) != (QUINN.0, BULK.0))
         }),
         "spinning" => compared(LOOPBACK, &[("regatta-spins", "Regatta, spinning")], &[RTT, CALL]),
-        "loss" => compared(LOOPBACK, &[OURS, RUSM, QUINN], &LOSS),
-        "connections" => compared(MANY, &[OURS, QUINN], &[RATE]),
-        "local" => compared(LOCAL, &with_ours(&LOCALS), &PROCESSES),
-        "behind" => behind(run),
+        "loss" => compared(LOOPBACK, &[RUSM, QUINN], &LOSS),
+        "connections" => compared(MANY, &[QUINN], &[RATE]),
+        "local" => compared(LOCAL, &LOCALS, &PROCESSES),
+        "behind" => list(run, Verdict::Behind),
+        "undecided" => list(run, Verdict::Undecided),
         _ => panic!("there are no figures named {name}"),
     }
 }
@@ -97,13 +112,24 @@ fn table(systems: &[Named], measures: &[Named], cell: impl Fn(&str, &str) -> Opt
     text
 }
 
-fn cell(run: &Run, setting: Setting, system: &str, measure: &str) -> Option<String> {
-    let figure = run.row(setting, system, measure)?.figure()?;
+/// A cell of the table that compares Regatta with `others`.
+fn cell(run: &Run, setting: Setting, others: &[Named], system: &str, measure: &str) -> Option<String> {
+    // Regatta's figure is that of the rounds in which the others ran, so that each ratio is the quotient of two cells.
+    let rounds =
+        others.iter().filter_map(|(other, _)| run.row(setting, other, measure)).map(Row::rounds).max()?;
+    let figure = run.figure(setting, system, measure, rounds)?;
     if system == REGATTA {
         return Some(figure);
     }
-    let ratio = run.ratio(setting, system, measure)?;
-    Some(format!("{figure}<br>**{}** ({} to {})", short(ratio.median), short(ratio.min), short(ratio.max)))
+
+    let Comparison { ratio, verdict, .. } = run.compare(setting, system, measure)?;
+    let mean = short(ratio.mean);
+    let interval = ratio.interval.map(|[low, high]| format!(" ({} to {})", short(low), short(high)));
+    let interval = interval.unwrap_or_default();
+    Some(match verdict {
+        Verdict::Undecided => format!("{figure}<br>{mean}{interval}, undecided"),
+        Verdict::Ahead | Verdict::Behind => format!("{figure}<br>**{mean}**{interval}"),
+    })
 }
 
 fn method(run: &Run) -> String {
@@ -122,11 +148,13 @@ fn method(run: &Run) -> String {
     )
 }
 
-/// Lists every measure in which another system is ahead at the median.
-fn behind(run: &Run) -> String {
+/// Lists every measure in which the comparison with another system has this verdict.
+fn list(run: &Run, verdict: Verdict) -> String {
     let distributed = [PEERS, OTHERS].concat();
-    let settings: [(Setting, &str, &[Named], &[Named]); 5] = [
+    let settings: [(Setting, &str, &[Named], &[Named]); 7] = [
         (LOOPBACK, "", &distributed, &ALL),
+        (LOOPBACK, " under load", &PEERS, &BUSY),
+        (SHAPED, " under load at 100 Mbit/s", &PEERS, &BUSY),
         (LOOPBACK, "", &distributed, &LOSS),
         (ETHERNET, " at MTU 1,500", &distributed, &MESSAGES),
         (MANY, " over 32 connections", &[QUINN], &[RATE]),
@@ -136,16 +164,14 @@ fn behind(run: &Run) -> String {
     let mut text = String::new();
     for (setting, place, systems, measures) in settings {
         for (system, name) in systems {
-            let is_ahead = |measure: &str| {
-                let ratio = run.ratio(setting, system, measure)?.median;
-                Some(run.row(setting, system, measure)?.is_better_when_lower() == (ratio > 1.0))
-            };
-            let ahead = measures.iter().filter(|(measure, _)| is_ahead(measure) == Some(true));
-            let labels: Vec<_> = ahead.map(|(_, label)| *label).collect();
+            let has_verdict =
+                |measure| run.compare(setting, system, measure).is_some_and(|it| it.verdict == verdict);
+            let found = measures.iter().filter(|(measure, _)| has_verdict(measure));
+            let labels: Vec<_> = found.map(|(_, label)| *label).collect();
             if !labels.is_empty() {
                 text += &format!("- **{name}**{place}: {}\n", labels.join("; "));
             }
         }
     }
-    text
+    if text.is_empty() { "- none\n".into() } else { text }
 }

@@ -8,11 +8,15 @@ mod tls;
 
 use std::io::{self, Read};
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use crate::busy::{self, Body, Timeline};
 use crate::layout::Layout;
+use crate::network::Network;
+use crate::pem::FAR_HOST;
 use crate::process;
 use crate::trial::{self, Outcome, Probe, Trial};
 use crate::workload::{self, Failure, Features};
@@ -21,11 +25,10 @@ use crate::workload::{self, Failure, Features};
 pub(crate) const FEATURES: Features = Features { spawn: true, bulk: true, calls: true, ..Features::MESSAGES };
 /// The layouts with one node per process.
 pub(crate) const LAYOUTS: &[Layout] =
-    &[Layout::TwoProcesses, Layout::TwoProcesses1w, Layout::TwoProcessesMtu1500];
+    &[Layout::TwoProcesses, Layout::TwoProcesses1w, Layout::TwoProcessesMtu1500, Layout::TwoProcessesShaped];
 
 const WORKLOAD: &str = include_str!("workload.erl");
 const NEAR: &str = "near@localhost";
-const FAR: &str = "far@localhost";
 
 /// Lines in the error of a node that fails.
 const ERROR_LINES: usize = 3;
@@ -52,14 +55,25 @@ pub(crate) fn version() -> Option<String> {
 pub(crate) fn run<const TLS: bool>(trial: &Trial) -> Result<Outcome, Failure> {
     let folder = tempfile::tempdir()?;
     compile(folder.path())?;
+
+    let network = Network::enter(trial.layout)?;
+    let far_name = format!("far@{FAR_HOST}");
+    let far_address = format!("{{{}}}", network.far.to_string().replace('.', ","));
+    // The nodes find the far host in this file, and ask no name server.
+    let hosts = format!("{{host, {far_address}, [\"{FAR_HOST}\"]}}.\n{{lookup, [file]}}.\n");
+    std::fs::write(folder.path().join("inetrc"), hosts)?;
+
     // With a given port, the nodes find each other without the daemon. It is free again after the statement.
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
     let node = |name: &str| -> Result<Command, Failure> {
         let mut erl = Command::new("erl");
         process::tie(&mut erl);
-        erl.current_dir(folder.path()).env("PEERS_NEAR", NEAR).stdin(Stdio::null());
+        erl.current_dir(folder.path())
+            .env("PEERS_NEAR", NEAR)
+            .env("ERL_INETRC", "./inetrc")
+            .stdin(Stdio::null());
         erl.args(["-noinput", "-sname", name, "-setcookie", "peers", "-start_epmd", "false"]);
-        erl.args(["-erl_epmd_port", &port.to_string(), "-kernel", "inet_dist_use_interface", "{127,0,0,1}"]);
+        erl.args(["-erl_epmd_port", &port.to_string()]);
         let schedulers = if trial.layout == Layout::TwoProcesses1w { "1:1" } else { "2:2" };
         erl.args(["+S", schedulers]);
         if TLS {
@@ -67,10 +81,16 @@ pub(crate) fn run<const TLS: bool>(trial: &Trial) -> Result<Outcome, Failure> {
         }
         Ok(erl)
     };
-    let far = node(FAR)?.args(["-s", "workload", "far"]).stdout(Stdio::null()).spawn()?;
-    let _far = Killed(far);
+
+    let mut far = node(&far_name)?;
+    far.args(["-kernel", "inet_dist_use_interface", &far_address, "-s", "workload", "far"]);
+    // From here on the command owns the network, and keeps it until the trial ends.
+    // SAFETY: the closure makes at most one system call; it takes no lock and allocates nothing.
+    unsafe { far.pre_exec(move || network.move_to_far_end()) };
+    let _far = Killed(far.stdout(Stdio::null()).spawn()?);
+
     let call = format!(
-        "workload:near(['{FAR}', {}, {}, {}, {}])",
+        "workload:near(['{far_name}', {}, {}, {}, {}])",
         probe(trial.probe)?,
         trial.probe.in_flight(),
         trial.warm_up.as_millis(),
@@ -87,7 +107,7 @@ pub(crate) fn run<const TLS: bool>(trial: &Trial) -> Result<Outcome, Failure> {
         let first: Vec<&str> = text.lines().take(ERROR_LINES).collect();
         return Err(Failure::Process(format!("the near node ended with {status}: {}", first.join(" "))));
     }
-    Figures::read(&text)?.outcome(trial.probe)
+    Figures::read(&text)?.outcome(trial)
 }
 
 fn compile(folder: &Path) -> Result<(), Failure> {
@@ -101,19 +121,20 @@ fn compile(folder: &Path) -> Result<(), Failure> {
     }
 }
 
-fn probe(probe: Probe) -> Result<&'static str, Failure> {
-    match probe {
-        Probe::RoundTrip => Ok("round_trip"),
-        Probe::Saturation(_) => Ok("saturation"),
-        Probe::Flood => Ok("flood"),
-        Probe::Bulk => Ok("bulk"),
-        Probe::Spawn => Ok("spawn"),
-        Probe::Call => Ok("call"),
-        Probe::Calls => Ok("calls"),
+fn probe(probe: Probe) -> Result<String, Failure> {
+    Ok(match probe {
+        Probe::RoundTrip => "round_trip".into(),
+        Probe::Saturation(_) => "saturation".into(),
+        Probe::Flood => "flood".into(),
+        Probe::Bulk => "bulk".into(),
+        Probe::Spawn => "spawn".into(),
+        Probe::Call => "call".into(),
+        Probe::Calls => "calls".into(),
+        Probe::Busy(body) => format!("{{busy, {}, {}}}", body.bytes(), busy::PATIENCE.as_millis()),
         Probe::Loss | Probe::Handshake => {
-            Err(Failure::system("choose a workload", "Erlang does not support it"))
+            return Err(Failure::system("choose a workload", "Erlang does not support it"));
         }
-    }
+    })
 }
 
 /// A node that is killed when this is dropped.
@@ -146,14 +167,29 @@ impl<'a> Figures<'a> {
         found.map(|(_, value)| *value as f64).ok_or_else(|| Failure::system("read a figure", name))
     }
 
-    fn outcome(&self, probe: Probe) -> Result<Outcome, Failure> {
+    /// All values of `name`, in their order.
+    fn all(&self, name: &str) -> Vec<u64> {
+        self.0.iter().filter(|(one, _)| *one == name).map(|(_, value)| *value).collect()
+    }
+
+    fn busy(&self, trial: &Trial, body: Body, flood_per_s: f64) -> Result<Outcome, Failure> {
+        let timeline = Timeline {
+            sent_ns: self.all("sent_ns"),
+            answered_ns: self.all("answered_ns"),
+            end_ns: self.get("end_ns")? as u64,
+        };
+        timeline.outcome(trial.warm_up, body, flood_per_s)
+    }
+
+    fn outcome(&self, trial: &Trial) -> Result<Outcome, Failure> {
+        let probe = trial.probe;
         let seconds = self.get("ns")? / Duration::from_secs(1).as_nanos() as f64;
         let each = |name| self.get(name).map(|count| count / seconds);
         Ok(match probe {
             Probe::RoundTrip | Probe::Spawn | Probe::Call => {
                 let mut times = workload::nanoseconds();
-                for (_, ns) in self.0.iter().filter(|(name, _)| *name == "sample") {
-                    times.saturating_record(*ns);
+                for ns in self.all("sample") {
+                    times.saturating_record(ns);
                 }
                 let name = match probe {
                     Probe::Spawn => "spawn",
@@ -178,6 +214,7 @@ impl<'a> Figures<'a> {
                 ]
                 .into()
             }
+            Probe::Busy(body) => self.busy(trial, body, each("received")?)?,
             Probe::Calls => [("calls_per_s".into(), each("round_trips")?)].into(),
             _ => [("saturation_rt_per_s".into(), each("round_trips")?)].into(),
         })

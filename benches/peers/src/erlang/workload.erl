@@ -13,6 +13,8 @@
 -define(NAMES_MAX, 4096).
 %% Messages of a flood count as lost if none arrives for this long after the senders stopped.
 -define(DRAIN_MS, 2000).
+%% The longest wait for the next message of a flood beside small requests.
+-define(SILENCE_MAX_MS, 3000).
 
 %% The far node: it starts echoes and sinks, and reports what the sinks have counted.
 far() ->
@@ -32,10 +34,29 @@ far_loop(Received, Late) ->
         {From, serve} ->
             {ok, _} = gen_server:start({local, store}, ?MODULE, [], []),
             From ! done;
+        {From, {time_flood, Duration}} ->
+            spawn(fun() -> From ! {flood, time_flood(Received, Duration)} end),
+            From ! done;
         {From, mark} ->
             From ! {mark, erlang:monotonic_time(nanosecond), total(Received), total(Late), rss_peak_kib()}
     end,
     far_loop(Received, Late).
+
+%% As `busy/rate.rs`. The far node does this, because a request to it would wait behind the flood.
+time_flood(Received, Duration) ->
+    Begin = erlang:monotonic_time(nanosecond),
+    timer:sleep(Duration),
+    {Begin, next_arrival(Received)}.
+
+next_arrival(Received) ->
+    next_arrival(Received, total(Received), erlang:monotonic_time(millisecond) + ?SILENCE_MAX_MS).
+
+next_arrival(Received, Before, Deadline) ->
+    case {total(Received), erlang:monotonic_time(millisecond)} of
+        {Count, _} when Count > Before -> {Count, erlang:monotonic_time(nanosecond)};
+        {_, Now} when Now > Deadline -> silence;
+        _ -> timer:sleep(1), next_arrival(Received, Before, Deadline)
+    end.
 
 echo(Client) ->
     Near = list_to_atom(os:getenv("PEERS_NEAR")),
@@ -114,7 +135,55 @@ run(flood, Far, _, WarmUp, Window) ->
     flood(fun(S) -> <<S:64/little, Rest/binary>> end, Far, WarmUp, Window);
 run(bulk, Far, _, WarmUp, Window) ->
     Body = body(?BULK),
-    flood(fun(S) -> {S, Body} end, Far, WarmUp, Window).
+    flood(fun(S) -> {S, Body} end, Far, WarmUp, Window);
+run({busy, Bytes, Patience}, Far, _, WarmUp, Window) ->
+    ask(Far, {echo, 1}),
+    ask(Far, {sink, 1}),
+    ask(Far, {time_flood, WarmUp + Window}),
+
+    %% Request N is due N ms after `Begin`. Both arrays hold nanoseconds since then, or 0.
+    Count = WarmUp + Window,
+    Sent = atomics:new(Count, []),
+    Answered = atomics:new(Count, []),
+    Begin = erlang:monotonic_time(millisecond),
+    Now = fun() -> erlang:monotonic_time(nanosecond) - Begin * 1000000 end,
+
+    Main = self(),
+    Rest = body(?PAYLOAD - 8),
+    Request = fun(N) -> atomics:put(Sent, N, Now()), {name("echo", 1), Far} ! <<N:64/little, Rest/binary>> end,
+    register(name("client", 1), spawn_link(fun() -> replies(Count, Answered, Now), Main ! answered end)),
+    spawn_link(fun() -> pace(1, Count, Begin, Request) end),
+
+    Body = body(Bytes),
+    Stop = counters:new(1, []),
+    spawn_link(fun() -> sender({name("sink", 1), Far}, fun(S) -> {S, Body} end, 0, counters:new(1, []), Stop, 1) end),
+
+    erlang:send_after(Begin + Count + Patience, self(), out_of_patience, [{abs, true}]),
+    receive answered -> ok; out_of_patience -> ok end,
+    Times = [{atomics:get(Sent, N), atomics:get(Answered, N)} || N <- lists:seq(1, Count)],
+    End = Now(),
+    {From, {Received, Until}} = receive {flood, Timed} -> Timed end,
+    counters:add(Stop, 1, 1),
+
+    io:put_chars([io_lib:format("sent_ns ~b~nanswered_ns ~b~n", [S, A]) || {S, A} <- Times]),
+    figure("end_ns", End),
+    figure("received", Received),
+    figure("ns", Until - From).
+
+%% Each request has a process of its own, because a busy connection suspends a sender after every message.
+pace(N, Count, _Begin, _Request) when N > Count -> ok;
+pace(N, Count, Begin, Request) ->
+    case erlang:monotonic_time(millisecond) < Begin + N of
+        true -> erlang:send_after(Begin + N, self(), due, [{abs, true}]), receive due -> ok end;
+        false -> ok
+    end,
+    spawn(fun() -> Request(N) end),
+    pace(N + 1, Count, Begin, Request).
+
+replies(0, _Answered, _Now) -> ok;
+replies(Left, Answered, Now) ->
+    receive <<N:64/little, _:(?PAYLOAD - 8)/binary>> -> atomics:put(Answered, N, Now()) end,
+    replies(Left - 1, Answered, Now).
 
 rate(Done, WarmUp, Window) ->
     timer:sleep(WarmUp),

@@ -8,7 +8,7 @@
 //! The first frame of each stream contains the name of the sending node and no body.
 
 use std::collections::HashMap;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 
@@ -67,8 +67,8 @@ impl<const YIELDS: bool> System for Quinn<YIELDS> {
         authority.issue()
     }
 
-    fn start(name: &str, identity: &Identity) -> Result<Self, Failure> {
-        let socket = UdpSocket::bind(("127.0.0.1", 0))?;
+    fn start(name: &str, host: Ipv4Addr, identity: &Identity) -> Result<Self, Failure> {
+        let socket = UdpSocket::bind((host, 0))?;
         SockRef::from(&socket).set_recv_buffer_size(SOCKET_BUFFER_BYTES)?;
         SockRef::from(&socket).set_send_buffer_size(SOCKET_BUFFER_BYTES)?;
         let server = Some(identity.server.clone());

@@ -10,7 +10,17 @@ use std::sync::Arc;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
 
+use crate::layout::Layout;
 use crate::workload::{Failure, Features, Mailbox, NEAR, PAYLOAD_BYTES, System};
+
+/// The layouts on loopback, whose addresses stand for the names of its nodes.
+pub(crate) const LAYOUTS: &[Layout] = &[
+    Layout::OneProcess2w,
+    Layout::RuntimePerNode,
+    Layout::TwoProcesses,
+    Layout::TwoProcesses1w,
+    Layout::TwoProcessesMtu1500,
+];
 
 /// Receive buffer of each socket; senders do not wait for a sink.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
@@ -61,7 +71,7 @@ impl System for Udp {
         Ok(*authority)
     }
 
-    fn start(name: &str, trial: &u32) -> Result<Self, Failure> {
+    fn start(name: &str, _: Ipv4Addr, trial: &u32) -> Result<Self, Failure> {
         let address = address_of(*trial, name)?;
         Ok(Self { address, trial: *trial, socket: Arc::new(bind(SocketAddr::from((address, 0)))?) })
     }

@@ -12,7 +12,7 @@
 //! encoding.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -106,7 +106,7 @@ impl System for Kameo {
         Ok(())
     }
 
-    fn start(_name: &str, (): &()) -> Result<Self, Failure> {
+    fn start(_name: &str, _: Ipv4Addr, (): &()) -> Result<Self, Failure> {
         // A node panics if its runtime ends while it delivers a message, as at the end of a trial.
         process::hush("kameo-0.22.2");
         let address = free_address()?;

@@ -6,7 +6,7 @@
 //! local proxy of the actor, the actors of the session and the connection, and a task that writes everything pending at once.
 //! None of these queues is bounded. A second of 1 MiB messages would exceed the memory of a trial, so `bulk` is not measured.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, ActorRuntime, pg};
@@ -101,7 +101,7 @@ impl System for Ractor {
         Ok(())
     }
 
-    fn start(name: &str, (): &()) -> Result<Self, Failure> {
+    fn start(name: &str, _: Ipv4Addr, (): &()) -> Result<Self, Failure> {
         let failed = |error| Failure::system("start a node", error);
         let address = free_address()?;
         let server = NodeServer::new(address.port(), COOKIE.into(), name.into(), HOST.into(), None, None);

@@ -1,26 +1,30 @@
 //! The far node: echoes, sinks and the queryable.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Instant;
 
 use ::zenoh::query::Query;
+use ::zenoh::sample::Sample;
 use ::zenoh::{Session, Wait};
 
-use super::{failed, session};
+use super::failed;
+use super::session;
+use super::tuning::{Echo, Tuning};
 use crate::calls::{self, Put};
 use crate::far_process::{Counts, Request, Response};
 use crate::workload::{self, Counter, Failure};
 
 pub(super) struct Far {
     session: Session,
-    express: bool,
+    tuning: Tuning,
     sinks: Vec<Arc<Counter>>,
     began: Instant,
 }
 
 impl Far {
-    pub(super) fn new(session: Session, express: bool) -> Self {
-        Self { session, express, sinks: Vec::new(), began: Instant::now() }
+    pub(super) fn new(session: Session, tuning: Tuning) -> Self {
+        Self { session, tuning, sinks: Vec::new(), began: Instant::now() }
     }
 
     pub(super) fn respond(&mut self, request: Request) -> Result<Response, Failure> {
@@ -41,12 +45,22 @@ impl Far {
     }
 
     fn echo(&self, index: u32) -> Result<(), Failure> {
-        let client = session::publisher(&self.session, format!("client/{index}"), self.express)?;
-        session::subscribe(&self.session, format!("echo/{index}"), move |sample| {
+        let client = session::publisher(&self.session, format!("client/{index}"), self.tuning.class)?;
+        let reply = move |sample: Sample| {
             if let Err(error) = client.put(sample.payload().clone()).wait() {
                 eprintln!("zenoh: cannot reply from an echo: {error}");
             }
-        })
+        };
+
+        let key = format!("echo/{index}");
+        match self.tuning.echo {
+            Echo::Callback => session::subscribe(&self.session, key, reply),
+            Echo::Thread => {
+                let (queue, samples) = mpsc::channel();
+                thread::spawn(move || samples.into_iter().for_each(reply));
+                session::subscribe(&self.session, key, move |sample| _ = queue.send(sample))
+            }
+        }
     }
 
     fn sink(&mut self, index: u32) -> Result<(), Failure> {
@@ -56,7 +70,7 @@ impl Far {
     }
 
     fn serve(&self) -> Result<(), Failure> {
-        let express = self.express;
+        let express = self.tuning.class.express;
         let callback = move |query| {
             if let Err(error) = answer(&query, express) {
                 eprintln!("zenoh: cannot answer a query: {error}");

@@ -1,5 +1,6 @@
 //! The near node: clients, callers and flooding senders.
 
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,30 +13,33 @@ use ::zenoh::{Session, Wait};
 
 use super::failed;
 use super::session::{self, Settings};
+use super::tuning::Class;
+use crate::busy::{self, Body, Requests};
 use crate::calls::{self, Put};
 use crate::clients::{Client, Clients};
 use crate::far_process::{Counts, FarProcess, RESPONSE_TIMEOUT, Request, Response};
-use crate::trial::Trial;
+use crate::trial::{Outcome, Trial};
 use crate::workload::{Control, Failure, PAYLOAD_BYTES};
 
 pub(super) struct Near {
-    session: Session,
+    /// Never closed, because that can take seconds after a flood. The process ends with the trial.
+    session: ManuallyDrop<Session>,
     far: FarProcess,
-    express: bool,
+    class: Class,
 }
 
 impl Near {
-    pub(super) fn connect(settings: &Settings, mut far: FarProcess, express: bool) -> Result<Self, Failure> {
+    pub(super) fn connect(settings: &Settings, mut far: FarProcess, class: Class) -> Result<Self, Failure> {
         // The answer shows that the far node listens.
         far.request(&Request::Addresses)?;
-        Ok(Self { session: settings.connect()?, far, express })
+        Ok(Self { session: ManuallyDrop::new(settings.connect()?), far, class })
     }
 
     /// Starts round trips between each client and an echo of its own.
     pub(super) fn start_clients(&mut self, clients: &Clients) -> Result<(), Failure> {
         let mut echoes = Vec::new();
         for (index, client) in (0_u32..).zip(clients.each()) {
-            let echo = Arc::new(session::publisher(&self.session, format!("echo/{index}"), self.express)?);
+            let echo = Arc::new(session::publisher(&self.session, format!("echo/{index}"), self.class)?);
             echoes.push(echo.clone());
             session::subscribe(&self.session, format!("client/{index}"), move |reply| {
                 if client.answered()
@@ -57,7 +61,7 @@ impl Near {
         let builder =
             self.session.declare_querier(calls::SERVER).congestion_control(CongestionControl::Block);
         // Without consolidation, a reply need not wait for the end of its query.
-        let builder = builder.consolidation(ConsolidationMode::None).express(self.express);
+        let builder = builder.consolidation(ConsolidationMode::None).express(self.class.express);
         let querier = Arc::new(builder.wait().map_err(failed("declare a querier"))?);
 
         until_matching(|| querier.matching_status().wait())?;
@@ -65,21 +69,37 @@ impl Near {
         Ok(())
     }
 
-    /// Measures how many messages of `bytes` bytes arrive per second. One thread sends them, because several are slower.
-    pub(super) fn flood(&mut self, trial: &Trial, bytes: usize) -> Result<f64, Failure> {
-        self.request(Request::Sink(1))?;
-        let sink = session::publisher(&self.session, "sink/0".into(), self.express)?;
-        until_matching(|| sink.matching_status().wait())?;
+    /// Measures small round trips beside a flood of `body`.
+    pub(super) fn busy(&mut self, trial: &Trial, body: Body) -> Result<Outcome, Failure> {
+        let requests = Arc::new(Requests::new(trial.warm_up + trial.window));
+        let for_replies = requests.clone();
+        session::subscribe(&self.session, "client/0".into(), move |reply| {
+            for_replies.answered(&reply.payload().to_bytes());
+        })?;
+        let echo = session::publisher(&self.session, "echo/0".into(), self.class)?;
+        self.request(Request::Echo(1))?;
+        until_matching(|| echo.matching_status().wait())?;
 
-        let control = Arc::<Control>::default();
-        let (for_sender, payload) = (control.clone(), ZBytes::from(vec![7_u8; bytes]));
-        thread::spawn(move || {
-            while for_sender.runs() {
-                if let Err(error) = sink.put(payload.clone()).wait() {
-                    for_sender.fail(Failure::system("put", error));
+        let control = self.start_flood(body.bytes())?;
+        let send = {
+            let requests = requests.clone();
+            let control = control.clone();
+            move |number| {
+                if let Err(error) = echo.put(requests.sending(number)).wait() {
+                    control.fail(Failure::system("put", error));
                 }
             }
-        });
+        };
+
+        let outcome = busy::measure(trial, body, &requests, send, || self.counts());
+        control.check()?;
+        control.stop();
+        outcome
+    }
+
+    /// Measures how many messages of `bytes` bytes arrive per second.
+    pub(super) fn flood(&mut self, trial: &Trial, bytes: usize) -> Result<f64, Failure> {
+        let control = self.start_flood(bytes)?;
 
         thread::sleep(trial.warm_up);
         let begin = self.counts()?;
@@ -91,6 +111,25 @@ impl Near {
             0 => Err(Failure::Missing("a single message")),
             received => Ok(received as f64 * 1e9 / (end.at_ns - begin.at_ns) as f64),
         }
+    }
+
+    /// Floods a sink with messages of `bytes` bytes. One thread sends them, because several are slower.
+    fn start_flood(&mut self, bytes: usize) -> Result<Arc<Control>, Failure> {
+        self.request(Request::Sink(1))?;
+        let sink = session::publisher(&self.session, "sink/0".into(), Class::BATCHED)?;
+        until_matching(|| sink.matching_status().wait())?;
+
+        let control = Arc::<Control>::default();
+        let for_sender = control.clone();
+        let payload = ZBytes::from(vec![7_u8; bytes]);
+        thread::spawn(move || {
+            while for_sender.runs() {
+                if let Err(error) = sink.put(payload.clone()).wait() {
+                    for_sender.fail(Failure::system("put", error));
+                }
+            }
+        });
+        Ok(control)
     }
 
     fn counts(&mut self) -> Result<Counts, Failure> {

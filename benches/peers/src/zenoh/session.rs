@@ -10,13 +10,14 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::failed;
+use super::tuning::{Class, Tuning};
 use crate::pem;
 use crate::workload::Failure;
 
 /// What connects the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Link {
-    /// One stream of QUIC.
+    /// QUIC, with a stream for each priority.
     Quic,
     /// TLS over TCP.
     Tls,
@@ -26,20 +27,21 @@ pub(crate) enum Link {
 pub(super) struct Settings {
     endpoint: String,
     certificates: TempDir,
+    tuning: Tuning,
 }
 
 impl Settings {
-    pub(super) fn new(link: Link) -> Result<Self, Failure> {
+    pub(super) fn new(link: Link, far: Ipv4Addr, tuning: Tuning) -> Result<Self, Failure> {
         let certificates = tempfile::tempdir()?;
         pem::issue(certificates.path())?;
 
         // The port is free again after the statement.
         let any = (Ipv4Addr::LOCALHOST, 0);
         let endpoint = match link {
-            Link::Quic => format!("quic/{}", UdpSocket::bind(any)?.local_addr()?),
-            Link::Tls => format!("tls/{}", TcpListener::bind(any)?.local_addr()?),
+            Link::Quic => format!("quic/{far}:{}", UdpSocket::bind(any)?.local_addr()?.port()),
+            Link::Tls => format!("tls/{far}:{}", TcpListener::bind(any)?.local_addr()?.port()),
         };
-        Ok(Self { endpoint, certificates })
+        Ok(Self { endpoint, certificates, tuning })
     }
 
     pub(super) fn listen(&self) -> Result<Session, Failure> {
@@ -52,7 +54,7 @@ impl Settings {
 
     fn open(&self, listen: &[&str], connect: &[&str]) -> Result<Session, Failure> {
         let file = |name| self.certificates.path().join(name);
-        let config = json!({
+        let mut config = json!({
             "mode": "peer",
             "listen": { "endpoints": listen },
             "connect": { "endpoints": connect },
@@ -68,19 +70,17 @@ impl Settings {
                 } },
             },
         });
+        self.tuning.configure(&mut config["transport"]["link"]);
+
         let config = Config::from_json5(&config.to_string()).map_err(failed("read the settings"))?;
         ::zenoh::open(config).wait().map_err(failed("open a session"))
     }
 }
 
 /// A publisher that waits under congestion and loses nothing.
-pub(super) fn publisher(
-    session: &Session,
-    key: String,
-    express: bool,
-) -> Result<Publisher<'static>, Failure> {
+pub(super) fn publisher(session: &Session, key: String, class: Class) -> Result<Publisher<'static>, Failure> {
     let builder = session.declare_publisher(key).congestion_control(CongestionControl::Block);
-    builder.express(express).wait().map_err(failed("declare a publisher"))
+    builder.priority(class.priority).express(class.express).wait().map_err(failed("declare a publisher"))
 }
 
 /// Calls `callback` with each sample for `key`, until the process ends.

@@ -46,7 +46,7 @@ jobs:
       - uses: taiki-e/install-action@nextest
       - run: cargo nextest run --workspace --locked --profile ci
       - run: cargo test --workspace --locked --doc
-      - run: scripts/compat --quick 9403cfb && scripts/compat --quick d55e2d3
+      - run: scripts/compat --quick --all
       - run: cargo nextest run --locked --profile ci -p regatta-harness --features planted --test planted
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -68,7 +68,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo check --workspace --all-targets --locked
 
-  # Blocks: allocations, datagrams, bytes and socket calls against results/exact, instructions against the base.
+  # Blocks: allocations, datagrams, bytes, socket calls and latency under load against results/exact, instructions against the base.
   # The paired tier needs a quiet machine; on a shared one it says so instead of guessing.
   gate:
     if: github.event_name == 'pull_request'

@@ -108,8 +108,7 @@ jobs:
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
-      - run: scripts/compat 9403cfb
-      - run: scripts/compat d55e2d3
+      - run: scripts/compat --all
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

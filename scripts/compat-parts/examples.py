@@ -1,4 +1,4 @@
-"""the examples compile, and the suite of examples/own-cluster checks and runs its scenarios"""
+"""the examples, and the library and suite of `regatta new`, compile; the suite of examples/own-cluster checks and runs its scenarios"""
 
 import shutil
 
@@ -6,6 +6,8 @@ import scenarios
 from trees import Result, working_tree
 
 SUITE = "examples/own-cluster"
+# The only program of a release that uses entities.
+SERVICE = "harness/cli/template"
 
 
 def check(release, quick):
@@ -30,6 +32,17 @@ def check(release, quick):
     for program in programs:
         compiles(program, "--emit=metadata", f"--out-dir={folder}")
 
+    if (release.tree / SERVICE).is_dir():
+        shutil.copytree(release.tree / SERVICE, folder / SERVICE)
+        result.summary = f"{len(programs)} programs, {SERVICE}, and {SUITE}"
+        shop = folder / "libshop.rmeta"
+        as_library = [f"{SERVICE}/src/lib.rs", "--crate-name=shop", "--crate-type=lib", f"--emit=metadata={shop}"]
+        if compiles(*as_library):
+            # The foreign items in this module keep rustc from writing the library. The suite does not use it.
+            (folder / SERVICE / "src/web.rs").write_text("")
+            compiles(*as_library)
+            compiles(f"{SERVICE}/tests/scenarios.rs", f"--extern=shop={shop}", "--emit=metadata", f"--out-dir={folder}")
+
     has_library = compiles(f"{SUITE}/src/lib.rs", "--crate-name=own_cluster", "--crate-type=lib", "-o", library)
     if has_library and compiles(f"{SUITE}/tests/scenarios.rs", f"--extern=own_cluster={library}", "-o", suite):
         result.broken += scenarios.failures([suite, "regatta"], crate, quick)
@@ -39,6 +52,7 @@ def check(release, quick):
 def errors(release, file, options, crate):
     found = working_tree().rustc(file, *options, env={"CARGO_MANIFEST_DIR": str(crate)})
     foreign = tuple(f"no method named `{name}`" for name in release.settings.get("foreign-methods", []))
+    foreign += tuple(f"unresolved import `{path}`" for path in release.settings.get("foreign-imports", []))
     return [error["rendered"].strip() for error in found if not error["message"].startswith(foreign)]
 
 

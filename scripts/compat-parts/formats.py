@@ -1,12 +1,23 @@
 """no field of a stored format is gone, and the stored fixtures open"""
 
+import functools
 import json
 import re
 
-from trees import ROOT, CannotCheck, Result, run, tail
+from trees import ROOT, CannotCheck, Result, run, scratch, tail
 
-# The tests that open the fixtures of each release, and those that compare docs/schema with the code.
-TESTS = "test(/^stored::/) | test(/schema/) | (package(regatta) & test(/release/))"
+TESTS = " | ".join(
+    [
+        # These open the fixtures of each release.
+        "test(/^stored::/)",
+        "(package(regatta) & test(/release/))",
+        "(package(regatta-entities) & test(/release|format_1/))",
+        # Golden vectors of frames and of CBOR.
+        "test(/::the_bytes_of_.*_are_stable$/)",
+        # These compare docs/schema with the code.
+        "test(/schema/)",
+    ]
+)
 
 
 def check(release, _quick):
@@ -19,18 +30,23 @@ def check(release, _quick):
         count += len(released)
         broken += [f"{name}: {field} is gone" for field in sorted(released - fields(ROOT / name))]
 
+    compared = f"{count:,} fields of {len(schemas)} schemas, and " if schemas else ""
+    return Result(f"{compared}the tests of the fixtures", broken + failed_tests())
+
+
+@functools.cache
+def failed_tests() -> list[str]:
+    """Runs the tests, which are the same for every release."""
     if run("cargo", "nextest", "--version", check=False).returncode != 0:
         run("cargo", "install", "--locked", "cargo-nextest")
     tests = run(*"cargo nextest run --locked --workspace --tests --no-fail-fast -E".split(), TESTS, check=False)
-    log = release.folder / "formats.log"
+    log = scratch() / "formats.log"
     log.write_text(tests.stderr)
+
     failed = sorted(set(re.findall(r"^ +FAIL \[.*\] (?:\(.*\) )?(.*)", tests.stderr, re.MULTILINE)))
     if tests.returncode != 0 and not failed:
         raise CannotCheck(f"the tests of the fixtures did not run to their end:\n{tail(tests.stderr)}")
-    broken += [f"the test {name} fails; see {log}" for name in failed]
-
-    compared = f"{count:,} fields of {len(schemas)} schemas, and " if schemas else ""
-    return Result(f"{compared}the tests of the fixtures", broken)
+    return [f"the test {name} fails; see {log}" for name in failed]
 
 
 def fields(file):

@@ -3,8 +3,10 @@
 //! It reads one command per line, and answers each with one line. It uses only the API that all releases have; what the
 //! first one lacks is behind `cfg(attach)`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt::Debug;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use regatta::cluster::ConfirmName;
@@ -20,6 +22,22 @@ type Outcome<T = String> = Result<T, Box<dyn Error + Send + Sync>>;
 const PATIENCE: Duration = Duration::from_secs(30);
 /// Above the size from which a body has a stream of its own.
 const LARGE_BYTES: usize = 300_000;
+/// Sizes in a flood: within a packet, above it, nearly a large body, and a large body.
+const MIXED: &[usize] = &[100, 8 * 1024, 40 * 1024, 200 * 1024];
+/// The sizes of each sender of a flood. The last one has many bodies in flight, if these get streams of their own.
+const SENDERS: [&[usize]; 5] = [MIXED, MIXED, MIXED, MIXED, &[8 * 1024]];
+/// The processes that call during a flood.
+const CALLERS: usize = 2;
+
+/// Letters without a pattern, so that a part of a body in the wrong place shows.
+static NOISE: LazyLock<String> = LazyLock::new(|| {
+    let mut state = 1_u32;
+    let letter = |_| {
+        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        char::from(b'a' + (state >> 28) as u8)
+    };
+    (0..LARGE_BYTES).map(letter).collect()
+});
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Outcome<()> {
@@ -78,6 +96,7 @@ impl Side {
             ("watch", _) => self.watch().await,
             ("messages", _) => self.messages(ctx).await,
             ("calls", _) => self.call().await,
+            ("typed-calls", _) => self.typed_call(ctx).await,
             ("names", _) => self.names(ctx).await,
             ("spawns", _) => {
                 let child = node.spawn_remote(peer, "echo", Vec::new()).await?;
@@ -92,6 +111,7 @@ impl Side {
             ("groups", _) => self.groups(ctx).await,
             ("confirmed-names", _) => self.confirmed_name(ctx).await,
             ("large-bodies", _) => self.large_bodies(ctx).await,
+            ("flood", bytes) => self.flood(ctx, bytes.parse()?).await,
             ("process-lists", _) => match node.remote_processes(peer).await {
                 Ok(processes) => Ok(shown(processes.iter().any(|process| process.names == ["reverser"]))),
                 // The releases nest this variant differently.
@@ -111,7 +131,9 @@ impl Side {
     async fn serve(&self) -> Outcome {
         let runtime = self.node.runtime();
         runtime.start_with::<Reverser>(ServerOptions::named("reverser"), ()).await?;
+        runtime.start_with::<Describer>(ServerOptions::named("describer"), ()).await?;
         self.node.register_spawnable("echo", |runtime, _| runtime.spawn(echoes).pid());
+        self.node.register_spawnable("auditor", |runtime, _| runtime.spawn(audits).pid());
 
         let echo = runtime.spawn(echoes).pid();
         runtime.join_group(self.node.name(), echo)?;
@@ -154,6 +176,18 @@ impl Side {
         Ok(self.node.runtime().call(&self.server()?, "abc".into()).await?)
     }
 
+    /// The peer reads a value as it was meant, and this node reads what the peer writes.
+    async fn typed_call(&self, ctx: &Context) -> Outcome {
+        let variants = vec![Ok(Duration::new(7, 9)), Err("é\0".to_owned())];
+        let options = [None, Some(None), Some(Some(()))];
+        let map = BTreeMap::from([(i64::MIN, 0.1), (1, -1e300)]);
+        let value: Shapes = (variants, options, map, vec![0, 255], u128::MAX, '€');
+
+        let server = ServerRef::<Describer>::on(&self.peer, "describer")?;
+        let reply = ctx.runtime().call(&server, value.clone()).await?;
+        Ok(shown(reply == (shown(&value), value)))
+    }
+
     /// A name appears on the peer, and goes with its process.
     async fn names(&self, ctx: &mut Context) -> Outcome {
         let name = format!("child/{}", self.peer);
@@ -192,6 +226,30 @@ impl Side {
         let echoed = echo(ctx, to, &body).await?;
         let reversed = self.node.runtime().call(&self.server()?, body.clone()).await?;
         Ok(shown(echoed == body && reversed.chars().rev().eq(body.chars())))
+    }
+
+    /// Each of the [`SENDERS`] sends so many bytes to one process of the peer, while other processes call its server.
+    async fn flood(&self, ctx: &mut Context, bytes: usize) -> Outcome {
+        let auditor = self.node.spawn_remote(&self.peer, "auditor", Vec::new()).await?;
+        ctx.monitor(auditor);
+        echo(ctx, auditor, &bytes.to_string()).await?;
+
+        let (done, mut outcomes) = tokio::sync::mpsc::unbounded_channel();
+        for sender in 0..SENDERS.len() {
+            let done = done.clone();
+            ctx.spawn(move |ctx| async move { drop(done.send(floods(ctx, auditor, sender, bytes).await)) });
+        }
+        for caller in 0..CALLERS {
+            let done = done.clone();
+            let server = self.server()?;
+            ctx.spawn(move |ctx| async move { drop(done.send(calls(ctx, server, caller).await)) });
+        }
+        drop(done);
+
+        for _ in 0..SENDERS.len() + CALLERS {
+            outcomes.recv().await.ok_or("a process of the flood has crashed")??;
+        }
+        text(ctx).await
     }
 
     /// What a call, an acknowledged message, a spawn, a monitor and a link end with.
@@ -301,6 +359,33 @@ impl Server for Reverser {
     }
 }
 
+/// The shapes of serde's data model: variants, named fields, options, sequences, maps, bytes and wide numbers.
+type Shapes =
+    (Vec<Result<Duration, String>>, [Option<Option<()>>; 3], BTreeMap<i64, f64>, Vec<u8>, u128, char);
+
+/// Replies with the value as it has read it, and with the value itself.
+struct Describer;
+
+impl Server for Describer {
+    type Args = ();
+    type Call = Shapes;
+    type Reply = (String, Shapes);
+    type Cast = ();
+
+    async fn init((): (), _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self)
+    }
+
+    async fn call(&mut self, value: Shapes, caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply((shown(&value), value));
+        Next::Continue
+    }
+
+    async fn cast(&mut self, (): (), _: &mut Context) -> Next {
+        Next::Continue
+    }
+}
+
 /// For each message `PID TEXT`, sends the text to that pid.
 async fn echoes(mut ctx: Context) -> Outcome<()> {
     loop {
@@ -310,6 +395,101 @@ async fn echoes(mut ctx: Context) -> Outcome<()> {
     }
 }
 
+/// A message of a flood. Both nodes know all of them in advance.
+#[derive(Clone, Copy)]
+struct Flooded {
+    sender: usize,
+    number: usize,
+}
+
+impl Flooded {
+    /// The messages with which a sender reaches so many bytes.
+    fn all(sender: usize, bytes: usize) -> impl Iterator<Item = Self> {
+        let mut sent = 0;
+        (0..).map(move |number| Self { sender, number }).take_while(move |message| {
+            let goes_on = sent < bytes;
+            sent += message.content().len();
+            goes_on
+        })
+    }
+
+    fn is_ordered(self) -> bool {
+        self.number % 5 != 4
+    }
+
+    /// Its own part of the noise, which also chooses its size.
+    fn content(self) -> &'static str {
+        let start = self.number * SENDERS.len() + self.sender;
+        let sizes = SENDERS[self.sender];
+        &NOISE[start..][..sizes[usize::from(NOISE.as_bytes()[start]) % sizes.len()]]
+    }
+}
+
+async fn floods(ctx: Context, to: Pid, sender: usize, bytes: usize) -> Outcome<()> {
+    for message in Flooded::all(sender, bytes) {
+        let body = format!("{sender} {} {}", message.number, message.content());
+        if message.is_ordered() {
+            ctx.send(to, body).await?;
+        } else {
+            ctx.send_unordered(to, body).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Calls twice with each size.
+async fn calls(ctx: Context, server: ServerRef<Reverser>, caller: usize) -> Outcome<()> {
+    for (number, size) in MIXED.repeat(2).into_iter().enumerate() {
+        let request = &NOISE[number * CALLERS + caller..][..size];
+        #[cfg(attach)]
+        let reply = ctx.runtime().call_timeout(&server, request.to_owned(), PATIENCE).await?;
+        #[cfg(not(attach))]
+        let reply = ctx.runtime().call_within(&server, request.to_owned(), PATIENCE).await?;
+        if !reply.bytes().rev().eq(request.bytes()) {
+            return Err(format!("the reply to call {number} of caller {caller} is wrong").into());
+        }
+    }
+    Ok(())
+}
+
+/// Answers `PID BYTES` when it is ready for a flood, and then tells that pid what is wrong with the flood, or `intact`.
+async fn audits(mut ctx: Context) -> Outcome<()> {
+    let order = text(&mut ctx).await?;
+    let (client, bytes) = order.split_once(' ').ok_or("not an order")?;
+    let client = client.parse()?;
+    ctx.send(client, "ready").await?;
+
+    let verdict = audit(&mut ctx, bytes.parse()?).await;
+    Ok(ctx.send(client, verdict.map_or_else(|error| error.to_string(), |()| "intact".to_owned())).await?)
+}
+
+/// Receives a flood: each message once and whole, and the ordered ones in the order of their sender.
+async fn audit(ctx: &mut Context, bytes: usize) -> Outcome<()> {
+    let numbers = |sender| Flooded::all(sender, bytes).map(|message| message.number).collect();
+    let mut missing: Vec<BTreeSet<usize>> = (0..SENDERS.len()).map(numbers).collect();
+
+    while missing.iter().any(|numbers| !numbers.is_empty()) {
+        let body = text(ctx).await?;
+        let mut fields = body.splitn(3, ' ');
+        let sender: usize = fields.next().unwrap_or_default().parse()?;
+        let number = fields.next().unwrap_or_default().parse()?;
+        let message = Flooded { sender, number };
+        let wrong = |what: &str| Err(format!("message {number} of sender {sender} {what}").into());
+
+        if !missing.get_mut(sender).is_some_and(|numbers| numbers.remove(&number)) {
+            return wrong("came twice, or was never sent");
+        }
+        if fields.next() != Some(message.content()) {
+            return wrong("has other content");
+        }
+        let mut earlier = missing[sender].range(..number).map(|&number| Flooded { sender, number });
+        if message.is_ordered() && earlier.any(Flooded::is_ordered) {
+            return wrong("has overtaken another");
+        }
+    }
+    Ok(())
+}
+
 async fn echo(ctx: &mut Context, to: Pid, body: &str) -> Outcome {
     ctx.send(to, format!("{} {body}", ctx.pid())).await?;
     text(ctx).await
@@ -317,7 +497,10 @@ async fn echo(ctx: &mut Context, to: Pid, body: &str) -> Outcome {
 
 /// Receives a message.
 async fn text(ctx: &mut Context) -> Outcome {
-    Ok(String::from_utf8(ctx.recv().await.message().ok_or("not a message")?.to_vec())?)
+    match ctx.recv().await {
+        Received::Down { reason, .. } => Err(format!("the other process is down: {reason:?}").into()),
+        received => Ok(String::from_utf8(received.message().ok_or("not a message")?.to_vec())?),
+    }
 }
 
 /// Receives the end of a process.

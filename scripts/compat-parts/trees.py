@@ -13,6 +13,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 SETTINGS = tomllib.loads((HERE / "releases.toml").read_text())
+# Only Regatta's own tests use these. What any other feature adds is public.
+UNPROMISED_FEATURES = {"model", "planted"}
 
 
 class CannotCheck(Exception):
@@ -74,9 +76,12 @@ def build_in(folder):
 def rustdoc(tree, folder):
     """The files with rustdoc's JSON of the published libraries of a tree, by the name of the crate."""
     packages = [package for package in metadata(tree)["packages"] if package["publish"] != []]
+    # Without the names of their packages: Cargo would take `regatta-entities/sqlite` for the feature of a dev-dependency.
+    features = sorted({feature for package in packages for feature in package["features"]} - UNPROMISED_FEATURES)
     flags = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items"
     run(
-        *"cargo doc --locked --no-deps --lib --features regatta-proto/testing".split(),
+        *"cargo doc --locked --no-deps --lib".split(),
+        f"--features={','.join(features)}",
         '--config=profile.dev.package."*".opt-level=0',
         *[f"--package={package['name']}" for package in packages],
         cwd=tree,
@@ -168,7 +173,7 @@ class Build:
 
     def __init__(self):
         # With the examples, Cargo chooses the same features as for the tests, and reuses their build.
-        command = "cargo build --locked --workspace --features ui --bins --examples"
+        command = "cargo build --locked --workspace --features ui --lib --bins --examples"
         output = run(*command.split(), "--message-format=json-render-diagnostics").stdout
         self.messages = scratch() / "artifacts.json"
         self.messages.write_text(output)

@@ -41,6 +41,16 @@ tests:
       - { series: 'regatta_messages_dropped_full_total{node="well"}', values: 0x40 }
       - { series: 'regatta_workers_blocked_total{node="sick"}', values: 0x24 1x15 }
       - { series: 'regatta_workers_blocked_total{node="well"}', values: 1x40 }
+      - { series: 'regatta_entities_store_errors_total{node="sick", kind="cart"}', values: 0+9x40 }
+      - { series: 'regatta_entities_store_errors_total{node="well", kind="cart"}', values: 0x28 9x11 }
+      - { series: 'regatta_entities_fenced_total{node="sick", kind="cart"}', values: 0+9x40 }
+      - { series: 'regatta_entities_fenced_total{node="well", kind="cart"}', values: 0x28 9x11 }
+      - { series: 'regatta_entities_overloaded_total{node="sick", kind="cart"}', values: 0+9x40 }
+      - { series: 'regatta_entities_overloaded_total{node="well", kind="cart"}', values: 0x28 9x11 }
+      - { series: 'regatta_entities_abandoned_total{node="sick", kind="cart"}', values: 0+9x40 }
+      - { series: 'regatta_entities_abandoned_total{node="well", kind="cart"}', values: 0x28 9x11 }
+      - { series: 'regatta_entities_failures_total{node="sick", kind="cart"}', values: 0+9x40 }
+      - { series: 'regatta_entities_failures_total{node="well", kind="cart"}', values: 0x28 9x11 }
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -61,3 +71,7 @@ tests:
           - { labels: '{alertname="RegattaMailboxBacklog", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaMailboxFull", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaWorkerBlocked", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaEntityStoreFailing", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaEntitiesFenced", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaEntitiesBehind", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaEntitiesFailing", node="sick"}', value: 1 }

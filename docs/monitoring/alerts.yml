@@ -121,3 +121,35 @@ groups:
         annotations:
           summary: "A process of {{ $labels.node }} has blocked its thread"
           description: "The log names it. Move the work to `spawn_blocking`."
+
+      - alert: RegattaEntityStoreFailing
+        expr: rate(regatta_entities_store_errors_total[2m]) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The store of {{ $labels.kind }} keeps failing for {{ $labels.node }}"
+          description: "`regatta attach NODE check` has the store's error."
+
+      - alert: RegattaEntitiesFenced
+        expr: rate(regatta_entities_fenced_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} keeps losing shards of {{ $labels.kind }} in the store"
+          description: "Another cluster probably uses the same store."
+
+      - alert: RegattaEntitiesBehind
+        expr: rate(regatta_entities_overloaded_total[5m]) + rate(regatta_entities_abandoned_total[5m]) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Entities of {{ $labels.kind }} on {{ $labels.node }} do not keep up"
+          description: "`regatta attach NODE entity top` shows the hot and the slow keys."
+
+      - alert: RegattaEntitiesFailing
+        expr: rate(regatta_entities_failures_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls or timers of {{ $labels.kind }} on {{ $labels.node }} keep failing"
+          description: "The log names the keys and the causes."

@@ -90,14 +90,15 @@ impl Query {
                  ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0),
                  current_setting('synchronous_commit') <> 'off'"
             }
-            // The lock keeps a claim from passing between the check and the end of the transaction. The rows to delete are
-            // looked up one by one: a join that is planned while the table is small reads all rows of the kind.
+            // The lock keeps a claim from passing between the check and the end of the transaction. The shards and the rows to
+            // delete are looked up one by one: a join that is planned while the table is small reads all rows of the kind.
             Self::Commit => {
                 "WITH history AS (
                      SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0) AS is_whole
                  ), owned AS (
-                     SELECT shard FROM regatta_shards JOIN unnest($2, $3) AS claimed (shard, epoch)
-                     USING (shard, epoch) WHERE kind = $1 AND (SELECT is_whole FROM history) FOR SHARE OF regatta_shards
+                     SELECT shard FROM unnest($2, $3) AS claimed (shard, epoch), LATERAL (
+                         SELECT FROM regatta_shards WHERE kind = $1 AND shard = claimed.shard AND epoch = claimed.epoch FOR SHARE
+                     ) AS locked WHERE (SELECT is_whole FROM history)
                  ), mark AS (
                      INSERT INTO regatta_shards SELECT $1, -1 - shard, 1 FROM owned LIMIT 1
                      ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING shard, epoch

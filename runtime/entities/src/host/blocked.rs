@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use regatta::ServerRef;
 use regatta::cluster::Blocked;
+use regatta::{Pid, ServerRef};
 
 use super::shared::Host;
 use super::steward::{self, Question, Steward};
@@ -23,8 +23,8 @@ pub(super) struct Blockers {
 }
 
 struct Blocker {
-    /// The incarnation of the first node that it has blocked.
-    node: u64,
+    /// The first of its processes that has blocked a node. Another one is another block, also on the same node.
+    process: Pid,
     is_repeated: bool,
     reported_at: Instant,
 }
@@ -39,11 +39,15 @@ pub(super) fn give_up(host: &Host, blocked: &Blocked) {
 
     // First, so that the others know the keys before they have their shards.
     let prefix = format!("{}/", host.kind);
-    let labels = blocked.processes.iter().filter_map(|process| process.label.as_deref());
-    let labels: Vec<String> = labels.filter(|label| label.starts_with(&prefix)).map(str::to_owned).collect();
-    host.blockers.note(runtime.incarnation().raw(), labels.clone(), host.now());
-    for steward in stewards.iter().filter(|_| !labels.is_empty()) {
-        let told = Question::Blocked { node: runtime.incarnation().raw(), labels: labels.clone() };
+    let labelled =
+        blocked.processes.iter().filter_map(|process| Some((process.label.as_deref()?, process.pid)));
+    let culprits: Vec<(String, Pid)> = labelled
+        .filter(|(label, _)| label.starts_with(&prefix))
+        .map(|(label, pid)| (label.to_owned(), pid))
+        .collect();
+    host.blockers.note(culprits.clone(), host.now());
+    for steward in stewards.iter().filter(|_| !culprits.is_empty()) {
+        let told = Question::Blocked(culprits.clone());
         let _again_in_a_second = runtime.cast(&ServerRef::<Steward>::from_pid(*steward), told).now_or_never();
     }
 
@@ -71,15 +75,15 @@ impl Blockers {
         self.has_given_up.swap(false, Ordering::SeqCst)
     }
 
-    pub(super) fn note(&self, node: u64, labels: Vec<String>, now: Instant) {
+    pub(super) fn note(&self, culprits: Vec<(String, Pid)>, now: Instant) {
         let mut known = self.known.lock();
         known.retain(|_, blocker| now < blocker.reported_at + REMEMBERED);
 
-        for label in labels.into_iter().filter(|label| label.len() <= LABEL_BYTES_MAX) {
+        for (label, process) in culprits.into_iter().filter(|(label, _)| label.len() <= LABEL_BYTES_MAX) {
             if known.len() < KEYS_MAX || known.contains_key(&label) {
                 let blocker =
-                    known.entry(label).or_insert(Blocker { node, is_repeated: false, reported_at: now });
-                blocker.is_repeated |= blocker.node != node;
+                    known.entry(label).or_insert(Blocker { process, is_repeated: false, reported_at: now });
+                blocker.is_repeated |= blocker.process != process;
                 blocker.reported_at = now;
             }
         }
@@ -114,7 +118,7 @@ impl Blockers {
 impl Blocker {
     fn reason(&self, now: Instant) -> Option<&'static str> {
         let (time, reason) = if self.is_repeated {
-            (REFUSED_LONG, "has blocked one node after another, and is refused")
+            (REFUSED_LONG, "has blocked nodes again and again, and is refused")
         } else {
             (REFUSED_SHORT, "blocks a worker of another node, and is refused while it does")
         };
@@ -131,28 +135,31 @@ fn label(kind: &str, key: &str) -> String {
 
 const LABEL_BYTES_MAX: usize = 255;
 const KEYS_MAX: usize = 256;
-/// For how long after the last report a key is refused: one that has blocked one node, and one that has blocked several.
+/// For how long after the last report a key is refused: after its first block, and after a later one.
 const REFUSED_SHORT: Duration = Duration::from_secs(5);
 const REFUSED_LONG: Duration = Duration::from_secs(600);
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]
 mod tests {
+    use regatta::Incarnation;
+
     use super::*;
 
     #[test]
-    fn a_key_is_refused_while_it_blocks_one_node_and_for_long_after_a_second() {
+    fn a_key_is_refused_while_it_blocks_a_node_and_for_long_after_a_second_time() {
         let (blockers, start) = (Blockers::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        blockers.note(1, vec!["job/a".to_owned()], at(0));
-        blockers.note(1, vec!["job/a".to_owned()], at(1));
+        let culprit = |serial| vec![("job/a".to_owned(), Pid::new(Incarnation::at(1, 1), serial))];
+        blockers.note(culprit(1), at(0));
+        blockers.note(culprit(1), at(1));
         assert!(blockers.concern(at(5)).is_some_and(|text| text.ends_with("while it does")));
         assert_eq!(blockers.concern(at(6)), None);
 
-        blockers.note(2, vec!["job/a".to_owned()], at(100));
+        blockers.note(culprit(2), at(100));
         assert_eq!(
             blockers.concern(at(699)).as_deref(),
-            Some("`job/a` has blocked one node after another, and is refused")
+            Some("`job/a` has blocked nodes again and again, and is refused")
         );
         assert_eq!(blockers.concern(at(700)), None);
     }

@@ -26,8 +26,8 @@ pub(super) enum Question {
     Withdraw { key: String, id: RequestId, path: String },
     /// Whether the node reaches the store now.
     Probe,
-    /// The entities with these labels block every worker of the node with this incarnation.
-    Blocked { node: u64, labels: Vec<String> },
+    /// These entities, each with its label and its process, block every worker of a node.
+    Blocked(Vec<(String, Pid)>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -96,7 +96,7 @@ impl Steward {
             Question::Waiters { key, to, id } => return Reply::Waiters(host.waiters.of(&key, &to, id)),
             Question::Probe => return Reply::Reaches(false),
             Question::Withdraw { key, id, path } => cycles::withdraw(host, &key, id, &path),
-            Question::Blocked { node, labels } => host.blockers.note(node, labels, host.now()),
+            Question::Blocked(culprits) => host.blockers.note(culprits, host.now()),
         }
         Reply::Done
     }

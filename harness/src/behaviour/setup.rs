@@ -1,5 +1,6 @@
 //! What a process of a scenario is started with.
 
+use std::fmt::Debug;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use regatta::{ClusterNode, ParseIdError, Pid, Server, ServerRef};
 use regatta_scenario::model::{Mailbox, Overflow};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio::sync::oneshot;
 
 use super::shared::SharedState;
 use crate::history::EventKind;
@@ -32,8 +34,16 @@ pub struct Setup {
     pub seed: u64,
     /// How often its node was started before.
     pub(crate) starts_before: u64,
+    /// Those of its node, if they are simulated.
+    pub(crate) workers: Option<Arc<dyn Workers>>,
     /// The state that the run shares.
     pub(crate) shared: Arc<SharedState>,
+}
+
+/// The workers of a simulated node.
+pub(crate) trait Workers: Debug + Send + Sync {
+    /// Blocks them for the calling process, unless they are blocked. The channel closes when that ends.
+    fn block(self: Arc<Self>, node: ClusterNode, time: Duration) -> Option<oneshot::Receiver<()>>;
 }
 
 /// What a factory gets from the node that spawns.
@@ -91,6 +101,33 @@ impl Setup {
     #[must_use]
     pub fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.shared.common.of()
+    }
+
+    /// Holds the caller's worker for a time, as a computation or a blocking call would.
+    ///
+    /// In `sim`, a node has one worker: for that virtual time its network goes on, and none of its processes runs.
+    /// In the other worlds, the thread sleeps.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use regatta_harness::behaviour::{Inbox, Setup};
+    ///
+    /// /// Stands in for a library that has no async interface.
+    /// async fn printer(mut inbox: Inbox, setup: Setup) {
+    ///     while inbox.next().await.is_some() {
+    ///         setup.block(Duration::from_secs(15)).await;
+    ///     }
+    /// }
+    /// ```
+    pub async fn block(&self, time: Duration) {
+        let Some(workers) = &self.workers else { return std::thread::sleep(time) };
+        while let Some(node) = self.cluster_node() {
+            match workers.clone().block(node, time) {
+                Some(ended) => return drop(ended.await),
+                // Another process of this turn was first.
+                None => tokio::time::sleep(Duration::from_millis(1)).await,
+            }
+        }
     }
 
     /// How its process is spawned.

@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::calls::Calls;
 use super::checks::Checks;
 use super::gauges::Sampler;
-use crate::behaviour::{Setup, start_control};
+use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::{Network, NodeIndex};
 use crate::load::{self, Slices, SocketCounts, Source};
 use crate::world::backend::Boxed;
@@ -49,6 +49,11 @@ pub(crate) trait NodePlatform: Send + Sync {
 
     /// The clock of the simulation, if the node is in one. Unlike the node's own clock, no step makes it wrong.
     fn virtual_clock(&self) -> Option<Arc<dyn regatta::Clock>> {
+        None
+    }
+
+    /// The node's workers, if they are simulated.
+    fn workers(&self) -> Option<Arc<dyn Workers>> {
         None
     }
 
@@ -98,6 +103,7 @@ impl Agent {
             node: name.clone(),
             seed: context.settings.seed,
             starts_before,
+            workers: platform.workers(),
             shared: shared.clone(),
         };
         context.behaviours.register_factories(&node, &setup);

@@ -20,6 +20,8 @@ use super::executor::{Kind, OwnerId};
 use super::network::SocketId;
 use super::order::SeededOrder;
 use super::simulation::{Sim, SimClock, SimSocket};
+use super::workers::SimWorkers;
+use crate::behaviour::Workers;
 use crate::fault::capture::Capture as CapturedDatagrams;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
@@ -88,7 +90,8 @@ impl SimBackend {
         };
         let node = node.inspect_err(|_| sim.executor.end_owner(owner))?;
         let addr = node.local_addr()?;
-        let platform = SimPlatform { sim: sim.clone(), owner, socket };
+        let workers = Arc::new(SimWorkers::new(sim.clone(), owner));
+        let platform = SimPlatform { sim: sim.clone(), owner, socket, workers };
         let agent = Agent::new(launch.index, launch.before, node, context, clock, Arc::new(platform.clone()));
         let control_pid = agent.control_pid;
         let (agent, context) = (Mutex::new(Some(agent)), context.clone());
@@ -134,8 +137,11 @@ struct NodeSpawner {
 
 impl Spawner for NodeSpawner {
     fn spawn(&self, task: Boxed<()>) {
-        let kind = if self.loops.load(Relaxed) { Kind::Loop } else { Kind::Process };
-        self.sim.executor.spawn(self.owner, kind, task);
+        if self.loops.load(Relaxed) {
+            self.sim.executor.spawn(self.owner, Kind::Loop, task);
+        } else {
+            self.sim.executor.spawn_worker(self.owner, task);
+        }
     }
 }
 
@@ -144,6 +150,7 @@ struct SimPlatform {
     sim: Arc<Sim>,
     owner: OwnerId,
     socket: SocketId,
+    workers: Arc<SimWorkers>,
 }
 
 impl NodePlatform for SimPlatform {
@@ -161,6 +168,10 @@ impl NodePlatform for SimPlatform {
 
     fn virtual_clock(&self) -> Option<Arc<dyn Clock>> {
         Some(Arc::new(SimClock(self.sim.clone())))
+    }
+
+    fn workers(&self) -> Option<Arc<dyn Workers>> {
+        Some(self.workers.clone())
     }
 
     fn spawn(&self, task: Boxed<()>) {
@@ -184,6 +195,10 @@ impl SimControl {
 
 impl NodeControl for SimControl {
     fn ask(self: Arc<Self>, command: NodeCommand) -> Boxed<NodeReply> {
+        if matches!(command, NodeCommand::Stop) {
+            self.platform.workers.release();
+        }
+
         let (done, reply) = oneshot::channel();
         if let Some(agent) = self.agent() {
             self.platform.spawn(Box::pin(async move {
@@ -228,7 +243,7 @@ impl NodeControl for SimControl {
     }
 
     fn abandon(&self) {
-        let SimPlatform { sim, owner, socket } = &self.platform;
+        let SimPlatform { sim, owner, socket, .. } = &self.platform;
         // First, so that nothing leaves the node while it ends.
         sim.network.lock().close(*socket);
         sim.executor.end_owner(*owner);

@@ -63,10 +63,19 @@ struct Owner {
     /// The node's name, for its log.
     node: Option<Arc<str>>,
     /// Shared with its tasks.
-    is_paused: Arc<AtomicBool>,
+    holds: Arc<Holds>,
     tasks: BTreeMap<TaskId, Arc<Task>>,
-    /// Tasks that became ready while the owner was paused.
+    /// Tasks that became ready while they were held.
     parked: Vec<Arc<Task>>,
+}
+
+/// What keeps the tasks of an owner from running.
+#[derive(Default)]
+struct Holds {
+    /// Holds all of them.
+    is_paused: AtomicBool,
+    /// Holds those that run processes.
+    is_blocked: AtomicBool,
 }
 
 /// A task, and also its waker. It has what a turn needs of its owner, so that a turn looks nothing up.
@@ -74,7 +83,8 @@ struct Task {
     id: TaskId,
     owner: OwnerId,
     node: Option<Arc<str>>,
-    is_paused: Arc<AtomicBool>,
+    holds: Arc<Holds>,
+    is_worker: bool,
     /// Whether it is among the ready or the parked tasks.
     is_queued: AtomicBool,
     is_ended: AtomicBool,
@@ -124,6 +134,15 @@ impl Executor {
 
     /// Starts a task, or drops it if its owner has ended.
     pub(super) fn spawn(&self, owner: OwnerId, kind: Kind, body: Boxed<()>) {
+        self.add(owner, kind, false, body);
+    }
+
+    /// The same for a task that runs processes, which [`block`](Self::block) holds.
+    pub(super) fn spawn_worker(&self, owner: OwnerId, body: Boxed<()>) {
+        self.add(owner, Kind::Process, true, body);
+    }
+
+    fn add(&self, owner: OwnerId, kind: Kind, is_worker: bool, body: Boxed<()>) {
         let mut state = self.state.lock();
         let id = TaskId { kind, number: state.next_task };
         let Some(of) = state.owners.get_mut(&owner) else {
@@ -135,7 +154,8 @@ impl Executor {
             id,
             owner,
             node: of.node.clone(),
-            is_paused: of.is_paused.clone(),
+            holds: of.holds.clone(),
+            is_worker,
             is_queued: AtomicBool::new(true),
             is_ended: AtomicBool::new(false),
             body: Mutex::new(Some(body)),
@@ -171,11 +191,21 @@ impl Executor {
 
     /// Pauses the tasks of an owner, or lets them go on.
     pub(super) fn pause(&self, owner: OwnerId, paused: bool) {
+        self.hold(owner, |holds| &holds.is_paused, paused);
+    }
+
+    /// The same for its workers alone.
+    pub(super) fn block(&self, owner: OwnerId, blocked: bool) {
+        self.hold(owner, |holds| &holds.is_blocked, blocked);
+    }
+
+    fn hold(&self, owner: OwnerId, flag: fn(&Holds) -> &AtomicBool, held: bool) {
         let parked = {
             let mut state = self.state.lock();
             let Some(of) = state.owners.get_mut(&owner) else { return };
-            of.is_paused.store(paused, Relaxed);
-            if paused { Vec::new() } else { std::mem::take(&mut of.parked) }
+            flag(&of.holds).store(held, Relaxed);
+            // The next turn parks those again that the other flag holds.
+            if held { Vec::new() } else { std::mem::take(&mut of.parked) }
         };
         parked.into_iter().for_each(|task| self.ready.push(task));
     }
@@ -209,13 +239,13 @@ impl Executor {
         any
     }
 
-    /// Leaves out the tasks that have ended or are paused, and puts the others into the order of this turn.
+    /// Leaves out the tasks that have ended or are held, and puts the others into the order of this turn.
     fn order(&self, tasks: &mut Vec<Arc<Task>>) {
         tasks.retain(|task| {
             if task.is_ended.load(Relaxed) {
                 return false;
             }
-            if task.is_paused.load(Relaxed) {
+            if task.is_held() {
                 self.state
                     .lock()
                     .owners
@@ -283,6 +313,10 @@ impl Executor {
 }
 
 impl Task {
+    fn is_held(&self) -> bool {
+        self.holds.is_paused.load(Relaxed) || self.is_worker && self.holds.is_blocked.load(Relaxed)
+    }
+
     /// Ends the task. Returns its body, unless that is being polled.
     fn end(&self) -> Option<Boxed<()>> {
         self.is_ended.store(true, Relaxed);

@@ -22,6 +22,7 @@ mod order;
 mod queue;
 mod signatures;
 mod simulation;
+mod workers;
 
 pub(crate) use backend::SimBackend;
 pub(crate) use simulation::{Sim, SimClock};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -17,17 +17,22 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("bad-day-host", host);
     behaviours.add("one-bad-key", one_bad_key);
     behaviours.add("bad-day", bad_day);
+    behaviours.add("blocking-key", blocking_key);
     behaviours.add("progress", progress);
 }
 
-/// What is wrong with the way to the store.
+/// What is wrong in this run.
 #[derive(Default)]
 struct Faults {
-    /// The nodes that do not reach it.
+    /// The nodes that do not reach the store.
     cut: Mutex<BTreeSet<String>>,
     /// Whether they learn that only after 5 s.
     is_silent: AtomicBool,
+    /// Whether they can still open it, as with a role that may not read the records.
+    is_open: AtomicBool,
     is_locked: AtomicBool,
+    /// How often the bad key has blocked a node.
+    blocks: AtomicU64,
 }
 
 /// The store as one node sees it. It writes 50 MB a second.
@@ -49,7 +54,8 @@ impl Way {
 
 impl Store for Way {
     async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
-        self.reach().await?.open(kind, shards).await
+        let store = if self.faults.is_open.load(Relaxed) { &self.store } else { self.reach().await? };
+        store.open(kind, shards).await
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
@@ -94,9 +100,17 @@ enum Trouble {
     Stuck,
     Flooded,
     Huge,
+    /// The handler blocks its node for so long, until it has done so that often.
+    Blocks {
+        seconds: u64,
+        times: u64,
+    },
 }
 
-const TROUBLES: [Trouble; 4] = [Trouble::Locked, Trouble::Stuck, Trouble::Flooded, Trouble::Huge];
+/// Longer than any run.
+const FOR_GOOD: u64 = 3_600;
+const TROUBLES: [Trouble; 4] =
+    [Trouble::Locked, Trouble::Stuck, Trouble::Flooded, Trouble::Blocks { seconds: FOR_GOOD, times: 1 }];
 
 #[derive(Default, Serialize, Deserialize)]
 struct Seat {
@@ -109,11 +123,19 @@ impl Entity for Seat {
     type Call = Trouble;
     type Reply = ();
 
-    async fn call(&mut self, trouble: Trouble, _: &mut EntityContext<'_>) {
+    async fn call(&mut self, trouble: Trouble, ctx: &mut EntityContext<'_>) {
         self.count += 1;
         self.ballast = "x".repeat(if trouble == Trouble::Huge { 1_000_000 } else { 0 });
-        if trouble == Trouble::Stuck {
-            std::future::pending::<()>().await;
+
+        let setup = ctx.extension::<Setup>().expect("there is one");
+        match trouble {
+            Trouble::Stuck => std::future::pending().await,
+            Trouble::Blocks { seconds, times }
+                if setup.shared::<Faults>().blocks.fetch_add(1, Relaxed) < times =>
+            {
+                setup.block(Duration::from_secs(seconds)).await;
+            }
+            _ => {}
         }
     }
 }
@@ -122,7 +144,7 @@ async fn host(_: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
     let way = Way { store: setup.shared(), faults: setup.shared(), node: setup.node.clone() };
     let builder = Entities::<Seat>::builder().shards(6).store(way).handler_timeout(Duration::from_secs(2));
-    let _leaves = builder.start_timeout(Duration::MAX).host(&node).await;
+    let _leaves = builder.extension(setup).start_timeout(Duration::MAX).host(&node).await;
 }
 
 fn seats(setup: &Setup) -> Entities<Seat> {
@@ -176,12 +198,23 @@ async fn bad_day(mut inbox: Inbox, setup: Setup) {
     let (faults, mut random) = (setup.shared::<Faults>(), Random::apart(setup.seed, "bad day"));
     inbox.next().await;
     faults.is_silent.store(random.happens(0.5), Relaxed);
+    faults.is_open.store(random.happens(0.5), Relaxed);
     if setup.number("all", 0) == 1 {
         return faults.cut.lock().extend(["n1", "n2", "n3"].map(str::to_owned));
     }
 
     faults.cut.lock().insert(format!("n{}", 1 + random.below(3)));
-    plague(&setup, TROUBLES[random.below(3) as usize], 4, Duration::from_millis(200)).await;
+    plague(&setup, TROUBLES[random.below(4) as usize], 4, Duration::from_millis(200)).await;
+}
+
+/// From its first message on, calls a key that blocks its node for `seconds`, up to `times` times.
+async fn blocking_key(mut inbox: Inbox, setup: Setup) {
+    inbox.next().await;
+    let blocks = Trouble::Blocks {
+        seconds: setup.number("seconds", FOR_GOOD),
+        times: setup.number("times", u64::MAX),
+    };
+    plague(&setup, blocks, 1, Duration::from_millis(500)).await;
 }
 
 /// Holds a name while all keys but the bad one answer.

@@ -10,18 +10,17 @@ use crate::cluster::state::reporters::Blocked;
 
 impl Core {
     /// Notes for how long every worker has been blocked. `None` when one is free again.
-    pub(super) fn note_blocked(&self, time: Option<Duration>) {
-        let seconds = time.map_or(0, |time| time.as_secs());
+    pub(super) fn note_blocked(&self, blocked: Option<Blocked>) {
+        let seconds = blocked.as_ref().map_or(0, |blocked| blocked.time.as_secs());
         let before = self.life.blocked_seconds.swap(seconds, Ordering::Relaxed);
-        let Some(time) = time else {
+        let Some(blocked) = blocked else {
             if before > 0 {
                 self.concerns.clear(Concern::Blocked);
             }
             return;
         };
 
-        let blocked = Blocked { time, processes: self.runtime.running_processes() };
-        if time >= CONCERN_AFTER {
+        if blocked.time >= CONCERN_AFTER {
             let culprits = culprits(&blocked.processes);
             let text =
                 format!("every worker has been blocked for {seconds} s, by {culprits}; use `spawn_blocking`");
@@ -33,6 +32,19 @@ impl Core {
     /// For how long every worker has been blocked, in whole seconds.
     pub(crate) fn blocked_for(&self) -> Duration {
         Duration::from_secs(self.life.blocked_seconds.load(Ordering::Relaxed))
+    }
+}
+
+#[cfg(feature = "instrument")]
+impl crate::ClusterNode {
+    /// For a simulation, which has no fallback thread: acts as if `culprit` had blocked every worker for this time. `None` ends that.
+    #[doc(hidden)]
+    pub fn simulate_blocked(&self, time: Option<Duration>, culprit: Option<crate::Pid>) {
+        let core = self.core();
+        core.life.is_held.store(time.is_some(), Ordering::Relaxed);
+
+        let processes = culprit.and_then(|pid| core.runtime.process_info(pid)).into_iter().collect();
+        core.note_blocked(time.map(|time| Blocked { time, processes }));
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::shared::Core;
 use crate::actor::foreign;
+use crate::cluster::state::reporters::Blocked;
 use crate::cluster::state::work::Work;
 use crate::net::Received;
 use crate::net::driven::Driven;
@@ -122,6 +123,11 @@ impl Driven for DrivenNode {
 
     fn run_woken<T>(&self, deliver: impl FnOnce() -> T) -> (T, bool) {
         self.0.queues.awake.store(true, Ordering::SeqCst);
+        #[cfg(feature = "instrument")]
+        if self.0.life.is_held.load(Ordering::Relaxed) {
+            return (deliver(), false);
+        }
+
         let mut inline = self.0.runtime.inline_scheduler();
         let delivered = deliver();
         let ran = inline.run(WOKEN_POLLS, WOKEN_TIME);
@@ -163,7 +169,7 @@ impl Driven for DrivenNode {
     }
 
     fn fallback_lasts(&self, time: Option<Duration>) {
-        self.0.note_blocked(time);
+        self.0.note_blocked(time.map(|time| Blocked { time, processes: self.0.runtime.running_processes() }));
     }
 
     fn spinner_started(&self) {

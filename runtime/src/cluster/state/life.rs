@@ -34,6 +34,9 @@ pub(crate) struct Life {
     pub(crate) was_ready: AtomicBool,
     /// For how long every worker has been blocked.
     pub(crate) blocked_seconds: AtomicU64,
+    /// Whether a simulation blocks them. The loop then runs no process either.
+    #[cfg(feature = "instrument")]
+    pub(crate) is_held: AtomicBool,
     /// How many unique processes run here.
     pub(crate) unique: watch::Sender<usize>,
     /// Their names.

@@ -48,10 +48,19 @@ impl Command {
         if store.contains([':', '=']) {
             return self.run_on(Postgres::configure(store)?).await;
         }
-        if matches!(self, Self::Export { .. }) && !Path::new(store).exists() {
+        let is_new = !Path::new(store).exists();
+        if is_new && matches!(self, Self::Export { .. }) {
             return Err(format!("{store}: there is no such file").into());
         }
-        self.run_on(Sqlite::open(store)?).await
+
+        let outcome = self.run_on(Sqlite::open(store)?).await;
+        // Nodes would take an empty or partial store for the imported one.
+        if is_new && outcome.is_err() {
+            for suffix in ["", "-wal", "-shm"] {
+                let _may_be_gone = std::fs::remove_file(format!("{store}{suffix}"));
+            }
+        }
+        outcome
     }
 
     async fn run_on(&self, store: impl Store) -> Outcome {

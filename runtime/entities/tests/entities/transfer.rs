@@ -95,3 +95,17 @@ fn the_command_moves_a_kind_from_sqlite_to_postgres() {
     }
     run(has_state_and_timers(Postgres::new(&url).expect("settings")));
 }
+
+#[test]
+fn a_refused_import_leaves_no_new_store_and_removes_no_old_one() {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("lines"), "no export").expect("it is written");
+    drop(Sqlite::open(folder.path().join("old.db")).expect("it opens"));
+
+    for (store, stays) in [("new.db", false), ("old.db", true)] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_regatta-store"));
+        let output = command.args(["import", "lines", store]).current_dir(&folder).output().expect("it runs");
+        assert!(!output.status.success());
+        assert_eq!(folder.path().join(store).exists(), stays);
+    }
+}

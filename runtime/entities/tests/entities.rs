@@ -15,6 +15,7 @@ mod entities {
     mod released;
     mod state;
     mod stores;
+    mod tls;
     mod transfer;
     mod troubles;
 }

@@ -40,6 +40,21 @@ pub(crate) fn sample(addr: SocketAddr, series: &str) -> Option<f64> {
 }
 
 #[test]
+#[cfg(feature = "instrument")]
+fn a_blocked_node_is_not_ready_and_after_a_minute_not_live() {
+    run(async {
+        let node = bind("a", &shared());
+        let http = serve(&node);
+        node.ready().await;
+
+        for (seconds, statuses) in [(Some(59), [503, 200]), (Some(60), [503, 503]), (None, [200, 200])] {
+            node.simulate_blocked(seconds.map(Duration::from_secs), None);
+            assert_eq!(["/ready", "/live"].map(|path| get(http, path).0), statuses, "after {seconds:?} s");
+        }
+    });
+}
+
+#[test]
 fn a_node_is_live_at_once_and_ready_with_a_majority() {
     run(async {
         let identity = shared();

@@ -44,6 +44,7 @@ fn a_node_finds_its_name_and_its_only_address() {
     "#;
     let text = in_container(&Folder::new(), script);
     assert!(text.contains("regatta attach shop-0") && text.contains("ip=10.9.0.2"), "{text}");
+    assert!(text.contains("10.9.0.2:4371"), "`nodes` shows what is advertised: {text}");
     assert!(text.contains("several addresses: 10.8.0.2, 10.9.0.2; set `advertise`"), "{text}");
 }
 
@@ -67,6 +68,25 @@ fn a_host_name_that_leads_only_to_loopback_is_not_advertised() {
     folder.write("a.toml", "address = '0.0.0.0:4370'\nadvertise = 'shop'");
     let text = in_container(&folder, "mount --bind hosts /etc/hosts; node 'ready;' a.toml");
     assert!(text.contains("error: the host name \"shop\" has only 127.0.1.1"), "{text}");
+}
+
+#[test]
+#[ignore = "needs ip and user namespaces"]
+fn a_node_waits_for_the_name_that_it_advertises() {
+    let folder = Folder::new();
+    folder.write("hosts", "");
+    folder.write("nsswitch.conf", "hosts: files");
+    folder.write("a.toml", "name = 'a'\naddress = '0.0.0.0:4370'\nadvertise = 'shop'");
+    let script = r#"
+        mount --bind hosts /etc/hosts
+        mount --bind nsswitch.conf /etc/nsswitch.conf
+        "$PROGRAM" node a.toml 2>log &
+        until grep -q 'waits for the name that the node advertises' log; do sleep 0.1; done
+        echo '10.9.0.2 shop' >>hosts
+        until grep -e 'ready;' -e error: log; do sleep 0.1; done
+    "#;
+    let text = in_container(&folder, script);
+    assert!(text.contains("ready;"), "{text}");
 }
 
 #[test]

@@ -9,7 +9,9 @@ use regatta_entities::{Entities, Entity, EntityContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Barrier;
 
-use super::world::{LONG, SHARDS, cluster, host, identity, run, until_concern, until_spread};
+use super::world::{
+    LONG, Metrics, SHARDS, alone, cluster, gauge, host, identity, run, until, until_concern, until_spread,
+};
 
 /// Counts its calls.
 #[derive(Default, Serialize, Deserialize)]
@@ -73,5 +75,34 @@ fn of_two_handlers_that_call_each_other_at_the_same_time_one_fails() {
             replies.sort();
             assert!(matches!(&replies[..], [Ok(2), Err(error)] if error.contains("cycle")), "{replies:?}");
         }
+    });
+}
+
+#[test]
+fn a_crowd_that_waits_for_both_handlers_hides_no_cycle_and_the_withdrawn_call_is_not_abandoned() {
+    run(async {
+        let node = alone();
+        let metrics = Metrics::of(&node);
+        let barrier = Arc::new(Barrier::new(3));
+        let builder = Entities::<Hop>::builder().shards(1).store(Arc::<Simulated>::default());
+        let hops = host(builder.extension(barrier.clone()), &node).await;
+
+        let cycle = join_all([hops.call("a", "|b".to_owned()), hops.call("b", "|a".to_owned())]);
+        // More than one search visits. They are in the queues of both before the cycle closes.
+        let keys: Vec<String> = (0..200).map(|key| key.to_string()).collect();
+        let crowd = async {
+            until(async || gauge(&node, "live").await == 2).await;
+            let calls = keys.iter().zip(["a", "b"].into_iter().cycle());
+            join_all(calls.map(|(key, route)| hops.call(key, route.to_owned()))).await
+        };
+        let close = async {
+            until(async || metrics.total("calls") >= 402).await;
+            barrier.wait().await;
+        };
+
+        let (cycle, crowd, ()) = tokio::join!(cycle, crowd, close);
+        assert!(crowd.iter().all(|reply| matches!(reply, Ok(Ok(_)))), "{crowd:?}");
+        assert_eq!(cycle.iter().filter(|reply| matches!(reply, Ok(Ok(_)))).count(), 1, "{cycle:?}");
+        assert_eq!([metrics.total("cycles"), metrics.total("abandoned")], [1, 0]);
     });
 }

@@ -1,20 +1,19 @@
-//! PostgreSQL as it is run: behind a pooler, with TLS, beside other sessions, and restored from a backup.
+//! PostgreSQL as it is run: behind a pooler, with few privileges, beside other sessions, and restored from a backup.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::process::{Child, Stdio};
 
 use regatta_entities::store::{Postgres, Store};
-use regatta_entities::{Cause, Entities, EntitiesBuilder, HostError};
+use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
 use super::postgres::Server;
 use super::processes::Load;
 use super::stores::{keeps_the_contract, session};
-use super::world::{Do, LONG, SHARDS, SHORT, Tally, alone, health, host, run, until, until_concern};
+use super::world::{
+    Do, LONG, SHARDS, SHORT, Tally, alone, alone_with_clock, health, host, run, until, until_concern,
+};
 
-fn on(store: Postgres) -> EntitiesBuilder<Tally> {
+pub(super) fn on(store: Postgres) -> EntitiesBuilder<Tally> {
     Entities::builder().shards(SHARDS).store(store)
 }
 
@@ -76,95 +75,6 @@ fn pgbouncer_in_transaction_mode_works_and_keeps_none_of_our_settings() {
 #[ignore = "needs PostgreSQL and PgBouncer"]
 fn pgbouncer_in_session_mode_works_also_if_it_ignores_options() {
     works_behind_pgbouncer("pool_mode = session\nignore_startup_parameters = options");
-}
-
-/// Makes two roots, and a certificate for `localhost` from the one that is called `right`.
-fn make_certificates(server: &Server) {
-    let script = r#"
-        new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1"
-        for root in right wrong; do $new -subj /CN=$root -keyout $root.key -out $root.crt; done
-        $new -subj /CN=db -CA right.crt -CAkey right.key -keyout data/server.key -out data/server.crt \
-            -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE"#;
-    let output =
-        Command::new("sh").args(["-ec", script]).current_dir(server.folder()).output().expect("it runs");
-    assert!(output.status.success(), "{output:?}");
-
-    let (key, owner) =
-        (server.folder().join("data/server.key"), server.folder().metadata().expect("a folder").uid());
-    std::os::unix::fs::chown(&key, Some(owner), None).expect("it is ours");
-    fs::set_permissions(key, PermissionsExt::from_mode(0o600)).expect("it is ours");
-}
-
-#[test]
-#[ignore = "needs PostgreSQL and openssl"]
-fn a_server_that_demands_tls_and_a_password_works_and_a_wrong_root_or_name_is_refused() {
-    let server = Server::start();
-    server.sql("ALTER ROLE test PASSWORD 'token'");
-    server.crash();
-    make_certificates(&server);
-    fs::write(server.folder().join("data/pg_hba.conf"), "hostssl all all 127.0.0.1/32 scram-sha-256")
-        .expect("it is written");
-    let port =
-        std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port").port();
-    server.resume_with(&format!("-c listen_addresses=127.0.0.1 -c ssl=on -p {port}"));
-
-    let store = |host: &str, mode: &str, root: &str| {
-        let root = if root.is_empty() {
-            String::new()
-        } else {
-            format!("&sslrootcert={}/{root}.crt", server.folder().display())
-        };
-        Postgres::configure(&format!(
-            "postgres://test:token@{host}:{port}/postgres?hostaddr=127.0.0.1&sslmode={mode}{root}"
-        ))
-    };
-    run(async {
-        for (host, mode, root, refusal) in [
-            ("db", "prefer", "", None),
-            ("db", "require", "", None),
-            ("db", "verify-ca", "right", None),
-            ("db", "verify-full", "right", Some("not valid for name")),
-            ("localhost", "verify-full", "wrong", Some("UnknownIssuer")),
-            ("localhost", "require", "wrong", Some("UnknownIssuer")),
-            ("localhost", "disable", "", Some("no encryption")),
-        ] {
-            let error = store(host, mode, root)
-                .expect("settings")
-                .open("cart", 8)
-                .await
-                .err()
-                .map(|error| error.to_string());
-            assert_eq!(error.is_some(), refusal.is_some(), "{mode}: {error:?}");
-            assert!(
-                error.as_deref().unwrap_or_default().contains(refusal.unwrap_or_default()),
-                "{mode}: {error:?}"
-            );
-        }
-        assert!(
-            store("localhost", "verify-ca", "")
-                .is_err_and(|error| error.to_string().contains("set `sslrootcert`"))
-        );
-
-        // The first token is wrong, which no wait mends.
-        let asked = Arc::new(AtomicU64::new(0));
-        let token = move || {
-            std::future::ready(Ok(
-                if asked.fetch_add(1, Ordering::SeqCst) == 0 { "old" } else { "token" }.to_owned()
-            ))
-        };
-        let store = store("localhost", "verify-full", "right").expect("settings").with_password(token);
-        let node = alone();
-        let refused =
-            on(store.clone()).start_timeout(10 * LONG).host(&node).await.expect_err("it is refused");
-        assert!(
-            matches!(&refused, HostError::Store(error) if error.to_string().contains("password")),
-            "{refused}"
-        );
-
-        until(async || store.open("tally", SHARDS).await.is_ok()).await;
-        host(on(store), &node).await;
-        Load::start(node.runtime()).finish().await;
-    });
 }
 
 #[test]
@@ -242,5 +152,68 @@ fn a_server_that_does_not_sync_commits_is_a_concern_until_it_does() {
             };
             until(async || is_raised().await == is_concern).await;
         }
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_role_with_the_documented_privileges_is_enough_once_the_tables_exist() {
+    let server = Server::start();
+    run(async {
+        connect(&server.url()).kinds().await.expect("the tables are created");
+        server.sql("CREATE ROLE shop LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO shop");
+
+        let url = server.url().replace("user=test", "user=shop");
+        keeps_the_contract(connect(&url), connect(&url)).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_locked_record_of_the_shard_itself_holds_up_only_deletions() {
+    let server = Server::start();
+    run(async {
+        let (node, clock) = alone_with_clock();
+        let tallies = host(on(connect(&server.url())).shards(1), &node).await;
+        let clear = async |key| {
+            assert_eq!(
+                [tallies.call(key, Do::Add).await, tallies.call(key, Do::Clear).await],
+                [Ok(1), Ok(0)]
+            );
+            clock.skip(10 * LONG);
+        };
+        clear("first").await;
+        until(async || server.sql("SELECT count(*) FROM regatta_entities WHERE key = ''") == "1").await;
+
+        let operator = session(&server).await;
+        operator
+            .batch_execute("BEGIN; SELECT FROM regatta_entities WHERE key = '' FOR UPDATE")
+            .await
+            .expect("SQL");
+        clear("second").await;
+        until_concern(&node, "the tally `second` cannot be committed").await;
+
+        assert_eq!(tallies.call("other", Do::Add).await, Ok(1));
+        assert_eq!(server.sql("SELECT epoch FROM regatta_shards WHERE shard = 0"), "1");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_server_that_is_slow_but_answers_keeps_its_connections_and_terms() {
+    let server = Server::start();
+    run(async {
+        let node = alone();
+        let tallies = host(on(connect(&server.url())).shards(1), &node).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+        server.sql(
+            "CREATE FUNCTION dawdle() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1.2); RETURN NEW; END';
+             CREATE TRIGGER dawdle BEFORE UPDATE ON regatta_entities FOR EACH ROW EXECUTE FUNCTION dawdle()",
+        );
+
+        for count in 2..=5 {
+            assert_eq!(tallies.call("k", Do::Add).await, Ok(count));
+        }
+        assert_eq!(server.sql("SELECT epoch FROM regatta_shards WHERE shard = 0"), "1");
     });
 }

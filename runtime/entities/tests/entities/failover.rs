@@ -13,7 +13,9 @@ use tokio::sync::watch;
 
 use super::postgres::Server;
 use super::processes::Load;
-use super::world::{Do, SHARDS, Tally, cluster, health, host, identity, run, until, until_spread};
+use super::world::{
+    Do, LONG, SHARDS, Tally, alone, cluster, health, host, identity, run, until, until_spread,
+};
 
 const SOCKET: &str = ".s.PGSQL.5432";
 
@@ -105,6 +107,18 @@ fn postgres_gives_the_reason_of_each_host_if_none_takes_writes() {
         assert_eq!(first, format!("{}: no answer within 2 s", dead.display()));
         assert!(second.starts_with(&standby.display().to_string()), "{error}");
         assert!(second.ends_with("does not allow writes"), "{error}");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_node_does_not_wait_at_its_start_if_every_host_refuses_its_role() {
+    let server = Server::start();
+    run(async {
+        let store = store(&[server.folder(), server.folder()], "user=nobody");
+        let builder = Entities::<Tally>::builder().store(store).start_timeout(10 * LONG);
+        let refused = builder.host(&alone()).await.expect_err("there is no such role");
+        assert_eq!(refused.to_string().matches("does not exist").count(), 2, "{refused}");
     });
 }
 

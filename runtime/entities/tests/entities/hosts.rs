@@ -1,7 +1,5 @@
 //! Several nodes: shards spread and are handed over, nodes that disagree, and what operators see.
 
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -10,8 +8,8 @@ use regatta_entities::store::{Simulated, StoreId};
 use regatta_entities::{Entities, HostError};
 
 use super::world::{
-    Do, LONG, SHARDS, Tally, alone, ask, builder, cluster, gauge, health, host, identity, run, until,
-    until_spread,
+    Do, LONG, Metrics, SHARDS, Tally, alone, ask, builder, cluster, gauge, health, host, identity, run,
+    until, until_spread,
 };
 
 #[test]
@@ -135,17 +133,10 @@ fn check_reports_a_shard_without_an_owner() {
 fn the_metrics_of_a_node_are_those_of_the_manual() {
     run(async {
         let node = alone();
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("it is bound");
-        node.serve_http(listener).expect("it is served");
+        let metrics = Metrics::of(&node);
         assert_eq!(host(builder(&Arc::default()), &node).await.call("k", Do::Add).await, Ok(1));
 
-        let mut page = String::new();
-        let mut stream = TcpStream::connect(address).expect("it accepts");
-        stream
-            .write_all(b"GET /metrics HTTP/1.1\r\n\r\n")
-            .and_then(|()| stream.read_to_string(&mut page))
-            .expect("a page");
+        let page = metrics.page();
         assert!(page.contains("regatta_entities_live{node=\"n0\",kind=\"tally\"} 1\n"), "{page}");
 
         let served =

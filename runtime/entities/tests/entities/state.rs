@@ -108,6 +108,41 @@ fn a_call_that_leaves_state_which_cannot_be_read_again_is_undone() {
     });
 }
 
+/// The next version of `Tally`, whose migration makes a note without tags.
+#[derive(Default, Serialize, Deserialize)]
+struct Noted(Note);
+
+impl Entity for Noted {
+    const KIND: &'static str = "tally";
+    const VERSION: u32 = 2;
+    type Call = ();
+    type Reply = ();
+
+    async fn call(&mut self, (): (), ctx: &mut EntityContext<'_>) {
+        ctx.set_timer("stores the record", HOUR);
+    }
+
+    fn migrate(_: StoredState<'_>) -> Result<Self, CodecError> {
+        Ok(Self(Note { text: "migrated".to_owned(), tags: Vec::new() }))
+    }
+}
+
+#[test]
+fn a_migration_to_state_which_cannot_be_read_again_leaves_the_record_as_it_is() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let [first, second] = [alone(), alone()];
+        assert_eq!(host(builder(&store).shards(1), &first).await.call("k", Do::Add).await, Ok(1));
+        first.shutdown();
+        let before = store.load("tally", 0, "k").await;
+
+        let noted = host(Entities::<Noted>::builder().shards(1).store(store.clone()), &second).await;
+        let error = noted.call("k", ()).await.expect_err("it is refused");
+        assert!(error.to_string().contains("a state that could not be read again"), "{error}");
+        assert_eq!(store.load("tally", 0, "k").await, before);
+    });
+}
+
 #[test]
 fn a_record_of_a_later_format_fails_its_calls_and_stays_as_it_is() {
     run(async {

@@ -1,5 +1,7 @@
 //! Helpers: nodes on loopback, and an entity that does as it is told.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -119,6 +121,33 @@ pub(crate) async fn ask(node: &ClusterNode, command: &str) -> String {
 
 pub(crate) async fn gauge(node: &ClusterNode, name: &str) -> u64 {
     health(node).await.gauges.get(&format!("regatta_entities_{name}")).copied().unwrap_or_default()
+}
+
+/// The HTTP port of a node.
+pub(crate) struct Metrics(SocketAddr);
+
+impl Metrics {
+    pub(crate) fn of(node: &ClusterNode) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = listener.local_addr().expect("it is bound");
+        node.serve_http(listener).expect("it is served");
+        Self(address)
+    }
+
+    pub(crate) fn page(&self) -> String {
+        let mut page = String::new();
+        let mut stream = TcpStream::connect(self.0).expect("it accepts");
+        stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").expect("it reads");
+        stream.read_to_string(&mut page).expect("a page");
+        page
+    }
+
+    pub(crate) fn total(&self, name: &str) -> u64 {
+        let series = format!("regatta_entities_{name}_total{{");
+        let page = self.page();
+        let line = page.lines().find(|line| line.starts_with(&series)).expect("there is such a counter");
+        line.rsplit(' ').next().and_then(|value| value.parse().ok()).expect("it has a value")
+    }
 }
 
 #[derive(Default, Serialize, Deserialize)]

@@ -33,6 +33,9 @@ pub(super) struct LinearArgs {
     /// Each value is `[key value]`, and each key is checked by itself.
     #[arg(long)]
     independent: bool,
+    /// A `:cas` that fails without an error has seen another value than it expected.
+    #[arg(long)]
+    strict_cas: bool,
     /// Give up on a key after this many steps of the search.
     #[arg(long, value_name = "N", default_value_t = STEPS_MAX)]
     steps: u64,
@@ -114,6 +117,7 @@ impl LinearArgs {
         options.model = self.model;
         options.initial = self.initial.clone();
         options.independent = self.independent;
+        options.strict_cas = self.strict_cas;
         options.steps_max = self.steps;
         options
     }

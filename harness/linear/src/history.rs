@@ -95,6 +95,18 @@ impl<I, O> History<I, O> {
         self.operations.len()
     }
 
+    /// How many of them have an answer.
+    #[must_use]
+    pub fn answered(&self) -> usize {
+        self.operations.iter().filter(|operation| operation.output().is_some()).count()
+    }
+
+    /// How many have ended, with an answer or without.
+    #[must_use]
+    pub fn ended(&self) -> usize {
+        self.operations.iter().filter(|operation| operation.ended.is_some()).count()
+    }
+
     /// Whether no operation was invoked.
     #[must_use]
     pub const fn is_empty(&self) -> bool {

@@ -317,7 +317,9 @@ impl<'a, M: Model> Search<'a, M> {
         let (position, rivals) = match self.visited.entry(Rc::new(position)) {
             Entry::Occupied(entry) => (entry.key().clone(), entry.into_mut()),
             Entry::Vacant(entry) => {
-                self.steps += self.model.size(&entry.key().state) as u64 / BYTES_PER_STEP;
+                let Position { front, state } = &**entry.key();
+                let front_bytes = (front.open.capacity() * size_of::<usize>()).saturating_sub(SMALL_BYTES);
+                self.steps += (self.model.size(state) + front_bytes) as u64 / BYTES_PER_STEP;
                 (entry.key().clone(), entry.insert(Vec::new()))
             }
         };
@@ -341,7 +343,8 @@ impl<'a, M: Model> Search<'a, M> {
         let penalty = if is_furthest { 0 } else { penalty };
         let applied = position.front.invoked - position.front.open.len();
 
-        self.steps += STEPS_PER_CONFIGURATION;
+        self.steps += STEPS_PER_CONFIGURATION
+            + size_of_val(&*used.0).saturating_sub(SMALL_BYTES) as u64 / BYTES_PER_STEP;
         self.agenda.push(Task { priority: applied as i64 - penalty, configuration, next: Try::Open(0) });
         self.configurations.push(Configuration { position, used, origin, penalty, is_dropped: false });
     }
@@ -423,6 +426,8 @@ impl Used {
 
 /// What remembering a configuration counts as, without its state.
 const STEPS_PER_CONFIGURATION: u64 = 32;
+/// That includes this much of each of its lists of operations.
+const SMALL_BYTES: usize = 128;
 /// How much of a remembered state counts as a step, so that the bound on steps is one on memory too.
 const BYTES_PER_STEP: u64 = 16;
 /// Added to the bound for each operation.

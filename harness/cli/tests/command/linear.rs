@@ -89,3 +89,21 @@ fn published_histories_get_their_published_verdicts() {
         assert_eq!(ended.code, Some(i32::from(verdict != "linearizable")), "{file}: {ended:?}");
     }
 }
+
+#[test]
+fn a_history_in_which_everything_overlaps_stays_within_the_memory_of_its_bound() {
+    let entries =
+        |kind| (1..=30_000).map(move |n| format!("{{:process {n}, :type :{kind}, :f :write, :value {n}}}\n"));
+    let folder = Folder::new();
+    folder.write("wide.edn", entries("invoke").chain(entries("ok")).collect::<String>());
+
+    // Its operations allow 15 million steps, or 240 MB.
+    let mut limited = std::process::Command::new("sh");
+    limited.args([
+        "-c",
+        r#"ulimit -v 800000; exec "$0" linear wide.edn --steps 0"#,
+        env!("CARGO_BIN_EXE_regatta"),
+    ]);
+    let output = limited.current_dir(folder.path()).output().expect("it runs");
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+}

@@ -33,6 +33,9 @@ pub struct Options {
     pub initial: Value,
     /// Whether each `:value` is `[key value]`, as `jepsen.independent` writes it. Otherwise a key is in `:key`, if there is one.
     pub independent: bool,
+    /// Whether each `:cas` that fails without an `:error` or `:exception` has seen another value than it expected. Jepsen
+    /// does not promise that.
+    pub strict_cas: bool,
     /// The bound of [`check_within`].
     pub steps_max: u64,
 }
@@ -70,7 +73,7 @@ impl ModelName {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { model: None, initial: Value::Nil, independent: false, steps_max: STEPS_MAX }
+        Self { model: None, initial: Value::Nil, independent: false, strict_cas: false, steps_max: STEPS_MAX }
     }
 }
 
@@ -78,7 +81,7 @@ impl Log {
     /// Checks the operations of the clients against a built-in model.
     ///
     /// `:info`, or no end at all, means that an operation may have taken effect. `:fail` means that it has not. A `:cas` that
-    /// fails without an `:error` or `:exception` has also seen another value than it expected.
+    /// fails with `:mismatch true` has also seen another value than it expected.
     ///
     /// # Errors
     /// The first entry that does not fit the model, or the entries before it; a first value for a model that has none.
@@ -86,6 +89,9 @@ impl Log {
         let mut entries: Vec<Entry> = self.of_clients().cloned().collect();
         if options.independent {
             entries.iter_mut().try_for_each(move_key)?;
+        }
+        if options.strict_cas {
+            entries.iter_mut().for_each(|entry| entry.is_mismatch |= entry.error.is_none());
         }
         quote_mixed_keys(&mut entries);
         let model = match (options.model, entries.first()) {
@@ -197,7 +203,7 @@ fn history<I, T>(
             }
             (Kind::Ok, _) => history.answer(operation, Reply::Done),
             // Early releases of Jepsen put the error in the place of the value.
-            (Kind::Fail, Some("cas")) if entry.error.is_none() && entry.value == invocation.value => {
+            (Kind::Fail, Some("cas")) if entry.is_mismatch && entry.value == invocation.value => {
                 history.answer(operation, Reply::Mismatch);
             }
             (Kind::Fail, _) => history.fail(operation, reason()),

@@ -116,7 +116,7 @@ fn answer(invocation: &Entry, output: &Json) -> Entry {
         Ok(Reply::Mismatch) => (Kind::Fail, invocation.value.clone()),
         Err(_) => (Kind::Ok, edn(output)),
     };
-    Entry { kind, value, ..invocation.clone() }
+    Entry { kind, value, is_mismatch: kind == Kind::Fail, ..invocation.clone() }
 }
 
 fn time(moment: Moment) -> Option<Value> {

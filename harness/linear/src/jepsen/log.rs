@@ -27,6 +27,8 @@ pub(super) struct Entry {
     /// Nanoseconds since the start.
     pub(super) time: Option<Value>,
     pub(super) error: Option<Value>,
+    /// Whether a `:cas` that fails has seen another value than it expected.
+    pub(super) is_mismatch: bool,
     /// Its bytes in the text that it was read from.
     pub(super) span: Range<usize>,
     pub(super) line: usize,
@@ -86,7 +88,7 @@ impl fmt::Display for Log {
             ] {
                 field.iter().try_for_each(|field| write!(out, ", :{name} {field}"))?;
             }
-            writeln!(out, "}}")?;
+            writeln!(out, "{}}}", if entry.is_mismatch { ", :mismatch true" } else { "" })?;
         }
         Ok(())
     }
@@ -94,7 +96,18 @@ impl fmt::Display for Log {
 
 impl Entry {
     pub(super) const fn new(process: Value, kind: Kind, f: Value, value: Value) -> Self {
-        Self { process, kind, f, value, key: None, time: None, error: None, span: 0..0, line: 0 }
+        Self {
+            process,
+            kind,
+            f,
+            value,
+            key: None,
+            time: None,
+            error: None,
+            is_mismatch: false,
+            span: 0..0,
+            line: 0,
+        }
     }
 
     pub(super) fn problem(&self, message: impl Into<String>) -> Problem {
@@ -129,6 +142,7 @@ impl Entry {
             key: field("key"),
             time: field("time"),
             error: field("error").or_else(|| field("exception")),
+            is_mismatch: field("mismatch") == Some(Value::Word("true".into())),
             span,
             line: 0,
         })

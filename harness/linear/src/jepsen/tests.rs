@@ -39,12 +39,22 @@ fn every_layout_is_read() {
 }
 
 #[test]
-fn a_failed_compare_and_set_saw_another_value_unless_it_has_an_error() {
-    let ending =
-        |end: &str| verdict(&format!("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :cas [1 2]\n0 {end}"));
-    assert_eq!(ending(":fail :cas [1 2]"), Ok(Some(false)));
-    assert_eq!(ending(":fail :cas [1 2] connection refused"), Ok(Some(true)));
-    assert_eq!(ending(":fail :cas :timed-out"), Ok(Some(true)));
+fn a_failed_compare_and_set_has_only_not_happened_unless_it_is_read_strictly() {
+    let history = |end: &str| format!("0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :cas [1 2]\n0 {end}");
+    assert_eq!(verdict(&history(":fail :cas [1 2]")), Ok(Some(true)));
+
+    let strictly = |end| verdict_with(&history(end), &Options { strict_cas: true, ..Options::default() });
+    assert_eq!(strictly(":fail :cas [1 2]"), Ok(Some(false)));
+    assert_eq!(strictly(":fail :cas [1 2] connection refused"), Ok(Some(true)));
+    assert_eq!(strictly(":fail :cas :timed-out"), Ok(Some(true)));
+}
+
+#[test]
+fn a_compare_and_set_can_say_that_it_has_seen_another_value() {
+    let text = "{:process 0 :type :invoke :f :cas :value [nil 2]}
+        {:process 0 :type :fail :f :cas :value [nil 2] :mismatch true}";
+    assert_eq!(verdict(text), Ok(Some(false)));
+    assert_eq!(verdict(&Log::read(text).unwrap().to_string()), Ok(Some(false)));
 }
 
 #[test]
@@ -183,7 +193,7 @@ fn an_exception_is_an_error() {
     let text = "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read}
         {:process 0 :type :invoke :f :cas :value [nil 2]}
         {:process 0 :type :fail :f :cas :value [nil 2] :exception {:cause \"refused\"}}";
-    assert_eq!(verdict(text), Ok(Some(true)));
+    assert_eq!(verdict_with(text, &Options { strict_cas: true, ..Options::default() }), Ok(Some(true)));
 }
 
 #[test]

@@ -90,14 +90,48 @@ fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() 
             ("REGATTA_SEEDS", "200"),
             ("REGATTA_PORT", "tcp://127.0.0.1:1"),
             ("REGATTA_EXPECTNODES", "3"),
+            ("REGATTA_ACL_FILE", "acl.toml"),
+            ("REGATTA_NODE_NAME", "other"),
+            ("regatta_audit", "audit.log"),
+            ("REGATTA_HTTP_SERVICE_HOST", "127.0.0.1"),
         ];
         let text = format!("identity = 'tokyo'\nseeds = ['{}']", addr(&london));
         let tokyo = start(folder.path(), &text, &variables).await.expect("it starts");
 
         tokyo.settled(|tokyo| tokyo.peers() == ["london"]).await;
         log.has(&["WARN", "REGATTA_EXPECTNODES", "REGATTA_EXPECT_NODES"]).await;
-        assert_eq!(log.text().matches("is no setting").count(), 1);
+        log.has(&["WARN", "REGATTA_ACL_FILE", "\"REGATTA_ACL\""]).await;
+        assert_eq!(log.text().matches("is no setting").count(), 4);
     });
+}
+
+#[test]
+fn variables_are_read_as_they_were_meant() {
+    let folder = folder();
+    let shown =
+        |variable, value| format!("{:?}", read(folder.path(), "", &[(variable, value)]).expect(value));
+    for (variable, plain, others) in [
+        (
+            "REGATTA_AUDIT",
+            "a.log",
+            &["\"a.log\"", " 'a.log'\r", "\u{feff}a.log\u{200b}", "“a.log”\u{a0}"][..],
+        ),
+        ("REGATTA_SEEDS", "a:1,b:2", &["a:1;b:2", "\"a:1\", \"b:2\"", "'a:1 b:2',"]),
+        ("REGATTA_DEVELOPMENT", "true", &["TRUE", "True "]),
+        ("REGATTA_ACL", "", &[" ", "\"\""]),
+    ] {
+        for other in others {
+            assert_eq!(shown(variable, other), shown(variable, plain), "{other:?}");
+        }
+    }
+
+    let missing =
+        NodeSettings::from_sources(None, [("REGATTA_SETTINGS", "none.toml ")]).expect_err("there is none");
+    let missing = missing.to_string();
+    assert!(
+        missing.starts_with("none.toml: ") && missing.ends_with("REGATTA_SETTINGS names it"),
+        "{missing}"
+    );
 }
 
 #[test]

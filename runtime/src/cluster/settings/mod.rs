@@ -17,6 +17,7 @@ mod read;
 mod seeds;
 mod start;
 mod values;
+mod variables;
 
 pub use error::{SettingsError, StartNodeError};
 pub use values::NodeSettings;

@@ -5,15 +5,16 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use regatta_text::diagnostic::{Diagnostic, Problem, nearest, suggestion};
+use regatta_text::diagnostic::{Diagnostic, Problem, suggestion};
 use regatta_text::paths::expand_home;
 use regatta_text::{Source, TomlFormat, units};
 use toml::Spanned;
 use toml::de::DeValue;
 
 use super::error::SettingsError;
-use super::key::{Key, PREFIX};
+use super::key::Key;
 use super::values::NodeSettings;
+use super::variables::{items, meant};
 
 impl NodeSettings {
     /// Takes the keys of a file in `folder`. The caller reads `other_key` itself.
@@ -55,13 +56,12 @@ impl NodeSettings {
     ) -> Result<(), SettingsError> {
         for (variable, value) in variables {
             let Some(variable) = variable.to_str() else { continue };
-            let Some(word) = variable.strip_prefix(PREFIX) else { continue };
 
             if let Some(key) = Key::ALL.into_iter().find(|key| key.variable() == variable) {
                 let text = value.to_str().ok_or_else(|| "its value is not UTF-8".to_owned());
                 text.and_then(|text| self.read_variable(key, text))
                     .map_err(|message| SettingsError::new(Diagnostic::whole_file(variable, message)))?;
-            } else if let Some(key) = nearest(word, Key::ALL.map(Key::name)).and_then(Key::named) {
+            } else if let Some(key) = meant(variable) {
                 self.misspelt.push((variable.to_owned(), key));
             }
         }
@@ -80,10 +80,9 @@ impl NodeSettings {
 
         let here = Path::new("");
         if !key.is_list() {
-            return self.set(key, text.trim(), here);
+            return self.set(key, text, here);
         }
-        let items = text.split(|letter: char| letter == ',' || letter.is_whitespace());
-        items.filter(|item| !item.is_empty()).try_for_each(|item| self.set(key, item, here))
+        items(text).try_for_each(|item| self.set(key, item, here))
     }
 
     /// Sets a value, or adds one to a list. Paths are relative to `folder`.
@@ -120,7 +119,7 @@ fn path(text: &str, folder: &Path) -> Result<PathBuf, String> {
 }
 
 fn flag(text: &str) -> Result<bool, String> {
-    text.parse().map_err(|_| format!("{text:?} is neither true nor false"))
+    text.to_lowercase().parse().map_err(|_| format!("{text:?} is neither true nor false"))
 }
 
 fn count(text: &str) -> Result<usize, String> {

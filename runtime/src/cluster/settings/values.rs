@@ -14,6 +14,7 @@ use super::error::SettingsError;
 use super::host::HostPort;
 use super::key::{FILE_VARIABLE, Key};
 use super::seeds::Seed;
+use super::variables::bare;
 use crate::cluster::trust::Issuer;
 
 /// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/SETTINGS.md` lists them.
@@ -117,20 +118,23 @@ impl NodeSettings {
 
     fn combine(
         file: Option<&Path>,
-        mut variables: BTreeMap<OsString, OsString>,
+        variables: BTreeMap<OsString, OsString>,
         command_key: Option<&str>,
     ) -> Result<(Self, Option<(PathBuf, Source)>), SettingsError> {
         // Templates such as `${ACL:-}` leave an empty variable for one that is not set.
-        variables.retain(|_, value| !value.is_empty());
+        let variables = variables.into_iter().map(|(name, value)| (name, bare(value)));
+        let mut variables: BTreeMap<_, _> = variables.filter(|(_, value)| !value.is_empty()).collect();
         let named = variables.remove(&OsString::from(FILE_VARIABLE)).map(PathBuf::from);
 
         let mut settings = Self::unset();
         let mut read = None;
         if let Some(path) = file.map(Path::to_owned).or(named) {
             let source = Source::read(&path, Source::BYTES_MAX).map_err(|error| {
+                let origin =
+                    if file.is_some() { String::new() } else { format!("; {FILE_VARIABLE} names it") };
                 SettingsError::new(Diagnostic::whole_file(
                     name_text(&path),
-                    format!("cannot be read: {error}"),
+                    format!("cannot be read: {error}{origin}"),
                 ))
             })?;
             settings

@@ -61,7 +61,7 @@ impl<E: Entity> Entities<E> {
     pub async fn call(&self, key: &str, request: E::Call) -> Result<E::Reply, EntityError> {
         let mut sending = self.router.prepare(key, &request)?;
         drop(request);
-        decode(&self.router.send(key, &mut sending, self.timeout).await?)
+        decode::<E>(&self.router.runtime, &self.router.send(key, &mut sending, self.timeout).await?)
     }
 
     /// Prepares a call that can be sent again after it has failed or was dropped, and still takes effect at most once.
@@ -136,7 +136,8 @@ impl<E: Entity> Request<E> {
     /// # Errors
     /// [`EntityError`], which tells whether this or an earlier sending may have taken effect.
     pub async fn send(&mut self) -> Result<E::Reply, EntityError> {
-        decode(&self.entities.router.send(&self.key, &mut self.sending, self.entities.timeout).await?)
+        let router = &self.entities.router;
+        decode::<E>(&router.runtime, &router.send(&self.key, &mut self.sending, self.entities.timeout).await?)
     }
 }
 
@@ -301,9 +302,10 @@ fn after_error(error: CallError, has_store: bool, shard: impl Fn() -> String) ->
     }
 }
 
-fn decode<T: serde::de::DeserializeOwned>(reply: &[u8]) -> Result<T, EntityError> {
+fn decode<E: Entity>(runtime: &Runtime, reply: &[u8]) -> Result<E::Reply, EntityError> {
     Codec::Cbor
         .decode(reply)
+        .inspect_err(|error| runtime.note_refusal("reply", E::KIND, error))
         .map_err(|error| EntityError { cause: Cause::BadReply(error), may_have_happened: true })
 }
 

@@ -29,7 +29,7 @@ pub struct RuntimeStats {
     /// Messages so far to processes or names that did not exist. Their local senders got an error.
     pub refused_no_proc: u64,
     /// Requests and replies of servers refused so far: they could not be decoded, a reply could not be sent, or the process
-    /// is no server of that type. The log has a warning with server, sender and cause for ten of them a second.
+    /// is no server of that type. Entities count what they cannot decode too. The log has a warning with server, sender and cause for ten of them a second.
     pub refused_typed: u64,
     /// Requests so far that were sent or received as postcard, although the server's [codec](crate::Server::CODEC) is CBOR:
     /// the other node runs an older release, or has chosen postcard. A changed type may be misread while this grows.

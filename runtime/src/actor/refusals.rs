@@ -11,6 +11,8 @@ use regatta_proto::id::Pid;
 use super::runtime::Runtime;
 use crate::log_limit::LogLimit;
 
+const CAUSE_BYTES_MAX: usize = 500;
+
 /// The refusals of one runtime.
 #[derive(Default)]
 pub(super) struct Refusals {
@@ -57,6 +59,24 @@ impl Runtime {
             Refusal::Reply => tracing::warn!(server, caller = client, left_out, "refused a reply: {cause}"),
             Refusal::Event => tracing::warn!(subscriber = server, left_out, "refused an event: {cause}"),
         }
+    }
+
+    /// Counts and logs something that a layer above servers cannot read, such as a `call` to an entity. So it shows in
+    /// [`RuntimeStats::refused_typed`](super::RuntimeStats::refused_typed).
+    #[cold]
+    #[doc(hidden)]
+    pub fn note_refusal(&self, what: &str, server: &str, cause: &dyn std::fmt::Display) {
+        let refusals = &self.inner.refusals;
+        refusals.count.fetch_add(1, Ordering::Relaxed);
+        let Some(left_out) = refusals.log.lock().admit(self.clock().now()) else { return };
+
+        let cause = cause.to_string().replace(char::is_control, " ");
+        tracing::warn!(
+            server,
+            left_out,
+            "refused a {what}: {}",
+            &cause[..cause.floor_char_boundary(CAUSE_BYTES_MAX)]
+        );
     }
 
     fn with_node(&self, pid: Pid) -> String {

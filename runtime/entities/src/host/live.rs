@@ -68,8 +68,9 @@ impl<E: Entity> Live<E> {
         let handled = guarded(resident, async {
             let request = Codec::Cbor
                 .decode(&attempt.body)
+                .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
                 .map_err(|error| format!("cannot read the request: {error}"))?;
-            let mut state = self.take_state()?;
+            let mut state = self.take_state(resident)?;
             let mut ctx = context(resident, &self.record.timers);
             let reply = watched(resident, state.call(request, &mut ctx)).await?;
             let reply = match encode_within(resident, "reply", &reply) {
@@ -124,7 +125,7 @@ impl<E: Entity> Live<E> {
     }
 
     async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Vec<Event>, String> {
-        let mut state = self.take_state()?;
+        let mut state = self.take_state(resident)?;
         let mut ctx = context(resident, &self.record.timers);
         ctx.cancel_timer(name);
         watched(resident, state.timer(name, &mut ctx)).await?;
@@ -133,10 +134,14 @@ impl<E: Entity> Live<E> {
         Ok(ctx.events)
     }
 
-    fn take_state(&mut self) -> Result<E, String> {
-        if let Some(state) = self.state.take() {
-            return Ok(state);
-        }
+    fn take_state(&mut self, resident: &Resident) -> Result<E, String> {
+        let host = &resident.term.host;
+        let note =
+            |why: &String| host.runtime.note_refusal("record", host.kind, &format_args!("an entity {why}"));
+        self.state.take().map_or_else(|| self.read_state().inspect_err(note), Ok)
+    }
+
+    fn read_state(&mut self) -> Result<E, String> {
         let stored = StoredState { version: self.record.version, bytes: &self.record.state };
         let state = match stored.version.cmp(&E::VERSION) {
             Ordering::Greater => {

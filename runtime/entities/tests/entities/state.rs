@@ -58,6 +58,7 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
         assert_eq!(new.call("written", 5).await, Ok(105));
         let other_type = Entities::<super::world::Tally>::new(second.runtime()).call("read", Do::Add).await;
         assert!(other_type.is_err_and(|error| error.to_string().contains("cannot read the request")));
+        assert_eq!(second.runtime().stats().refused_typed, 1, "this fails a run with two builds");
         second.shutdown();
 
         let old = host(builder(&store), &third).await;
@@ -66,6 +67,7 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
             old.call("written", Do::Add).await.expect_err("it is too new").to_string(),
             "the tally `written` has state of version 2, and this build reads up to 1; the call has had no effect"
         );
+        assert_eq!(third.runtime().stats().refused_typed, 1);
     });
 }
 

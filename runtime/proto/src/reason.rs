@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Why a process ended, as links and monitors report it.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub enum ExitReason {
     /// The process finished. Linked processes are not affected.
     Normal,
@@ -60,6 +60,22 @@ impl ExitReason {
     }
 }
 
+/// As it would be derived, but with a payload as a byte string: panics and findings show this.
+impl fmt::Debug for ExitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Normal => "Normal",
+            Self::Killed => "Killed",
+            Self::Shutdown => "Shutdown",
+            Self::NoConnection => "NoConnection",
+            Self::NoProc => "NoProc",
+            Self::Denied => "Denied",
+            Self::Panic(text) => return f.debug_tuple("Panic").field(text).finish(),
+            Self::Custom(payload) => return write!(f, "Custom(b\"{}\")", payload.escape_ascii()),
+        })
+    }
+}
+
 impl fmt::Display for ExitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -86,6 +102,7 @@ mod tests {
 
     #[test]
     fn a_reason_is_shown_as_text_where_it_is_text() {
+        assert_eq!(format!("{:?}", ExitReason::custom(b"sold out\xff")), r#"Custom(b"sold out\xff")"#);
         let shown = |payload: &[u8]| ExitReason::custom(payload).to_string();
         assert_eq!(shown("Größe\u{1b}".as_bytes()), "custom: Größe\\u{1b}");
         assert_eq!(shown(b"a\xff"), "custom: a\\xff");

@@ -15,7 +15,11 @@ static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("TARGE
     Ok("hello") => parsers::hello,
     Ok("certificate") => parsers::certificate,
     Ok("scenario") => parsers::scenario,
-    other => panic!("TARGET is {other:?}; expected frames, control, hello, certificate or scenario"),
+    Ok("cbor") => parsers::cbor,
+    Ok("jepsen") => parsers::jepsen,
+    other => {
+        panic!("TARGET is {other:?}; expected frames, control, hello, certificate, scenario, cbor or jepsen")
+    }
 });
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| TARGET(input));

@@ -1,14 +1,20 @@
 //! Targets that read one input without any state.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::mem::discriminant;
 use std::sync::LazyLock;
 
 use prost::Message;
 use regatta::cluster::{Acl, Principal};
+use regatta::server::Codec;
 use regatta::{ClusterCa, Identity, Incarnation, NodeId};
+use regatta_linear::jepsen::{Log, Options};
 use regatta_proto::connection::handshake;
 use regatta_proto::wire::control::Hello;
 use regatta_scenario::{Vocabulary, load_str};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 
 /// A hello makes a member only under the name of a node's certificate, and never under the receiver's own.
 pub fn hello(input: &[u8]) {
@@ -57,6 +63,52 @@ pub fn scenario(input: &[u8]) {
         let lines = text.replace("\r\n", "\n").split(['\n', '\r']).count();
         assert!((1..=lines).contains(&mistake.line));
     }
+}
+
+/// Has each shape that serde knows.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum Shape {
+    Unit,
+    Numbers(u8, i64, u128, i128, char, bool),
+    Text { text: String, more: Option<Option<Box<Self>>> },
+    List(Vec<Self>),
+    Map(BTreeMap<String, Self>),
+    Tagged(Tagged),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Tagged {
+    Plain,
+    Flat {
+        #[serde(flatten)]
+        rest: BTreeMap<String, u32>,
+    },
+}
+
+/// Any bytes are a message or an error, and what was read reads the same after it was written.
+pub fn cbor(input: &[u8]) {
+    drop(Codec::Cbor.decode::<IgnoredAny>(input));
+    drop(Codec::Cbor.decode::<serde_json::Value>(input));
+    drop(Codec::decode_from_json::<Shape>(input));
+
+    let Ok(shape) = Codec::Cbor.decode::<Shape>(input) else { return };
+    // Its own form can be nested more deeply than the input.
+    if let Ok(written) = Codec::Cbor.encode(&shape) {
+        assert_eq!(Codec::Cbor.decode::<Shape>(&written), Ok(shape));
+    }
+}
+
+/// Any text is a history or a mistake, and a history has the same verdict after it was written.
+pub fn jepsen(input: &[u8]) {
+    let Ok(log) = Log::read(&String::from_utf8_lossy(input)) else { return };
+    let mut options = Options::default();
+    options.steps_max = 10_000;
+    options.independent = input.len().is_multiple_of(4);
+    let verdict = |log: &Log| log.check(&options).ok().map(|verdict| discriminant(&verdict));
+
+    let again = Log::read(&log.to_string()).expect("what was written can be read");
+    assert_eq!(verdict(&again), verdict(&log));
 }
 
 fn assert_safe_to_log(error: &impl Display) {

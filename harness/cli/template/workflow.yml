@@ -12,6 +12,8 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 2
       # Another compiler may allocate differently, so name the one with which the gate's values were accepted.
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
@@ -22,3 +24,8 @@ jobs:
       - run: cargo nextest run --locked
       - run: regatta explore --seeds 0..50
       - run: regatta gate
+      # Instructions are compared with another build. For a pull request, `HEAD^` is the branch that it goes into.
+      - if: github.event_name == 'pull_request'
+        run: |
+          sudo apt-get update && sudo apt-get install -y valgrind
+          regatta gate --tiers counts --base HEAD^

@@ -134,7 +134,7 @@ const TEMPLATE_NAME: &str = "shop";
 const README: &str = template!("README.md");
 
 /// Files that Cargo or git would act on have other names in the template.
-const FILES: [(&str, &str); 19] = [
+const FILES: [(&str, &str); 20] = [
     ("Cargo.toml", template!("manifest.toml")),
     ("README.md", README),
     ("local", template!("local")),
@@ -148,6 +148,7 @@ const FILES: [(&str, &str); 19] = [
     ("scenarios/carts/crash.toml", template!("scenarios/carts/crash.toml")),
     ("scenarios/carts/partition.toml", template!("scenarios/carts/partition.toml")),
     ("scenarios/carts/upgrade.toml", template!("scenarios/carts/upgrade.toml")),
+    ("scenarios/load/counts.toml", template!("scenarios/load/counts.toml")),
     ("scenarios/load/orders.toml", template!("scenarios/load/orders.toml")),
     ("deploy/.dockerignore", template!("deploy/dockerignore")),
     ("deploy/Dockerfile", template!("deploy/Dockerfile")),

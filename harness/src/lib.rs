@@ -124,6 +124,7 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 mod suite;
+mod system;
 pub mod world;
 
 #[doc(hidden)]

@@ -1,5 +1,10 @@
 //! A suite as `cargo test` and nextest call it. The tests start this program again, and it is the suite then.
 
+mod suite {
+    pub(crate) mod ordinary;
+    pub(crate) mod shop;
+}
+
 use std::fs;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -9,6 +14,8 @@ use regatta::{Received, always, fault_point};
 use regatta_harness::behaviour::message::{self, Kind, Message};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
+use suite::ordinary::*;
+use suite::shop::*;
 
 /// The environment variable that makes this program a suite.
 const AS_SUITE: &str = "REGATTA_TEST_AS_SUITE";
@@ -41,6 +48,15 @@ fn main() -> ExitCode {
         a_run_that_fails_only_when_its_nodes_shut_down_leaves_a_folder,
         a_node_in_another_os_process_keeps_its_data_and_reports_its_macros,
         an_operation_that_ends_with_its_node_counts_in_every_world,
+        a_run_in_which_most_operations_fail_says_so_and_its_file_can_demand_more,
+        explore_tolerates_a_fault_that_does_nothing_also_in_the_file_as_it_is_written,
+        audits_wait_for_rest_and_find_what_the_faults_of_an_outside_service_do,
+        a_service_in_ordinary_rust_has_the_same_digests_in_each_start_and_with_any_jobs,
+        the_clocks_of_the_system_are_those_of_the_node_with_its_faults,
+        code_that_holds_its_thread_until_a_time_or_an_answer_goes_on,
+        a_run_that_does_not_repeat_names_the_thread_or_the_socket,
+        a_panic_in_a_task_is_a_finding_in_every_world,
+        a_service_that_ends_its_program_fails_its_run_and_no_other,
     ];
     let with_engine = trials![a_node_in_a_container_keeps_its_data_and_reports_its_macros];
     trials.extend(with_engine.into_iter().map(|trial| trial.with_ignored_flag(true)));
@@ -63,6 +79,8 @@ fn behaviours() -> Behaviours {
     behaviours.add("litterer", |_, _| async {
         tokio::spawn(std::future::pending::<()>());
     });
+    suite::ordinary::add(&mut behaviours);
+    suite::shop::add(&mut behaviours);
     behaviours.add("diarist", diarist);
     behaviours.add("sum", sum);
     let model = linear::from_fn(0, |sum: &mut u64, add: &u64| {
@@ -70,6 +88,10 @@ fn behaviours() -> Behaviours {
         *sum
     });
     behaviours.add_client("adder", model, |random| 1 + random.below(100), add);
+    let model = linear::from_fn((), |(), _: &u64| ());
+    let refuse_most =
+        async |_, number| if number == 0 { Ok(()) } else { Err(Failure::NoEffect("it is busy".into())) };
+    behaviours.add_client("unlucky", model, |random| random.below(5), refuse_most);
     behaviours
 }
 
@@ -272,4 +294,20 @@ fn an_operation_that_ends_with_its_node_counts_in_every_world() {
 
     let text = project.suite("", 0);
     assert!(text.contains("3 passed"), "{text}");
+}
+
+fn a_run_in_which_most_operations_fail_says_so_and_its_file_can_demand_more() {
+    let project = |more: &str| {
+        let client = "process = [{ on = 'n', behaviour = 'unlucky', args = { every_ms = 5 } }]";
+        let expect = format!("expect = [{{ id = 'right', history = 'unlucky'{more} }}]");
+        Project::with(&[("a/it", &format!("{SIM}\n{client}\n{expect}"))])
+    };
+
+    let text = project("").suite("regatta run", 0);
+    assert!(text.contains("operations of `unlucky` were answered, so the run proves little"), "{text}");
+    assert!(!project(", answered = '5%'").suite("regatta run", 0).contains("proves little"));
+
+    let demanding = project(", answered = '90%'");
+    assert!(demanding.suite("regatta run", 1).contains("were answered, and `answered` is 0.9"));
+    demanding.suite("regatta explore --seeds 1..4", 0);
 }

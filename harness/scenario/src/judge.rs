@@ -185,6 +185,7 @@ mod tests {
             since: None,
             until: None,
             despite: None,
+            answered: None,
         }
     }
 

@@ -9,6 +9,7 @@ use regatta::server::ServerOptions;
 use regatta::{ClusterNode, Context, Pid, Runtime, Server};
 use regatta_scenario::Vocabulary;
 
+use super::audits::Audit;
 use super::finder::{FINDER, finder};
 use super::inbox::Inbox;
 use super::message::{Kind, Message};
@@ -47,9 +48,13 @@ pub struct Behaviours {
     /// Those of the checkers that can also find a history inconclusive, draw it and export it.
     pub(crate) linearizability: BTreeMap<String, Arc<dyn Linearizability>>,
     pub(crate) rules: BTreeMap<String, Rules>,
+    /// Those of the checkers that ask the service itself.
+    pub(crate) audits: BTreeMap<String, Audit>,
     pub(crate) generators: BTreeMap<String, Generator>,
     /// The names of those that are not built in.
     added: Vocabulary,
+    /// Whether this program has the same ones when it is started again, and then simulates a run with them.
+    pub(crate) is_of_suite: bool,
 }
 
 impl Default for Behaviours {
@@ -60,8 +65,10 @@ impl Default for Behaviours {
             checkers: history::built_in(),
             linearizability: BTreeMap::new(),
             rules: history::built_in_rules(),
+            audits: BTreeMap::new(),
             generators: BTreeMap::new(),
             added: Vocabulary::default(),
+            is_of_suite: false,
         };
         all.add("echo", basic::echo);
         all.add("counter", |inbox, _| basic::counter(inbox));
@@ -154,6 +161,7 @@ impl Behaviours {
     ) {
         let name = name.into();
         self.added.checkers.insert(name.clone());
+        self.audits.remove(&name);
         self.rules.remove(&name);
         self.linearizability.remove(&name);
         self.checkers.insert(name, Arc::new(check));
@@ -175,6 +183,7 @@ impl Behaviours {
     ) {
         let name = name.into();
         self.added.checkers.insert(name.clone());
+        self.audits.remove(&name);
         self.checkers.remove(&name);
         self.linearizability.remove(&name);
         self.rules.insert(name, Arc::new(check));

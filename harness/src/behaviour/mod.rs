@@ -4,6 +4,7 @@
 //! an [`Inbox`] and the [`Setup`] of its process. The `SharedState` of a run has three parts: a registry of
 //! processes, tallies of what they received, and notices of ends.
 
+mod audits;
 mod basic;
 mod behaviours;
 mod caller;
@@ -18,6 +19,7 @@ mod mixer;
 mod names;
 mod notices;
 mod operations;
+mod outside;
 mod register;
 mod registry;
 mod sender_order;
@@ -30,11 +32,13 @@ mod waiting_sends;
 mod watcher;
 pub mod work;
 
+pub(crate) use audits::audit_kind;
 pub use behaviours::Behaviours;
 pub(crate) use behaviours::{Generator, start_control};
 pub(crate) use finder::FINDER;
 pub use inbox::{Inbox, ReceiveTimeout};
 pub use operations::{Client, Failure};
+pub use outside::{Outside, OutsideError};
 pub use regatta_scenario::random::Random;
 pub(crate) use registry::RegistryEntries;
 pub use setup::{HARNESS_LABEL, Setup};

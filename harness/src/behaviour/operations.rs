@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta::actor::{AckError, SpawnOptions};
@@ -156,6 +157,9 @@ impl<G: Send + Sync + 'static, P: Send + Sync + 'static> Workload<G, P> {
         for _ in 0..setup.number("count", u64::MAX) {
             if !inbox.ignore_until(Instant::now() + every.mul_f64(0.5 + random.share())).await {
                 return;
+            }
+            if setup.shared.is_at_rest.load(Relaxed) {
+                break;
             }
 
             let options =

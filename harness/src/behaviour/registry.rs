@@ -67,6 +67,18 @@ impl Registry {
         self.0.lock().labels_of.get(&pid).cloned().unwrap_or_else(|| pid.to_string())
     }
 
+    /// The label that a process has in its runtime, such as the key of an entity, if its node is in this OS process.
+    pub(crate) fn label_in_runtime(&self, pid: Pid) -> Option<String> {
+        let node = self
+            .0
+            .lock()
+            .nodes
+            .values()
+            .find(|node| node.runtime().incarnation() == pid.incarnation())
+            .cloned()?;
+        Some(node.runtime().process_info(pid)?.label?.to_string())
+    }
+
     /// The labels of all processes so far.
     pub(crate) fn labels(&self) -> BTreeMap<Pid, String> {
         self.0.lock().labels_of.clone()

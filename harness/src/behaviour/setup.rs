@@ -1,6 +1,6 @@
 //! What a process of a scenario is started with.
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::shared::SharedState;
-use crate::history::EventKind;
+use crate::history::{BEGUN, DONE, EventKind};
 
 /// How the labels of the harness's own processes begin. Views leave those processes out.
 pub const HARNESS_LABEL: &str = "regatta/";
@@ -92,6 +92,17 @@ impl Setup {
         let label = self.label.clone();
         self.shared.recorder.mix_value(&(&label, &value));
         self.shared.recorder.record(EventKind::Recorded { node, label, kind: kind.to_owned(), value });
+    }
+
+    /// Records that a piece of work has begun, such as `transfer 17`. The checker `finished` demands that some node
+    /// [finishes](Self::finished) it, at the latest 30 s after the clients have stopped.
+    pub fn begun(&self, work: impl Display) {
+        self.record(BEGUN, &work.to_string());
+    }
+
+    /// Records that a piece of work is done or undone. Either may be recorded more than once.
+    pub fn finished(&self, work: impl Display) {
+        self.record(DONE, &work.to_string());
     }
 
     /// The run's one value of this type, which starts as its default and outlives restarts of nodes. It stands in for

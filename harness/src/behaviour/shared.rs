@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -39,6 +39,8 @@ pub(crate) struct SharedState {
     pub(crate) instruments: Arc<Instruments>,
     pub(crate) folders: DataFolders,
     pub(super) common: CommonValues,
+    /// Whether clients must begin no more operations.
+    pub(crate) is_at_rest: AtomicBool,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub(crate) exits: Mutex<Exits>,

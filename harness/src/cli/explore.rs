@@ -124,7 +124,7 @@ impl Explore {
             progress.show(&mut terminal.err, exploration);
             live.iter_mut().for_each(|live| live.show(exploration));
         };
-        silence_panics_of_runs();
+        crate::instrument::quieten_panics();
         let tally = explore::search(sources, &plan, &options, &mut show).map_err(internal)?;
         let mut exploration = explore::keep(tally, &keeping, &options, &mut show);
         Progress::clear(&mut terminal.err);
@@ -300,16 +300,6 @@ fn why_not(scenario: &Scenario, is_named: bool) -> Option<String> {
     } else {
         scenario.is_long(World::Sim).then(|| "tagged `long`; name the file to explore it anyway".to_owned())
     }
-}
-
-/// Keeps thousands of runs from printing the same panic. The findings have the messages.
-fn silence_panics_of_runs() {
-    let before = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        if std::thread::current().name() != Some(crate::run::THREAD) {
-            before(panic);
-        }
-    }));
 }
 
 /// The reader of `--live`.

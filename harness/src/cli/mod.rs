@@ -6,6 +6,7 @@
 mod check;
 mod explore;
 mod interruption;
+mod lists;
 mod previous;
 mod replay;
 mod run;

@@ -18,8 +18,7 @@ use crate::run::{Job, RunOptions};
 /// Why two digests differ.
 const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
     to look for the failure in this one, run the scenario with `--seeds`";
-const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat; \
-    look for a behaviour that reads the system's clock, draws its own random numbers or iterates over a `HashMap`";
+const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat";
 
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
@@ -101,7 +100,11 @@ impl Replay {
         };
         writeln!(terminal.out, "{digest}");
         if then.digest.is_some() && now.is_some() && then.digest != now {
-            let why = if manifest.is_of_this_build() { NOT_DETERMINISTIC } else { OTHER_BUILD };
+            let why = if manifest.is_of_this_build() {
+                format!("{NOT_DETERMINISTIC}; {}", report.why_it_differs())
+            } else {
+                OTHER_BUILD.to_owned()
+            };
             writeln!(terminal.err, "note: {why}");
         }
         let now = report.outcome.name();

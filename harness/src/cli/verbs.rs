@@ -116,6 +116,7 @@ pub fn main<C: Parser>(
     if crate::world::run_node_if_asked(behaviours).is_some() {
         return exit::PASS;
     }
+    let arguments = super::lists::tidy(arguments.into_iter().map(Into::into).collect(), C::command);
     let cli = match C::try_parse_from(arguments) {
         Ok(cli) => cli,
         Err(error) => {

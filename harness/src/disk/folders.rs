@@ -97,7 +97,7 @@ impl Root {
     fn path(&mut self) -> io::Result<PathBuf> {
         match self {
             Self::Unused => {
-                *self = Self::Own(tempfile::Builder::new().prefix("regatta-").tempdir()?);
+                *self = Self::Own(temporary_folder()?);
                 self.path()
             }
             Self::Own(folder) => Ok(folder.path().to_owned()),
@@ -105,4 +105,9 @@ impl Root {
             Self::Removed => Err(io::Error::other("the run is over")),
         }
     }
+}
+
+/// A new folder that is removed when it is dropped. In a simulation, the random part of its name follows from the seed.
+pub(crate) fn temporary_folder() -> std::io::Result<tempfile::TempDir> {
+    tempfile::Builder::new().prefix(&format!("regatta-{}-", std::process::id())).tempdir()
 }

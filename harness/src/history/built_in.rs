@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use super::checker::Checker;
 use super::rules::Rules;
-use super::{delivery, downs, names, order, panics};
+use super::{delivery, downs, finished, names, order, panics};
 
 /// The checkers of every build, by name, except that of linearizability.
 pub(crate) fn built_in() -> BTreeMap<String, Checker> {
-    let all: [(&str, Checker); 4] = [
+    let all: [(&str, Checker); 5] = [
         ("order", Arc::new(order::check)),
         ("delivery", Arc::new(delivery::check)),
         ("down-once", Arc::new(downs::check)),
         ("names", Arc::new(names::check)),
+        (finished::FINISHED, Arc::new(finished::check)),
     ];
     all.map(|(name, check)| (name.to_owned(), check)).into()
 }

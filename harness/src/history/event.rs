@@ -105,6 +105,15 @@ pub enum EventKind {
         /// The panic message or the exit reason.
         reason: String,
     },
+    /// A task of tokio panicked that is no process.
+    TaskPanicked {
+        /// Its node. In `sim`, that is known only of a blocking task.
+        node: Option<String>,
+        /// The file and the line.
+        place: String,
+        /// The panic message.
+        message: String,
+    },
     /// A process started to monitor another, at the harness's request.
     Monitored {
         /// The monitoring process.

@@ -19,8 +19,17 @@ pub(super) type Operations<M> = regatta_linear::History<<M as Model>::Input, <M 
 pub(crate) trait Linearizability: Send + Sync {
     fn verdict(&self, history: &History) -> Result<Verdict, String>;
 
+    fn progress(&self, history: &History) -> Result<Progress, String>;
+
     /// The operations in Jepsen's format.
     fn export(&self, history: &History) -> Result<String, String>;
+}
+
+/// How many operations have ended, and how many of those with an answer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Progress {
+    pub(crate) ended: usize,
+    pub(crate) answered: usize,
 }
 
 /// What the client of a model records. The number identifies the operation.
@@ -69,6 +78,11 @@ where
 {
     fn verdict(&self, history: &History) -> Result<Verdict, String> {
         Ok(check(&self.model, &(self.read)(history)?))
+    }
+
+    fn progress(&self, history: &History) -> Result<Progress, String> {
+        let operations = (self.read)(history)?;
+        Ok(Progress { ended: operations.ended(), answered: operations.answered() })
     }
 
     fn export(&self, history: &History) -> Result<String, String> {

@@ -67,6 +67,11 @@ impl Logs {
     /// Collects everything that this thread logs from now on, as the log of this node.
     pub(crate) fn adopt_thread(&self, node: &Arc<str>) {
         enter_for_good(node);
+        self.adopt_thread_as_it_is();
+    }
+
+    /// The same, as the log of the node that the thread has, or else of the harness.
+    pub(crate) fn adopt_thread_as_it_is(&self) {
         GUARD.set(Some(tracing::dispatcher::set_default(&self.dispatch)));
     }
 }

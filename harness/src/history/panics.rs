@@ -1,4 +1,4 @@
-//! No process panics.
+//! No process panics, and no task.
 
 use super::event::EventKind;
 use super::rules::{FinishedRun, Violation};
@@ -6,11 +6,19 @@ use super::rules::{FinishedRun, Violation};
 /// Each message is a rule of its own, so that different panics are different findings.
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     let panics = run.history.events.iter().filter_map(|event| {
-        let EventKind::Exited { node, label, reason, .. } = &event.kind else { return None };
-        let message = reason.strip_prefix("panic: ")?;
-        let rule = format!("no process panics with \"{}\"", message.lines().next().unwrap_or_default());
         let at = super::checker::seconds(event.at_ns);
-        Some(Violation::new(rule, format!("`{label}` on {node} panicked at {at}: {message}")))
+        let (what, who, message) = match &event.kind {
+            EventKind::Exited { node, label, reason, .. } => {
+                ("process", format!("`{label}` on {node}"), reason.strip_prefix("panic: ")?)
+            }
+            EventKind::TaskPanicked { node, place, message } => {
+                let on = node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+                ("task", format!("a task{on}, in {place},"), message.as_str())
+            }
+            _ => return None,
+        };
+        let rule = format!("no {what} panics with \"{}\"", message.lines().next().unwrap_or_default());
+        Some(Violation::new(rule, format!("{who} panicked at {at}: {message}")))
     });
     // Later panics are likely consequences.
     panics.take(1).collect()

@@ -6,9 +6,11 @@
 mod declared;
 mod observed;
 mod observer;
+mod panics;
 #[cfg(test)]
 mod tests;
 
 pub use declared::{Situation, declared_situations};
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};
+pub(crate) use panics::{are_panics_quiet, quieten_panics};

@@ -6,7 +6,7 @@ use regatta_scenario::document::{Finding, Outcome};
 use serde::{Deserialize, Serialize};
 
 /// What `always!` and `sometimes!` have reported.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Observed {
     /// Each `sometimes!` that was evaluated, by name, and whether it ever held.
     pub(crate) situations: BTreeMap<String, bool>,
@@ -15,7 +15,7 @@ pub(crate) struct Observed {
 }
 
 /// An `always!` whose condition did not hold.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct Violation {
     /// When, in nanoseconds since the run's start.
     pub(super) at_ns: u64,

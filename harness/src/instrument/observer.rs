@@ -55,6 +55,7 @@ impl ThreadObserver {
     /// Observes this thread from now on.
     pub(crate) fn adopt_thread(&self) {
         set_observer(Some(Rc::new(self.clone())));
+        super::panics::adopt_thread(self.recorder.clone());
     }
 
     fn source(&self, name: &str, node: Option<&str>) -> Option<Random> {

@@ -171,6 +171,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
                 self.stall(&stall, "");
             }
         }
+        for note in &report.notes {
+            writeln!(self.out, "{INDENT}  {}  {note}", self.out.paint("note", Style::new().yellow()));
+        }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
             let place = self.dim(&format!("{}{line}", name_text(&scenario.file)));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use regatta::{Incarnation, Pid};
+use serde::{Deserialize, Serialize};
 
 use super::faults::FaultRecord;
 use super::session::{Session, step_at};
@@ -13,7 +14,7 @@ use crate::fault::network::Key;
 use crate::history::Event;
 
 /// What explains a run. Times are counted from the run's start.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Artifacts {
     /// All events, ordered by time.
     pub(crate) events: Vec<Event>,
@@ -22,8 +23,10 @@ pub(crate) struct Artifacts {
     /// The labels of processes.
     pub(crate) labels: BTreeMap<Pid, String>,
     /// The name of the node for each start of one.
+    #[serde(skip)]
     pub(crate) nodes: BTreeMap<Incarnation, String>,
     /// All faults, with what they did.
+    #[serde(skip)]
     pub(crate) faults: Vec<(Key, FaultRecord, Counts)>,
     /// When the first step started.
     pub(crate) first_step: Duration,

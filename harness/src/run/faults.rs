@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta_scenario::Scenario;
 use regatta_scenario::model::{Fault, FaultKind, NodeFault};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::fault::emulator::Counts;
@@ -56,7 +57,7 @@ pub(crate) struct FaultRecord {
 }
 
 /// What started a fault.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FaultOrigin {
     /// The step with this index.
     Step(usize),

@@ -16,6 +16,10 @@ use super::monitor::Monitor;
 use super::observe::Views;
 use super::session::{Session, finding};
 use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules};
+use crate::world::LastWords;
+
+/// The finding of a service that has exited or aborted.
+pub(super) const EXITED: &str = "always on: the program does not end";
 
 /// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
 /// count: the others did not get the time to be met.
@@ -34,7 +38,12 @@ pub(super) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
                 let history = history.get_or_insert_with(|| collect_history(session, until));
                 let found = match (session.options.behaviours.rules.get(checker), &history) {
                     (Some(rules), Some(history)) => check_rules(session, rules, history, until),
-                    _ => Vec::from_iter(check_history(session, checker, history.as_ref())),
+                    _ => Vec::from_iter(check_history(
+                        session,
+                        checker,
+                        history.as_ref(),
+                        expectation.answered,
+                    )),
                 };
                 found.into_iter().for_each(|found| session.find(about(expectation, found)));
             }
@@ -90,13 +99,25 @@ pub(super) fn collect_history(session: &Session, until: Duration) -> Option<Hist
     (dropped == 0).then_some(history)
 }
 
-fn check_history(session: &Session, name: &str, history: Option<&History>) -> Option<Finding> {
+fn check_history(
+    session: &Session,
+    name: &str,
+    history: Option<&History>,
+    answered: Option<f64>,
+) -> Option<Finding> {
     let Some(history) = history else {
         let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
         return Some(finding(Outcome::Invalid, "", message));
     };
     if let Some(checker) = session.options.behaviours.linearizability.get(name) {
-        return linear::check(session, name, &**checker, history);
+        return linear::check(session, name, &**checker, history, answered);
+    }
+    if answered.is_some() {
+        return Some(finding(
+            Outcome::Invalid,
+            "",
+            format!("`{name}` has no clients, so `answered` cannot be judged"),
+        ));
     }
     let Some(checker) = session.options.behaviours.checker(name) else {
         return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
@@ -113,6 +134,20 @@ pub(super) fn judge_violations(session: &Session) {
     let findings = &mut session.results.lock().findings;
     violations.retain(|new| findings.iter().all(|known| known.message != new.message));
     findings.splice(..0, violations);
+}
+
+/// Adds a finding for each node whose program has ended by itself. They come first: the rest is likely their consequence.
+pub(super) fn judge_exits(session: &Session) {
+    let exits = session.cluster.nodes().into_iter().filter_map(|node| {
+        let LastWords { status, lines } = node.control.last_words()?;
+        let message = format!("the program of `{}` has ended with {status}", node.name);
+        Some(Finding {
+            values: Some(lines).filter(|lines| !lines.is_empty()),
+            ..finding(Outcome::Fail, EXITED, message)
+        })
+    });
+    let exits: Vec<Finding> = exits.collect();
+    session.results.lock().findings.splice(..0, exits);
 }
 
 /// One finding for each rule that is broken, with its first violation.

@@ -14,11 +14,13 @@ use regatta_scenario::document::live::{
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::Effect;
 use regatta_scenario::{Words, World};
-use rustix::process::{Signal, getpid, kill_process};
+use rustix::process::{Signal, kill_process};
 
+use super::apart;
 use super::observe::Views;
 use super::session::Session;
 use crate::fault::network::Rule;
+use crate::system;
 use crate::world::NodeView;
 
 /// The time between two frames if nothing happens, and the same while a load needs the machine.
@@ -30,7 +32,7 @@ const REFRESH_AFTER: Duration = Duration::from_millis(60);
 /// Writes a line. If the reader has gone, the command is interrupted.
 pub(crate) fn write(mut out: &File, update: &Update) {
     if out.write_all(update.line().as_bytes()).is_err() {
-        let _ = kill_process(getpid(), Signal::TERM);
+        let _ = kill_process(apart::command(), Signal::TERM);
     }
 }
 
@@ -62,7 +64,7 @@ impl LastFrame {
 
     /// Writes the frame again with the current time and beliefs, if a simulation has long been busy.
     pub(super) fn refresh(&mut self, session: &Session) {
-        let is_due = self.resumed.is_some_and(|resumed| resumed.elapsed() >= REFRESH_AFTER);
+        let is_due = self.resumed.is_some_and(|resumed| system::real(|| resumed.elapsed()) >= REFRESH_AFTER);
         let Some(out) = session.options.live.as_ref().filter(|_| is_due) else { return };
         let running = session.cluster.nodes();
         for node in self.frame.state.nodes.iter_mut().filter(|node| !node.beliefs.is_empty()) {
@@ -81,7 +83,7 @@ impl LastFrame {
             if session.world == World::Sim {
                 // At the end of the input, it goes on without waiting.
                 let _ = io::stdin().read_line(&mut String::new());
-                self.resumed = Some(Instant::now());
+                self.resumed = Some(system::real(Instant::now));
             }
         });
     }

@@ -107,7 +107,8 @@ pub(crate) fn panic_text(panic: &dyn Any) -> &str {
 fn difference(one: &RunReport, other: &RunReport) -> String {
     let [first, second] = [one, other].map(|report| report.digest.unwrap_or_default());
     let mut message = format!(
-        "the run does not repeat: with the same seed its digest was {first:016x}, and then {second:016x}"
+        "the run does not repeat: with the same seed its digest was {first:016x}, and then {second:016x}\n{}",
+        one.why_it_differs()
     );
     let (Some(one), Some(other)) = (&one.artifacts, &other.artifacts) else { return message };
     let datagrams = one.captured.iter().zip(&other.captured).find(|(one, other)| {

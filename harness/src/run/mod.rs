@@ -4,6 +4,7 @@
 //! the `FaultInjector` starts and ends faults, and the `Monitor` observes the cluster and judges
 //! expectations. The result is a [`RunReport`]. The calling thread watches the run, and gives it up if it stands still.
 
+mod apart;
 mod artifacts;
 mod attach;
 mod calm;
@@ -30,6 +31,7 @@ mod received;
 #[cfg(test)]
 mod repeat_tests;
 mod report;
+mod rest;
 mod runner;
 mod session;
 mod single;
@@ -49,6 +51,7 @@ mod upgrade_tests;
 mod waits;
 mod watchdog;
 
+pub(crate) use apart::simulate_if_asked;
 pub(crate) use artifacts::Artifacts;
 pub(crate) use faults::FaultOrigin;
 pub(crate) use many::{DIGEST, panic_text};
@@ -59,6 +62,5 @@ pub use report::RunReport;
 pub(crate) use report::{COMMAND, FAILED};
 pub use single::run;
 pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};
-pub(crate) use watchdog::THREAD;
 
 pub use crate::instrument::{Situation, declared_situations};

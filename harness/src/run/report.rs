@@ -43,7 +43,7 @@ pub struct RunReport {
     pub duration: Duration,
     /// The time that passed in a simulation.
     pub virtual_time: Option<Duration>,
-    /// In a simulation, equal for equal runs: over all datagrams and deliveries, with their times.
+    /// In a simulation, equal for equal runs: over all datagrams and deliveries, and what the service has reported.
     pub digest: Option<u64>,
     /// What went wrong.
     pub findings: Vec<Finding>,
@@ -75,6 +75,10 @@ pub struct RunReport {
     pub(crate) situations: BTreeMap<String, bool>,
     /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
     pub(crate) is_partly_judged: bool,
+    /// What limits the worth of a run that passes.
+    pub(crate) notes: Vec<String>,
+    /// In `sim`: what the service has used that cannot repeat, each as a sentence.
+    pub(crate) escapes: Vec<String>,
     /// What explains a run that did not pass.
     pub(crate) artifacts: Option<Box<Artifacts>>,
     /// The folder to which that was written.
@@ -111,6 +115,8 @@ impl RunReport {
             kept_commands: Vec::new(),
             situations: BTreeMap::new(),
             is_partly_judged: false,
+            notes: Vec::new(),
+            escapes: Vec::new(),
             artifacts: None,
             folder: None,
         }
@@ -128,6 +134,14 @@ impl RunReport {
     #[must_use]
     pub fn hosts(&self) -> &[HostClock] {
         &self.hosts
+    }
+
+    /// Why a simulation may not have repeated.
+    pub(crate) fn why_it_differs(&self) -> String {
+        if self.escapes.is_empty() {
+            return "look for files, variables, addresses in memory, maps that `main` has made, or a clock of another kind".to_owned();
+        }
+        format!("that may be because {}", self.escapes.join("; "))
     }
 
     /// Whether another run is one of the same cell of the same file, in the same world.

@@ -15,7 +15,9 @@ use tokio::time::timeout;
 
 use super::artifacts::Artifacts;
 use super::inject::FaultInjector;
-use super::judge::{collect_history, is_judged, judge_always, judge_expectations, judge_violations};
+use super::judge::{
+    collect_history, is_judged, judge_always, judge_exits, judge_expectations, judge_violations,
+};
 use super::linear;
 use super::monitor::Monitor;
 use super::prompt::Prompt;
@@ -25,7 +27,8 @@ use super::standstill::blame;
 use super::timeline::{self, timeline};
 use super::upgrade::judge_builds;
 use crate::history::EventKind;
-use crate::world::{KeptNode, NodeCommand, NodeHandle, Task};
+use crate::system;
+use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
@@ -113,12 +116,17 @@ impl ScenarioRunner {
         if let Some(within) = scenario.calm.filter(|_| !self.session.has_findings()) {
             self.calm(within).await;
         }
+        if !self.session.has_findings() {
+            self.rest().await;
+        }
         observing.abort();
         let until = self.session.points.now();
         let blocked = self.collect_reports().await;
 
         *self.stage.lock() = Stage::Verdict;
-        judge_expectations(&self.session, &self.monitor, until);
+        judge_exits(&self.session);
+        // A checker may limit its own time.
+        system::real(|| judge_expectations(&self.session, &self.monitor, until));
         judge_violations(&self.session);
         judge_builds(&self.session);
         judge_always(&self.session);
@@ -152,6 +160,7 @@ impl ScenarioRunner {
         report.timeline = timeline(scenario, &self.session.shared.recorder.select(timeline::is_shown));
         let mut results = results.lock();
         report.findings = std::mem::take(&mut results.findings);
+        report.notes = std::mem::take(&mut results.notes);
         report.accepted = std::mem::take(&mut results.accepted);
         let figures = scenario.loads.iter().filter_map(|load| results.loads.remove_entry(&load.id));
         report.figures = figures.collect();
@@ -257,7 +266,12 @@ impl ScenarioRunner {
         let Session { scenario, cluster, points, .. } = &*self.session;
         let nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
         if let Err(error) = cluster.start_all(nodes.map(|node| node.name.as_str())).await {
-            self.session.find(finding(Outcome::Internal, "start", error.to_string()));
+            // The verdict names a node that has ended.
+            if error.cause != Cause::Gone
+                || cluster.nodes().iter().all(|node| node.control.last_words().is_none())
+            {
+                self.session.find(finding(Outcome::Internal, "start", error.to_string()));
+            }
             return;
         }
         points.reach(None);

@@ -44,6 +44,8 @@ pub(super) struct Session {
 #[derive(Default)]
 pub(super) struct Results {
     pub(super) steps: Vec<StepState>,
+    /// What limits the worth of a run that passes.
+    pub(super) notes: Vec<String>,
     /// When each step started, as far as the run has come.
     pub(super) step_starts: Vec<Duration>,
     /// The figures of loads that have ended, by id.

@@ -8,6 +8,7 @@ use regatta::{Clock, SystemClock};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World};
 
+use super::apart;
 use super::options::RunOptions;
 use super::report::RunReport;
 use super::runner::ScenarioRunner;
@@ -15,7 +16,7 @@ use super::session::Session;
 use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
-use crate::history::{Logs, Recorder};
+use crate::history::{Event, EventKind, Logs, Recorder};
 use crate::world::{
     self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
     ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
@@ -51,6 +52,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
         let previous = report.previous.as_ref().map(PreviousBuild::program);
         let programs = Programs::new(options.node_program.as_deref(), previous);
         let played = match world {
+            World::Sim if apart::is_possible(options) => apart::simulate(options, &mut report),
             World::Sim => in_virtual_time(options, &mut report),
             World::Inproc => {
                 in_real_time(options, &mut report, |context| Arc::new(InprocBackend::new(context)))
@@ -62,7 +64,11 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
             World::Docker => in_containers(options, programs, &mut report),
         };
         if let Err(error) = played {
-            report.add(Outcome::Internal, "harness", format!("no thread or tokio runtime: {error}"));
+            report.add(
+                Outcome::Internal,
+                "harness",
+                format!("its thread, process or tokio runtime has failed: {error}"),
+            );
         }
     }
     for message in missing {
@@ -169,9 +175,14 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);
+            let (observer, logs) = (context.observer(), context.logs.clone());
+            let adopt = move || {
+                observer.adopt_thread();
+                logs.iter().for_each(Logs::adopt_thread_as_it_is);
+            };
             let played = match &context.logs {
-                Some(logs) => logs.collect(|| sim.run(play, &context.pulse)),
-                None => sim.run(play, &context.pulse),
+                Some(logs) => logs.collect(|| sim.run(play, &context.pulse, adopt)),
+                None => sim.run(play, &context.pulse, adopt),
             };
             // A node that was not stopped and the shared state would keep each other alive.
             context.scenario.nodes.iter().for_each(|node| context.shared.remove_node(&node.name));
@@ -184,19 +195,33 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         Watched::Done(played) => {
             *report = played?.expect("only a simulation that stands still is halted");
             recorder.mix(&[sim.digest()]);
+            mix_results(&context, report);
             report.digest = Some(recorder.digest());
         }
         Watched::Stuck(thread) => {
             // How far it came depends on the machine, so it has no digest.
             let explained = runner.give_up(report);
+            report.notes = sim.escapes();
             sim.halt();
             thread.leave();
             explained?;
         }
     }
     report.virtual_time = Some(recorder.now());
+    report.escapes = sim.escapes();
     finish(report, &context, &*backend);
     Ok(())
+}
+
+/// Adds what the service has reported to the digest. Datagrams need not show it.
+fn mix_results(context: &RunContext, report: &RunReport) {
+    let recorder = &context.shared.recorder;
+    report.exits.iter().for_each(|exit| recorder.mix_value(&(&exit.process, &exit.node, &exit.reason)));
+
+    let is_panic = |event: &Event| matches!(event.kind, EventKind::TaskPanicked { .. });
+    recorder.select(is_panic).iter().for_each(|event| recorder.mix_value(&format!("{event:?}")));
+
+    recorder.mix_value(&*context.shared.instruments.observed.lock());
 }
 
 /// What the nodes of a run are started with. A run that measures records nothing, and its datagrams take

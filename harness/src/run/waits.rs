@@ -51,11 +51,11 @@ impl Waits {
             waiting.map_or_else(|| session.shared.registry.label(pid), |wait| wait.call.label.clone())
         };
         let shown = |wait: &Wait| {
-            let LongCall { process, to, name, since, .. } = &wait.call;
+            let LongCall { process, to, name, to_label, since, .. } = &wait.call;
             ProcessWait {
                 process: label_of(*process),
                 node: wait.node.clone(),
-                waits_for: name.clone().unwrap_or_else(|| label_of(*to)),
+                waits_for: name.clone().or_else(|| to_label.clone()).unwrap_or_else(|| label_of(*to)),
                 waits_for_node: nodes
                     .get(&to.incarnation())
                     .cloned()
@@ -104,6 +104,7 @@ mod tests {
             // Even ones are called by name.
             to: if to % 2 == 0 { pid(0) } else { pid(*to) },
             name: (to % 2 == 0).then(|| format!("name {to}")),
+            to_label: None,
             since: Duration::ZERO,
             timeout: Duration::MAX,
         });

@@ -17,7 +17,7 @@ use crate::load::allocation::uncounted;
 use crate::world::Pulse;
 
 /// The name of the thread of a run.
-pub(crate) const THREAD: &str = "run";
+const THREAD: &str = "run";
 /// How often the pulse is read within the time that a run may stand still.
 const LOOKS: u32 = 10;
 /// As much as the main thread has.

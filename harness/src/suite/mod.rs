@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use libtest_mimic::{Failed, Trial};
 use regatta_scenario::document::Outcome;
@@ -40,6 +41,9 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 /// `-- --ignored` runs them. If files in different folders would give the same name, `area` is the whole path below `folder`.
 /// Tests in the world `docker` need an engine, so they are ignored under nextest too: `--run-ignored only` runs them.
 ///
+/// The program is started again for each simulation, and for each node of the world `process`. So what `main` does before and
+/// after this call happens each time.
+///
 /// The target takes the arguments that other test targets take on stable Rust, such as several filters.
 ///
 /// The target is also the `regatta` command with these behaviours: `cargo test --test scenarios -- regatta run scenarios --world
@@ -52,10 +56,18 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 ///     regatta_harness::suite("scenarios", regatta_harness::behaviour::Behaviours::default())
 /// }
 /// ```
-pub fn suite(folder: impl AsRef<Path>, behaviours: Behaviours) -> ExitCode {
+pub fn suite(folder: impl AsRef<Path>, mut behaviours: Behaviours) -> ExitCode {
     if let Some(ended) = crate::world::run_node_if_asked(&behaviours) {
         return ended;
     }
+    if let Some(ended) = run::simulate_if_asked(&behaviours) {
+        return ended;
+    }
+    // A new start of the program would have the behaviours of its first suite. The built-in ones repeat in any process.
+    static HAS_SUITE: AtomicBool = AtomicBool::new(false);
+    let is_first = !HAS_SUITE.swap(true, Relaxed);
+    behaviours.is_of_suite = is_first && behaviours.vocabulary() != Vocabulary::default();
+
     let command = command(&behaviours);
     let mut arguments = std::env::args_os().skip(1);
     if arguments.next().is_some_and(|first| first == COMMAND) {

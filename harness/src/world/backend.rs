@@ -110,6 +110,11 @@ pub(crate) trait NodeControl: Send + Sync {
         false
     }
 
+    /// How its program has ended, if it has one and is [gone](Self::is_gone).
+    fn last_words(&self) -> Option<LastWords> {
+        None
+    }
+
     /// What the rules did to datagrams that the node sent.
     fn counts(&self) -> BTreeMap<Key, Counts> {
         BTreeMap::new()
@@ -156,6 +161,13 @@ pub(crate) trait NodeControl: Send + Sync {
     fn outlive(self: Arc<Self>, _folder: &Path) -> Boxed<Result<PathBuf, NodeError>> {
         Box::pin(ready(Err(NodeError::no_container())))
     }
+}
+
+/// How the program of a node has ended.
+pub(crate) struct LastWords {
+    pub(crate) status: std::process::ExitStatus,
+    /// The end of its log.
+    pub(crate) lines: String,
 }
 
 /// A running node.

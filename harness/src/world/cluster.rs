@@ -22,6 +22,7 @@ use super::error::{Cause, NodeError, StartError};
 use super::identities::Identities;
 use super::tasks::Task;
 use super::view::NodeView;
+use crate::disk::temporary_folder;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network, NodeIndex, OWN, Rule, own_rules};
 
@@ -471,7 +472,7 @@ impl Cluster {
 
     /// Lets a node load its current identity, if it runs and that has not expired.
     async fn send_identity(&self, name: &str) -> Result<(), NodeError> {
-        let folder = tempfile::Builder::new().prefix("regatta-").tempdir().map_err(NodeError::new)?;
+        let folder = temporary_folder().map_err(NodeError::new)?;
         let command = NodeCommand::Identity { folder: folder.path().to_owned() };
         {
             let mut state = self.state.lock();
@@ -487,7 +488,7 @@ impl Cluster {
 
     /// Lets `regatta attach` find a node, as an operator that the node trusts.
     pub(crate) fn list_locally(&self, node: &NodeHandle) -> Result<Listing, StartError> {
-        let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
+        let folder = temporary_folder()?;
         let identity = Some(folder.path().to_owned());
         self.operator(&node.name)?.save(&folder)?;
         self.state.lock().identity_folders.push(folder);

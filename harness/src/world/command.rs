@@ -70,6 +70,10 @@ pub(crate) enum NodeCommand {
     Hog { on: bool },
     /// Send frames with random content to all peers, or stop doing so.
     Hostile { on: bool },
+    /// Let the clients begin no more operations.
+    Rest,
+    /// Run the audit with this name once. Replies a `Result<(), String>`.
+    Audit { name: String },
     /// Let no `fault_point!` fire any more.
     EndFaultPoints,
     /// Load the identity in this folder.

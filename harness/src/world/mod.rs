@@ -34,7 +34,7 @@ mod udp;
 mod view;
 mod view_parts;
 
-pub(crate) use backend::{Backend, ContainerChange, NodeHandle};
+pub(crate) use backend::{Backend, ContainerChange, LastWords, NodeHandle};
 pub(crate) use busy::Busy;
 pub(crate) use cluster::{Cluster, index_of};
 pub(crate) use command::{NodeCommand, SendCommand};

@@ -95,6 +95,9 @@ pub(crate) struct LongCall {
     pub(crate) to: Pid,
     /// That name.
     pub(crate) name: Option<String>,
+    /// The label of the server, if its node is in the same OS process.
+    #[serde(default)]
+    pub(crate) to_label: Option<String>,
     /// When the wait started, since the run's start.
     pub(crate) since: Duration,
     /// How long the process waits at most.
@@ -110,6 +113,7 @@ impl LongCall {
             label: caller.label.as_ref().map_or_else(|| caller.pid.to_string(), ToString::to_string),
             names: caller.names.iter().map(ToString::to_string).collect(),
             to: call.to,
+            to_label: None,
             name: call.name.as_ref().map(ToString::to_string),
             since: now.saturating_sub(call.waited),
             timeout: call.timeout,

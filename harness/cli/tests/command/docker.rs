@@ -131,6 +131,24 @@ fn without_the_command_or_an_engine_the_outcome_is_unsupported_with_the_reason()
 }
 
 #[test]
+fn a_limit_that_the_engine_would_discard_is_unsupported() {
+    for (fault, flag) in
+        [("cpu-limit = 'n1', cpu = 0.5", "CpuCfsQuota"), ("out-of-memory = 'n1'", "MemoryLimit")]
+    {
+        let folder = scenario(&format!("[[step]]\nfault = {{ {fault} }}\n"));
+        // A stand-in for the command, which knows only `docker info`.
+        let script = format!("#!/bin/sh\necho '{{\"Name\": \"small\", \"{flag}\": false}}'\n");
+        std::fs::write(folder.path().join("docker"), script).expect("it is written");
+        let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+        std::fs::set_permissions(folder.path().join("docker"), executable).expect("it is ours");
+
+        let output = command(REGATTA, &folder, &[]).env("PATH", folder.path()).output().expect("it runs");
+        let report = checked(&output, Some(69));
+        assert!(report.contains("the Docker engine of `small` discards the limit"), "{report}");
+    }
+}
+
+#[test]
 fn a_file_for_containers_runs_only_if_they_are_asked_for() {
     let folder = scenario("");
     fs::write(folder.path().join("s.toml"), THREE.replace("process", "docker")).expect("written");

@@ -129,7 +129,7 @@ fn a_node_that_dies_by_itself_is_seen_and_told() {
     signal(*nodes.iter().min_by_key(|node| begun(**node)).expect("two"), "KILL");
     let output = harness.wait_with_output().expect("it ended");
     assert_eq!(output.status.code(), Some(1), "{}", text(&output));
-    assert!(text(&output).contains("left something behind"), "{}", text(&output));
+    assert!(text(&output).contains("has ended with signal: 9"), "{}", text(&output));
 }
 
 #[test]

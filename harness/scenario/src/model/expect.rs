@@ -27,6 +27,8 @@ pub struct Expectation {
     pub until: Option<String>,
     /// The added faults under which `explore` judges it; its rule decides if absent.
     pub despite: Option<Vec<FaultFamily>>,
+    /// With a checker of linearizability: the least share of its ended operations that must have an answer.
+    pub answered: Option<f64>,
 }
 
 /// When a condition must hold.

@@ -23,7 +23,7 @@ pub struct Fault {
 }
 
 /// What goes wrong.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum FaultKind {
     /// Packets between different sides are dropped.
     Partition {
@@ -89,7 +89,7 @@ impl Effect {
 }
 
 /// What happens to nodes.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum NodeFault {
     /// Their addresses change, as behind a NAT that forgot them.
     Rebind,
@@ -201,7 +201,7 @@ impl FaultKind {
 }
 
 /// The sides of a partition.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sides {
     /// These; no node is on two.
     Named(Vec<Vec<String>>),
@@ -211,7 +211,7 @@ pub enum Sides {
 }
 
 /// The nodes that something happens to.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// One node, chosen by the seed.
     One,
@@ -247,7 +247,7 @@ impl Target {
 }
 
 /// The packets from one set of nodes to another, in this direction only.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Path {
     /// The senders; every node if absent.
     pub from: Option<Vec<String>>,

@@ -6,7 +6,8 @@ use super::schema;
 use crate::model::{Expectation, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
-const CHECKERS: [&str; 6] = ["order", "delivery", "down-once", "names", "linearizable", "no-panic"];
+const CHECKERS: [&str; 7] =
+    ["order", "delivery", "down-once", "names", "linearizable", "no-panic", "finished"];
 
 /// When a condition must hold.
 const RULES: &[Choice<Rule>] = &[
@@ -48,6 +49,9 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
     if matches!(rule, Rule::Sometimes(_)) {
         f.ignores("despite", "added faults can always keep a `sometimes` from being met");
     }
+    if !matches!(rule, Rule::History(_)) {
+        f.ignores("answered", "only the clients of a `history` have operations");
+    }
 
     Expectation {
         id: f.text("id", "converges").required(),
@@ -55,6 +59,10 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
         since: f.point("since").optional(),
         until: f.point("until").optional(),
         despite: f.words("despite").about("The added faults under which `explore` judges it.").optional(),
+        answered: f
+            .share("answered")
+            .about("The least share of the clients' operations with an answer.")
+            .optional(),
         kind,
         rule,
     }

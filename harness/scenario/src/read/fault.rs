@@ -14,7 +14,7 @@ use crate::model::{
 };
 
 /// The faults. To add one, add it here and to [`FaultKind`].
-const FAULTS: &[Choice<FaultKind>] = &[
+pub(super) const FAULTS: &[Choice<FaultKind>] = &[
     Choice::keys("partition", "Drops packets between different sides.", partition),
     Choice::keys("isolate", "Drops all packets to and from nodes.", |f, key| {
         FaultKind::Isolate(f.target(key).required())

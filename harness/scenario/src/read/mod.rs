@@ -34,6 +34,7 @@ mod load;
 pub(crate) mod matrix;
 mod names;
 mod points;
+mod portable;
 mod schema;
 mod size;
 mod step;
@@ -48,6 +49,7 @@ pub use behaviour::behaviours;
 pub use discover::{DiscoverError, discover};
 pub use format::schema;
 pub use limits::{CELLS_MAX, FILE_BYTES_MAX};
+pub use portable::PortableFault;
 pub use text::{Loaded, check, load, load_fault, load_stored, load_str, read_text};
 
 #[cfg(test)]

@@ -28,6 +28,8 @@ pub(super) fn rewrite(scenario: &Scenario, draft: &mut Draft) -> Vec<Claim> {
 
     let tree = draft.tree_mut();
     tree.tables_mut("expect").for_each(without_deadline);
+    // Added faults may keep any share of the operations from being answered.
+    tree.tables_mut("expect").for_each(|expectation| expectation.remove(&["answered"]));
     free_from_expectations(scenario, tree);
 
     for (id, rule, value) in added(scenario) {

@@ -9,6 +9,6 @@ pub(crate) use node::{Entry, Node, Span, Table, Text, Value};
 #[cfg(test)]
 pub(crate) use parse::TABLES_MAX;
 pub(crate) use parse::parse;
-pub(crate) use print::text;
+pub(crate) use print::{inline, text};
 pub use problem::MISTAKES_MAX;
 pub(crate) use problem::Problems;

@@ -44,7 +44,7 @@ fn line(Entry { key: name, node, .. }: &Entry) -> String {
 }
 
 /// A value on one line.
-fn inline(value: &impl Serialize) -> String {
+pub(crate) fn inline(value: &impl Serialize) -> String {
     let mut text = String::new();
     value
         .serialize(ValueSerializer::new(&mut text))

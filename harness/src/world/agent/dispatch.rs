@@ -140,7 +140,10 @@ impl Agent {
         let mut last = self.last.lock();
         // Read first, so that a change during the rest is noticed next time.
         let changes = *self.node.changes().borrow();
-        let calls = self.calls.long(self.node.runtime(), self.context.shared.recorder.now());
+        let shared = &self.context.shared;
+        let calls = self
+            .calls
+            .long(self.node.runtime(), shared.recorder.now(), |pid| shared.registry.label_in_runtime(pid));
         let gauges = self.sampler.as_ref().map(|sampler| sampler.gauges(&self.node, &self.context));
         let counted = Counted { calls, gauges, ..Counted::of(&self.node, parts) };
         let view = match last.take().filter(|(before, _)| *before == changes) {
@@ -205,6 +208,11 @@ impl Agent {
                 self.set_hostile(on);
                 reply(())
             }
+            NodeCommand::Rest => {
+                self.context.shared.is_at_rest.store(true, Relaxed);
+                reply(())
+            }
+            NodeCommand::Audit { name } => reply(self.audit(&name).await),
             NodeCommand::EndFaultPoints => {
                 self.context.shared.instruments.end_fault_points();
                 reply(())
@@ -284,6 +292,23 @@ impl Agent {
         let tally = self.context.shared.tallies.find(label);
         let load = &self.context.scenario.loads[load];
         load::run(load, &source, to, tally.as_deref(), &self.slices).await.map_err(NodeError::new)
+    }
+
+    /// Runs an audit as a process, so that its panic is its result.
+    async fn audit(&self, name: &str) -> Result<(), String> {
+        let audit = self
+            .context
+            .behaviours
+            .audits
+            .get(name)
+            .ok_or("the build of this node has no such audit")?
+            .clone();
+        let setup = self.setup_of(name, None);
+        let (done, result) = tokio::sync::oneshot::channel();
+        let process = self.node.runtime().spawn(|_| async move { drop(done.send(audit(setup).await)) });
+
+        let reason = process.join().await;
+        result.await.unwrap_or_else(|_| Err(format!("the audit has ended without a result: {reason}")))
     }
 
     /// Whether all mailboxes and connection queues are empty.

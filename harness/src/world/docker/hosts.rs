@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use regatta_scenario::Scenario;
 use serde::Deserialize;
 
 use super::engine::{Engine, each};
@@ -21,6 +22,9 @@ struct Info {
     name: String,
     #[serde(rename = "NCPU")]
     cpus: u32,
+    /// Whether its kernel can limit processor time, and memory. An engine discards a limit that it cannot set.
+    cpu_cfs_quota: Option<bool>,
+    memory_limit: Option<bool>,
     server_errors: Option<Vec<String>>,
     swarm: Swarm,
 }
@@ -105,6 +109,22 @@ impl Host {
             Some(errors) if !errors.is_empty() => Err(unsupported(errors.join("; "))),
             _ => Ok(Self { engine, info }),
         }
+    }
+
+    /// Refuses a scenario with a fault that this engine would accept and discard.
+    pub(super) fn supports(&self, scenario: &Scenario) -> Result<(), DockerError> {
+        let is_discarded = |fault: &str| match fault {
+            "cpu-limit" => self.info.cpu_cfs_quota == Some(false),
+            "memory-limit" | "out-of-memory" => self.info.memory_limit == Some(false),
+            _ => false,
+        };
+        let mut faults = scenario.needs.iter().filter(|need| need.0 == "fault kind").map(|need| need.1);
+        let Some(fault) = faults.find(|fault| is_discarded(fault)) else { return Ok(()) };
+        Err(DockerError::Unsupported(format!(
+            "the Docker engine of `{}` discards the limit of the fault `{fault}`, because its kernel or its cgroups lack \
+             the controller; `docker info` has a warning",
+            self.name()
+        )))
     }
 
     /// Whether it is in the swarm of this manager.

@@ -66,6 +66,7 @@ impl DockerRun {
         programs: &[PathBuf],
     ) -> Result<Arc<Self>, DockerError> {
         let hosts = hosts::find(&options.hosts)?;
+        hosts.iter().try_for_each(|host| host.supports(&scenario))?;
         let bundles = programs.iter().map(|program| Ok((program.clone(), Bundle::of(program)?)));
         Ok(Arc::new(Self {
             options: options.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
 use std::net::IpAddr;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 use std::sync::{Arc, Weak};
@@ -21,7 +22,7 @@ use super::protocol::{FromNode, LineWriter, Report, STOPPED, ToNode};
 use crate::behaviour::RegistryEntries;
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
-use crate::world::backend::{Boxed, Capture, ContainerChange, NodeControl};
+use crate::world::backend::{Boxed, Capture, ContainerChange, LastWords, NodeControl};
 use crate::world::busy::Busy;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
@@ -36,6 +37,9 @@ pub(super) const HOLD_WITHIN: Duration = Duration::from_secs(5);
 const EXIT_WITHIN: Duration = Duration::from_secs(30);
 /// How long a node may take to sample its processes.
 const SAMPLED_WITHIN: Duration = Duration::from_secs(10);
+/// How long the log of a process that has failed may take to be read, and how many of its lines a finding shows.
+const LOG_WITHIN: Duration = Duration::from_secs(1);
+const LAST_LINES: usize = 5;
 /// Bytes of a node's log that are kept.
 const LOG_BYTES_MAX: usize = 4 << 20;
 
@@ -117,7 +121,11 @@ impl ChildProcess {
             exit: watch::Sender::new(None),
         });
         let this = child.clone();
-        thread::Builder::new().name("node stderr".to_owned()).spawn(move || this.read_log(stderr))?;
+        let (is_reading, reading) = std::sync::mpsc::channel::<()>();
+        thread::Builder::new().name("node stderr".to_owned()).spawn(move || {
+            this.read_log(stderr);
+            drop(is_reading);
+        })?;
         let this = child.clone();
         thread::Builder::new().name("node stdout".to_owned()).spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
@@ -128,7 +136,12 @@ impl ChildProcess {
                 }
             }
             // A process that closes its stdout is about to exit.
-            this.exit.send_replace(Some(process.wait().unwrap_or_default()));
+            let status = process.wait().unwrap_or_default();
+            if !status.success() && status.signal() != Some(libc::SIGKILL) {
+                // Its last lines say why. A program that it has started may keep the pipe open.
+                let _read = reading.recv_timeout(LOG_WITHIN);
+            }
+            this.exit.send_replace(Some(status));
             this.state.lock().replies.clear();
             this.close_stdin();
             this.context.shared.touch();
@@ -301,6 +314,13 @@ impl NodeControl for ChildProcess {
 
     fn is_gone(&self) -> bool {
         self.exit.borrow().is_some()
+    }
+
+    fn last_words(&self) -> Option<LastWords> {
+        let status = (*self.exit.borrow())?;
+        let log = self.log();
+        let lines: Vec<&str> = log.lines().collect();
+        Some(LastWords { status, lines: lines[lines.len().saturating_sub(LAST_LINES)..].join("\n") })
     }
 
     fn counts(&self) -> BTreeMap<Key, Counts> {

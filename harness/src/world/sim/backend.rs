@@ -66,6 +66,7 @@ impl SimBackend {
         let purpose = format!("node {name} {}", launch.before);
         let mut random = Random::apart(context.settings.seed, &purpose);
         let clock = NodeClock::new(context.clock.clone());
+        sim.system.add_node(&name, &clock);
         let spawner = Arc::new(NodeSpawner { sim: sim.clone(), owner, loops: AtomicBool::new(false) });
         let mut runtime = Runtime::builder()
             .clock(clock.clone())

@@ -221,8 +221,8 @@ impl Executor {
         self.is_halted.load(Relaxed)
     }
 
-    /// Runs one turn. Returns whether any task ran.
-    pub(super) fn turn(&self, Turn(tasks): &mut Turn) -> bool {
+    /// Runs one turn, and calls `after_each` after each task. Returns whether any task ran.
+    pub(super) fn turn(&self, Turn(tasks): &mut Turn, after_each: impl Fn()) -> bool {
         if !self.is_ready() || self.is_halted() {
             return false;
         }
@@ -232,6 +232,7 @@ impl Executor {
         let any = !tasks.is_empty();
         for task in tasks.drain(..) {
             self.run(&task);
+            after_each();
             if let Some(hook) = self.between_tasks.get().and_then(Hook::upgrade) {
                 hook();
             }

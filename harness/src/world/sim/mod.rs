@@ -9,12 +9,13 @@
 //!   timers of tokio, on its paused clock with a resolution of a millisecond; those fire before the events of
 //!   the same millisecond.
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
+//! - The clocks and the randomness of the operating system are [simulated](system) too, and [blocking] tasks take turns.
 //!
-//! A behaviour that draws its own random numbers, reads the system's clock, or uses `tokio::select!` without
-//! `biased;` does not repeat. Then the digests of two runs differ. A run repeats within one build:
-//! another may send other bytes, or draw in another order.
+//! Tokio's own choices, as in `select!`, and statics depend on what the program has done before. So a suite starts itself
+//! anew for each run. A run repeats within one build: another may send other bytes, or draw in another order.
 
 mod backend;
+mod blocking;
 mod crypto;
 mod executor;
 mod network;
@@ -22,6 +23,7 @@ mod order;
 mod queue;
 mod signatures;
 mod simulation;
+mod system;
 mod workers;
 
 pub(crate) use backend::SimBackend;

@@ -18,20 +18,21 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 use tokio::time::sleep_until;
 
+use super::blocking;
 use super::crypto::SeededCrypto;
 use super::executor::{Executor, Kind, OwnerId, Turn};
 use super::network::{Network, SocketId};
 use super::queue::{EventKey, EventQueue, SimEvent};
+use super::system::{START_UNIX_US, SimSystem};
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
+use crate::system;
 use crate::world::pulse::Pulse;
 
 /// The resolution of tokio's clock.
 const TICK_NS: u64 = 1_000_000;
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
 const TURN_NS: u64 = 1_000;
-/// When every simulation starts, in microseconds since 1970: 2026-01-01.
-const START_UNIX_US: u64 = 1_767_225_600_000_000;
 /// Datagrams in one transmit, like with segmentation offload.
 const SEGMENTS_MAX: usize = 10;
 
@@ -44,18 +45,27 @@ pub(crate) struct Sim {
     pub(super) executor: Executor,
     queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
+    pub(super) system: Arc<SimSystem>,
 }
 
 impl Sim {
     /// A simulation at its start. The last datagrams go into `capture`.
     pub(crate) fn new(seed: u64, capture: Option<Capture>) -> Arc<Self> {
+        let system = Arc::new(SimSystem::new(seed));
+        // A checker of another simulation may have called this.
+        let started = system::real(|| {
+            let _entered = system::enter(system.clone());
+            Instant::now()
+        });
+
         Arc::new(Self {
             seed,
-            started: Instant::now(),
+            started,
             now_ns: AtomicU64::new(0),
             executor: Executor::new(Random::apart(seed, "order")),
             queue: Mutex::default(),
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
+            system,
         })
     }
 
@@ -64,13 +74,18 @@ impl Sim {
         self.network.lock().digest.0
     }
 
+    /// What the run has used that a simulation cannot repeat, each as a sentence.
+    pub(crate) fn escapes(&self) -> Vec<String> {
+        self.system.causes()
+    }
+
     /// Makes [`run`](Self::run) return as soon as the task that it polls yields. Any thread may call this.
     pub(crate) fn halt(&self) {
         self.executor.halt();
     }
 
     /// Runs the simulation until `root`, a task of the harness, has ended; `None` if it was halted before. `pulse` beats
-    /// with each event and each tick of the clock.
+    /// with each event and each tick of the clock. Each thread for blocking tasks calls `adopt` first.
     ///
     /// # Errors
     /// The error of the operating system if it provides no tokio runtime.
@@ -81,9 +96,19 @@ impl Sim {
         self: &Arc<Self>,
         root: impl Future<Output = T> + Send + 'static,
         pulse: &Pulse,
+        adopt: impl Fn() + Send + Sync + 'static,
     ) -> io::Result<Option<T>> {
         let _crypto = SeededCrypto::new(self.seed);
-        let tokio = Builder::new_current_thread().enable_time().start_paused(true).build()?;
+        let _system = system::enter(self.system.clone());
+        let mut builder = Builder::new_current_thread();
+        blocking::configure(&mut builder, &self.system, adopt);
+        // The clock of tokio advances only while it parks.
+        let (system, started) = (self.system.clone(), self.started);
+        builder.on_thread_unpark(move || system.set_tick(tokio::time::Instant::now().into_std() - started));
+        let tokio = builder.enable_time().start_paused(true).build()?;
+        // Dropped before the runtime, which waits for its threads.
+        let _gate = OpenAtEnd(&self.system);
+
         let (done, result) = oneshot::channel();
         let root = Box::pin(async move {
             let _unwanted = done.send(root.await);
@@ -105,7 +130,8 @@ impl Sim {
         let mut tick_ns = 0;
 
         while !self.executor.is_halted() {
-            while self.executor.turn(&mut turn) {
+            while self.executor.turn(&mut turn, || blocking::run(&self.system)) {
+                self.system.begin_turn();
                 self.advance_to(self.now_ns() + TURN_NS);
             }
             if let Ok(result) = result.try_recv() {
@@ -116,6 +142,7 @@ impl Sim {
             let mut has_waited = metrics.num_alive_tasks() > 0;
             if has_waited {
                 tokio::task::yield_now().await;
+                blocking::run(&self.system);
             }
             if !self.executor.is_ready()
                 && let Step::Wait(until_ns) = self.step(tick_ns, pulse)
@@ -170,6 +197,15 @@ impl Sim {
     fn advance_to(&self, at_ns: u64) {
         // Only the simulation's thread writes, so this needs no locked instruction.
         self.now_ns.store(self.now_ns().max(at_ns), Relaxed);
+    }
+}
+
+/// Lets the blocking tasks run that are left.
+struct OpenAtEnd<'a>(&'a SimSystem);
+
+impl Drop for OpenAtEnd<'_> {
+    fn drop(&mut self) {
+        self.0.blocking.open();
     }
 }
 

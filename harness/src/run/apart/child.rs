@@ -1,0 +1,108 @@
+//! This program as the process of one simulation.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::Shutdown;
+use std::os::fd::{FromRawFd, OwnedFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::process::ExitCode;
+use std::sync::{Arc, Barrier, OnceLock};
+use std::thread;
+
+use regatta_scenario::model::Tolerance;
+use regatta_scenario::{Words, World, load_stored};
+use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Pid, getpid, getppid};
+use tokio::sync::watch;
+
+use super::SOCKET_VARIABLE;
+use super::messages::{Order, Played};
+use crate::behaviour::Behaviours;
+use crate::instrument::quieten_panics;
+use crate::run::{Breakpoint, Job, RunOptions};
+
+/// Set in the process of a simulation.
+static PARENT: OnceLock<Option<Pid>> = OnceLock::new();
+
+/// The process of the command that this run belongs to.
+pub(in crate::run) fn command() -> Pid {
+    PARENT.get().copied().flatten().unwrap_or_else(getpid)
+}
+
+/// Simulates a run if the environment asks for one, and returns after its end.
+pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
+    let socket: RawFd = std::env::var(SOCKET_VARIABLE).ok()?.parse().ok()?;
+    if PARENT.set(getppid()).is_err() {
+        // The program has a second suite, and the first one has done the work.
+        return Some(ExitCode::SUCCESS);
+    }
+
+    let Err(error) = simulate(socket, behaviours) else { return Some(ExitCode::SUCCESS) };
+    let _unseen = writeln!(io::stderr(), "error: this start of the suite was to simulate a run: {error}");
+    Some(ExitCode::FAILURE)
+}
+
+fn simulate(socket: RawFd, behaviours: &Behaviours) -> io::Result<()> {
+    let mut socket = UnixStream::from(inherited(socket)?);
+    let mut line = String::new();
+    BufReader::new(&socket).read_line(&mut line)?;
+    let order: Order = serde_json::from_str(&line)?;
+
+    let loaded = load_stored(&order.file, &order.source, &behaviours.vocabulary());
+    let cells = loaded.map_err(|mistakes| io::Error::other(mistakes.render(false)))?.cells;
+    let mut scenario =
+        cells.into_iter().nth(order.cell).ok_or_else(|| io::Error::other("its matrix is smaller"))?;
+    scenario.tolerate = order.tolerate.iter().filter_map(|name| Tolerance::from_name(name)).collect();
+
+    let mut options = RunOptions {
+        accept: order.accept,
+        explain: order.explain,
+        behaviours: behaviours.clone(),
+        command: Some(order.command.into()),
+        time_factor: order.time_factor,
+        standstill_max: order.standstill_max,
+        breakpoint: order.breakpoint.map(|(before, lists_nodes)| Breakpoint { before, lists_nodes }),
+        live: order.live.map(inherited).transpose()?.map(|live| Arc::new(File::from(live))),
+        stop: Some(stop_at_end_of(socket.try_clone()?)?),
+        ..RunOptions::default()
+    };
+    if let Some(bug) = &order.planted {
+        options.plant(bug).map_err(io::Error::other)?;
+    }
+    if order.are_panics_quiet {
+        quieten_panics();
+    }
+
+    let job = Job { scenario: Arc::new(scenario), world: World::Sim, seed: order.seed, twice: false };
+    let played = Played::of(job.run(&options));
+    socket.write_all((serde_json::to_string(&played)? + "\n").as_bytes())?;
+    socket.shutdown(Shutdown::Write)
+}
+
+/// Takes a descriptor that the parent has left open, and keeps it from further programs.
+fn inherited(descriptor: RawFd) -> io::Result<OwnedFd> {
+    // SAFETY: `fcntl` only looks the number up.
+    if unsafe { libc::fcntl(descriptor, libc::F_GETFD) } < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: it is open, and nothing else in this process knows it.
+    let owned = unsafe { OwnedFd::from_raw_fd(descriptor) };
+    fcntl_setfd(&owned, FdFlags::CLOEXEC)?;
+    Ok(owned)
+}
+
+/// Becomes true when the parent has closed its half of the socket.
+fn stop_at_end_of(mut socket: UnixStream) -> io::Result<watch::Receiver<bool>> {
+    let (stop, stopped) = watch::channel(false);
+    let is_running = Arc::new(Barrier::new(2));
+    let has_started = is_running.clone();
+    thread::Builder::new().name("interruption".to_owned()).spawn(move || {
+        is_running.wait();
+        let _either_way = io::copy(&mut socket, &mut io::sink());
+        stop.send_replace(true);
+    })?;
+
+    // A thread maps memory when it starts, and the addresses of the run must not depend on who is first.
+    has_started.wait();
+    Ok(stopped)
+}

@@ -1,0 +1,130 @@
+//! What the two processes say. They are one build, so this is no format that has to last.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::num::NonZeroU32;
+use std::os::fd::RawFd;
+use std::time::Duration;
+
+use regatta::Incarnation;
+use regatta_scenario::PortableFault;
+use regatta_scenario::document::{Detection, Figures, Finding, ProcessExit, ProcessWait, Timeline};
+use serde::{Deserialize, Serialize};
+
+use crate::fault::emulator::Counts;
+use crate::fault::network::Key;
+use crate::run::artifacts::Artifacts;
+use crate::run::faults::{FaultOrigin, FaultRecord};
+use crate::run::report::RunReport;
+
+/// The scenario, and those options that a simulation reads.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Order {
+    pub(super) file: OsString,
+    pub(super) source: String,
+    pub(super) cell: usize,
+    /// `explore` adds to those of the text.
+    pub(super) tolerate: Vec<String>,
+    pub(super) seed: u64,
+    pub(super) accept: bool,
+    pub(super) explain: bool,
+    pub(super) command: String,
+    pub(super) planted: Option<String>,
+    pub(super) time_factor: Option<NonZeroU32>,
+    pub(super) standstill_max: Option<Duration>,
+    /// The fields of a `Breakpoint`.
+    pub(super) breakpoint: Option<(usize, bool)>,
+    pub(super) live: Option<RawFd>,
+    pub(super) are_panics_quiet: bool,
+}
+
+/// What a simulation adds to a report.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Played {
+    virtual_time: Option<Duration>,
+    digest: Option<u64>,
+    findings: Vec<Finding>,
+    figures: Vec<(String, Figures)>,
+    detection: Detection,
+    timeline: Timeline,
+    exits: Vec<ProcessExit>,
+    exits_left_out: u64,
+    waits: Vec<ProcessWait>,
+    accepted: Vec<String>,
+    situations: BTreeMap<String, bool>,
+    is_partly_judged: bool,
+    notes: Vec<String>,
+    escapes: Vec<String>,
+    artifacts: Option<Box<Artifacts>>,
+    /// These two belong to the artifacts.
+    nodes: Vec<(u64, String)>,
+    faults: Vec<WrittenFault>,
+}
+
+/// A `FaultRecord` with its key and its counts.
+#[derive(Serialize, Deserialize)]
+struct WrittenFault {
+    key: Key,
+    fault: PortableFault,
+    origin: FaultOrigin,
+    started: Duration,
+    ended: Option<Duration>,
+    nodes: Vec<String>,
+    counts: Counts,
+}
+
+impl Played {
+    pub(super) fn of(report: RunReport) -> Self {
+        let write = |(key, record, counts): &(Key, FaultRecord, Counts)| {
+            let FaultRecord { fault, origin, started, ended, nodes } = record.clone();
+            WrittenFault { key: *key, fault: fault.into(), origin, started, ended, nodes, counts: *counts }
+        };
+        let nodes = report.artifacts.iter().flat_map(|artifacts| &artifacts.nodes);
+        Self {
+            nodes: nodes.map(|(start, name)| (start.raw(), name.clone())).collect(),
+            faults: report.artifacts.iter().flat_map(|artifacts| &artifacts.faults).map(write).collect(),
+            virtual_time: report.virtual_time,
+            digest: report.digest,
+            findings: report.findings,
+            figures: report.figures,
+            detection: report.detection,
+            timeline: report.timeline,
+            exits: report.exits,
+            exits_left_out: report.exits_left_out,
+            waits: report.waits,
+            accepted: report.accepted,
+            situations: report.situations,
+            is_partly_judged: report.is_partly_judged,
+            notes: report.notes,
+            escapes: report.escapes,
+            artifacts: report.artifacts,
+        }
+    }
+
+    pub(super) fn complete(self, report: &mut RunReport) {
+        report.virtual_time = self.virtual_time;
+        report.digest = self.digest;
+        report.findings = self.findings;
+        report.figures = self.figures;
+        report.detection = self.detection;
+        report.timeline = self.timeline;
+        report.exits = self.exits;
+        report.exits_left_out = self.exits_left_out;
+        report.waits = self.waits;
+        report.accepted = self.accepted;
+        report.situations = self.situations;
+        report.is_partly_judged = self.is_partly_judged;
+        report.notes = self.notes;
+        report.escapes = self.escapes;
+        report.artifacts = self.artifacts;
+
+        let Some(artifacts) = &mut report.artifacts else { return };
+        artifacts
+            .nodes
+            .extend(self.nodes.into_iter().map(|(start, name)| (Incarnation::from_raw(start), name)));
+        for WrittenFault { key, fault, origin, started, ended, nodes, counts } in self.faults {
+            let fault = fault.into();
+            artifacts.faults.push((key, FaultRecord { fault, origin, started, ended, nodes }, counts));
+        }
+    }
+}

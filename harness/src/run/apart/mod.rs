@@ -1,0 +1,21 @@
+//! Simulates a run in a new start of this program, so that it depends on no run before it.
+//!
+//! Tokio seeds `select!` from a counter of the whole process, and crates keep seeds in statics or take them from addresses.
+//! The two processes share their standard streams, and speak over a socket: one line asks, and the result follows.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `parent` | starts the process, and waits for it |
+//! | `child` | is that process |
+//! | `messages` | what they say |
+
+mod child;
+mod messages;
+mod parent;
+
+pub(super) use child::command;
+pub(crate) use child::simulate_if_asked;
+pub(super) use parent::{is_possible, simulate};
+
+/// Has the descriptor of the socket in the child.
+const SOCKET_VARIABLE: &str = "REGATTA_SIMULATION";

@@ -1,0 +1,135 @@
+//! Starts the process of a simulation, and waits for its result.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::Shutdown;
+use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use regatta_scenario::document::Outcome;
+use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Signal, set_parent_process_death_signal};
+
+use super::SOCKET_VARIABLE;
+use super::messages::{Order, Played};
+use crate::instrument::are_panics_quiet;
+use crate::run::judge::EXITED;
+use crate::run::options::RunOptions;
+use crate::run::report::RunReport;
+
+/// Keeps the simulations in the process of the command, for a debugger or a profiler.
+const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
+/// How often the parent looks whether the run has to stop.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// Whether a simulation with these options gets a process of its own.
+pub(in crate::run) fn is_possible(options: &RunOptions) -> bool {
+    // Valgrind counts the instructions of one process, and the gate gives it one run.
+    let is_counted = std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.contains("vgpreload"));
+    options.behaviours.is_of_suite && !is_counted && std::env::var_os(ONE_PROCESS_VARIABLE).is_none()
+}
+
+/// Completes the report of a run that has not started.
+///
+/// # Errors
+/// The operating system provides no process, or its result cannot be read.
+pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
+    let (mut socket, far_end) = UnixStream::pair()?;
+    let order = order(options, report);
+    let mut child = start(far_end.as_raw_fd(), order.live)?;
+    drop(far_end);
+
+    let answer = ask(&mut socket, &order, options);
+    drop(socket);
+    let status = child.wait()?;
+
+    // A process that has died has not written the end of its line.
+    match answer.ok().filter(|answer| answer.ends_with('\n')) {
+        Some(answer) => serde_json::from_str::<Played>(&answer)?.complete(report),
+        None if options.is_stopped() => {
+            report.add(Outcome::Interrupted, "interrupted", "it had no result yet".to_owned());
+        }
+        None => {
+            let message = format!(
+                "the program of the simulation has ended with {status}; what it has printed is above"
+            );
+            report.add(Outcome::Fail, EXITED, message);
+        }
+    }
+    Ok(())
+}
+
+fn order(options: &RunOptions, report: &RunReport) -> Order {
+    let scenario = &report.scenario;
+    Order {
+        file: scenario.file.clone().into(),
+        source: scenario.source.to_string(),
+        cell: scenario.cell_index,
+        tolerate: scenario.tolerate.iter().map(|tolerance| tolerance.name().to_owned()).collect(),
+        seed: options.seed,
+        accept: options.accept,
+        explain: options.explain,
+        command: report.command.to_string(),
+        planted: report.planted.map(str::to_owned),
+        time_factor: options.time_factor,
+        standstill_max: options.standstill_max,
+        breakpoint: options.breakpoint.map(|at| (at.before, at.lists_nodes)),
+        live: options.live.as_ref().map(|file| file.as_raw_fd()),
+        are_panics_quiet: are_panics_quiet(),
+    }
+}
+
+/// Starts this program again, with these descriptors.
+fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
+    // This path stays the same program while cargo replaces its file.
+    let mut command = Command::new("/proc/self/exe");
+    let mut arguments = std::env::args_os();
+    command
+        .arg0(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .env(SOCKET_VARIABLE, socket.to_string());
+
+    let prepare = move || {
+        for descriptor in [socket].into_iter().chain(live) {
+            // SAFETY: the caller keeps both open until the process has started.
+            fcntl_setfd(unsafe { BorrowedFd::borrow_raw(descriptor) }, FdFlags::empty())?;
+        }
+        // It dies with the thread that waits for it.
+        set_parent_process_death_signal(Some(Signal::KILL))?;
+
+        // SAFETY: these are plain system calls.
+        unsafe {
+            // Signals to the group are for the command, which passes an interruption on.
+            for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
+                libc::signal(signal, libc::SIG_IGN);
+            }
+            // Some hash maps take their seeds from addresses. A container may forbid this.
+            let current = libc::personality(QUERY_PERSONALITY);
+            libc::personality((current | libc::ADDR_NO_RANDOMIZE) as _);
+        }
+        Ok(())
+    };
+    // SAFETY: between fork and exec, `prepare` neither allocates nor locks.
+    unsafe { command.pre_exec(prepare) }.spawn()
+}
+
+const QUERY_PERSONALITY: libc::c_ulong = 0xffff_ffff;
+
+/// Sends the order, and reads until the process closes the socket. The end of our half tells it to stop.
+fn ask(socket: &mut UnixStream, order: &Order, options: &RunOptions) -> io::Result<String> {
+    socket.write_all((serde_json::to_string(order)? + "\n").as_bytes())?;
+    socket.set_read_timeout(Some(LOOK_EVERY))?;
+
+    let mut answer = Vec::new();
+    while let Err(error) = socket.read_to_end(&mut answer) {
+        if error.kind() != ErrorKind::WouldBlock {
+            return Err(error);
+        }
+        if options.is_stopped() {
+            socket.shutdown(Shutdown::Write)?;
+        }
+    }
+    String::from_utf8(answer).map_err(io::Error::other)
+}

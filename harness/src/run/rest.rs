@@ -1,0 +1,72 @@
+//! Lets the service come to rest, for the checkers that need that: audits, and `finished`.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use regatta_scenario::model::{Build, Rule};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::runner::ScenarioRunner;
+use crate::behaviour::audit_kind;
+use crate::history::{BEGUN, DONE, EventKind, FINISHED, History, check_finished};
+use crate::world::NodeCommand;
+
+/// How long the service may take to finish what it has begun.
+const REST_WITHIN: Duration = Duration::from_secs(30);
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+impl ScenarioRunner {
+    /// Stops the clients, and waits until those checkers are content. Records the result of each audit.
+    pub(super) async fn rest(&self) {
+        let session = &self.session;
+        let checkers = session.scenario.expectations.iter().filter_map(|it| match &it.rule {
+            Rule::History(name) => Some(name.as_str()),
+            _ => None,
+        });
+        let is_audit = |name: &&str| session.options.behaviours.audits.contains_key(*name);
+        let audits: Vec<&str> = checkers.clone().filter(is_audit).collect();
+        let awaits_work = checkers.clone().any(|name| name == FINISHED);
+        if audits.is_empty() && !awaits_work {
+            return;
+        }
+
+        let mut results = vec![Err("the audit has not returned".to_owned()); audits.len()];
+        let settles = async {
+            // A node of an earlier release does not know the command.
+            join_all(self.unpaused_nodes().map(|node| node.ask::<()>(NodeCommand::Rest))).await;
+
+            // An audit reads key after key, and may pass by chance while work is under way.
+            let mut passes = 0;
+            while passes < 2 {
+                sleep(LOOK_EVERY).await;
+                for (name, result) in audits.iter().zip(&mut results) {
+                    *result = self.audit(name).await;
+                }
+                let has_passed =
+                    results.iter().all(Result::is_ok) && (!awaits_work || self.is_work_finished());
+                passes = if has_passed { passes + 1 } else { 0 };
+            }
+        };
+        let factor = session.cluster.context().settings.time_factor;
+        let _judged_by_checkers = timeout(REST_WITHIN * factor, settles).await;
+
+        for (name, result) in audits.into_iter().zip(results) {
+            let (node, label) = (String::new(), name.to_owned());
+            session.record(EventKind::Recorded { node, label, kind: audit_kind(name), value: json!(result) });
+        }
+    }
+
+    async fn audit(&self, name: &str) -> Result<(), String> {
+        let cluster = &self.session.cluster;
+        let node = self.unpaused_nodes().min_by_key(|node| cluster.build(&node.name) == Build::Previous);
+        let asked = node.ok_or("no node runs")?.ask(NodeCommand::Audit { name: name.to_owned() });
+        asked.await.map_err(|error| error.to_string())?
+    }
+
+    fn is_work_finished(&self) -> bool {
+        let is_work = |kind: &EventKind| matches!(kind, EventKind::Recorded { kind, .. } if kind == BEGUN || kind == DONE);
+        let events = self.session.shared.recorder.select(|event| is_work(&event.kind));
+        check_finished(&History { events, ..History::default() }).is_ok()
+    }
+}

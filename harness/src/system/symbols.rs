@@ -1,0 +1,212 @@
+//! Functions of the C library, defined again. The linker prefers these, and exports them to those who use `dlsym`.
+
+use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
+use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
+use std::time::Duration;
+use std::{ptr, slice};
+
+use libc::{clockid_t, pthread_attr_t, timespec};
+
+use super::{CURRENT, Escape, Simulated, real};
+
+/// Asks the simulated system of this thread, if it has one.
+#[inline]
+fn simulated<T>(ask: impl FnOnce(&dyn Simulated) -> T) -> Option<T> {
+    // SAFETY: the `Entered` of this thread keeps it alive, and no method of it drops that.
+    let system = unsafe { CURRENT.get()?.as_ref() };
+    Some(real(|| ask(system)))
+}
+
+/// The C library's own function with this name and type.
+macro_rules! original {
+    ($name:literal as $type:ty) => {{
+        static ADDRESS: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
+        std::mem::transmute::<*mut c_void, $type>(look_up($name, &ADDRESS))
+    }};
+}
+
+/// This takes no lock: a lock would call `syscall`.
+#[inline]
+fn look_up(name: &CStr, address: &AtomicPtr<c_void>) -> *mut c_void {
+    if address.load(Relaxed).is_null() {
+        // SAFETY: the name ends with a zero.
+        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+        assert!(!found.is_null(), "the C library has no {name:?}");
+        address.store(found, Relaxed);
+    }
+    address.load(Relaxed)
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
+    let read = |system: &dyn Simulated| match clock {
+        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(system.wall()),
+        libc::CLOCK_MONOTONIC
+        | libc::CLOCK_MONOTONIC_COARSE
+        | libc::CLOCK_MONOTONIC_RAW
+        | libc::CLOCK_BOOTTIME => Some(system.monotonic()),
+        // Processor time is a cost, and stays real.
+        _ => None,
+    };
+
+    // SAFETY: the caller gives room for a time, and the type is that of the function.
+    unsafe {
+        let Some(now) = simulated(read).flatten() else {
+            return original!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(
+                clock, time,
+            );
+        };
+        time.write(to_timespec(now));
+    }
+    0
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_int {
+    // SAFETY: the caller gives a time, and the type is that of the function.
+    unsafe {
+        simulated(|system| system.has_slept(to_duration(*time)));
+        original!(c"nanosleep" as unsafe extern "C" fn(*const timespec, *mut timespec) -> c_int)(time, left)
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn clock_nanosleep(
+    clock: clockid_t,
+    flags: c_int,
+    time: *const timespec,
+    left: *mut timespec,
+) -> c_int {
+    type Sleep = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
+
+    // SAFETY: the caller gives a time, and the type is that of the function.
+    unsafe {
+        let sleep = original!(c"clock_nanosleep" as Sleep);
+        let span = simulated(|system| {
+            let span =
+                span_of(system, *time, flags & libc::TIMER_ABSTIME != 0, clock == libc::CLOCK_REALTIME);
+            system.has_slept(span);
+            to_timespec(span)
+        });
+        match span {
+            Some(span) => sleep(clock, flags & !libc::TIMER_ABSTIME, &raw const span, left),
+            None => sleep(clock, flags, time, left),
+        }
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
+    // SAFETY: these are the arguments of that system call.
+    unsafe {
+        syscall(libc::SYS_getrandom, buffer as c_long, length as c_long, flags as c_long, 0, 0, 0) as isize
+    }
+}
+
+/// The original has variable arguments, which Linux passes like these. Some crates ask for randomness this way, and all
+/// locks of Rust wait this way.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn syscall(
+    number: c_long,
+    a: c_long,
+    b: c_long,
+    c: c_long,
+    d: c_long,
+    e: c_long,
+    f: c_long,
+) -> c_long {
+    // SAFETY: the type is that of the function, and the caller answers for the arguments.
+    let pass_on = |d: c_long| unsafe {
+        original!(c"syscall" as unsafe extern "C" fn(c_long, ...) -> c_long)(number, a, b, c, d, e, f)
+    };
+
+    let answer = match number {
+        libc::SYS_getrandom if b > 0 => simulated(|system| {
+            // SAFETY: the caller gives room for so many bytes, which are initialised before they are lent.
+            system.fill(unsafe {
+                ptr::write_bytes(a as *mut u8, 0, b as usize);
+                slice::from_raw_parts_mut(a as *mut u8, b as usize)
+            });
+            b
+        }),
+        libc::SYS_futex
+            if matches!(b as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) =>
+        {
+            // SAFETY: a wait has a timeout there, or none.
+            simulated(|system| wait(system, b as c_int, unsafe { (d as *const timespec).as_ref() }, pass_on))
+        }
+        _ => None,
+    };
+    answer.unwrap_or_else(|| pass_on(d))
+}
+
+/// Waits on a futex. A deadline is one of the simulated clock, which the kernel does not know.
+fn wait(
+    system: &dyn Simulated,
+    operation: c_int,
+    timeout: Option<&timespec>,
+    call: impl Fn(c_long) -> c_long,
+) -> c_long {
+    system.waits();
+    let Some(timeout) = timeout else { return call(0) };
+
+    let is_deadline = operation & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT_BITSET;
+    let is_wall = operation & libc::FUTEX_CLOCK_REALTIME != 0;
+    let span = span_of(system, *timeout, is_deadline, is_wall);
+
+    let mut begun = to_timespec(Duration::ZERO);
+    if is_deadline {
+        // SAFETY: it has room for a time.
+        unsafe {
+            clock_gettime(if is_wall { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC }, &raw mut begun)
+        };
+    }
+    let timeout = to_timespec(to_duration(begun).saturating_add(span));
+
+    let result = call((&raw const timeout) as c_long);
+    if result < 0 && std::io::Error::last_os_error().raw_os_error() == Some(libc::ETIMEDOUT) {
+        system.has_slept(span);
+    }
+    result
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    simulated(|system| system.escapes(Escape::Socket));
+    // SAFETY: the type is that of the function.
+    unsafe {
+        original!(c"socket" as unsafe extern "C" fn(c_int, c_int, c_int) -> c_int)(domain, kind, protocol)
+    }
+}
+
+/// The standard library calls this for each new thread. `pthread_create` itself is left to sanitizers.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
+    simulated(|system| system.escapes(Escape::Thread));
+    // SAFETY: the type is that of the function, and the caller answers for the argument.
+    unsafe {
+        original!(c"pthread_attr_init" as unsafe extern "C" fn(*mut pthread_attr_t) -> c_int)(attributes)
+    }
+}
+
+/// How long a wait takes that has this timeout, or this deadline on a simulated clock.
+fn span_of(system: &dyn Simulated, time: timespec, is_deadline: bool, is_wall: bool) -> Duration {
+    let now = match (is_deadline, is_wall) {
+        (false, _) => Duration::ZERO,
+        (true, false) => system.monotonic(),
+        (true, true) => system.wall(),
+    };
+    to_duration(time).saturating_sub(now)
+}
+
+fn to_duration(time: timespec) -> Duration {
+    Duration::new(time.tv_sec.try_into().unwrap_or(0), time.tv_nsec.try_into().unwrap_or(0))
+}
+
+fn to_timespec(time: Duration) -> timespec {
+    // SAFETY: it consists of integers, on some targets also of private padding.
+    let mut result: timespec = unsafe { std::mem::zeroed() };
+    result.tv_sec = time.as_secs().try_into().unwrap_or(libc::time_t::MAX);
+    result.tv_nsec = time.subsec_nanos() as _;
+    result
+}

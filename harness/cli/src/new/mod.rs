@@ -134,7 +134,7 @@ const TEMPLATE_NAME: &str = "shop";
 const README: &str = template!("README.md");
 
 /// Files that Cargo or git would act on have other names in the template.
-const FILES: [(&str, &str); 20] = [
+const FILES: [(&str, &str); 21] = [
     ("Cargo.toml", template!("manifest.toml")),
     ("README.md", README),
     ("local", template!("local")),
@@ -142,6 +142,7 @@ const FILES: [(&str, &str); 20] = [
     (".config/nextest.toml", template!("nextest.toml")),
     (".github/workflows/ci.yml", template!("workflow.yml")),
     ("src/lib.rs", template!("src/lib.rs")),
+    ("rustfmt.toml", template!("rustfmt.toml")),
     ("src/main.rs", template!("src/main.rs")),
     ("src/web.rs", template!("src/web.rs")),
     ("tests/scenarios.rs", template!("tests/scenarios.rs")),

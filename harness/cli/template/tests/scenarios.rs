@@ -7,6 +7,7 @@ use regatta_entities::{Entities, HostError};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
 use regatta_harness::linear::{self, Keyed};
 use regatta_harness::load::allocation::Counting;
+
 use shop::{Cart, Order};
 
 /// Counts allocations, one of the figures of a load.

@@ -42,6 +42,18 @@ fn the_crate_has_its_name_and_depends_on_the_source_of_the_command() {
 }
 
 #[test]
+fn the_crate_is_formatted_wherever_its_name_sorts() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for name in ["abacus", "tea-room"] {
+        assert_eq!(new(folder.path(), &[name]).0, Some(0));
+        let mut rustfmt = Command::new("rustfmt");
+        rustfmt.args(["--check", "src/lib.rs", "src/main.rs", "tests/scenarios.rs"]);
+        let output = rustfmt.current_dir(folder.path().join(name)).output().expect("rustfmt is installed");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    }
+}
+
+#[test]
 fn a_git_url_is_kept_as_it_is() {
     let folder = tempfile::tempdir().expect("a folder");
     let url = "file:///shop/\"regatta\"";

@@ -52,7 +52,8 @@ impl ScenarioRunner {
         let _judged_by_checkers = timeout(REST_WITHIN * factor, settles).await;
 
         for (name, result) in audits.into_iter().zip(results) {
-            let (node, label) = (String::new(), name.to_owned());
+            let node = String::new();
+            let label = name.to_owned();
             session.record(EventKind::Recorded { node, label, kind: audit_kind(name), value: json!(result) });
         }
     }

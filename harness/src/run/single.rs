@@ -175,7 +175,8 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);
-            let (observer, logs) = (context.observer(), context.logs.clone());
+            let observer = context.observer();
+            let logs = context.logs.clone();
             let adopt = move || {
                 observer.adopt_thread();
                 logs.iter().for_each(Logs::adopt_thread_as_it_is);

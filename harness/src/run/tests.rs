@@ -583,6 +583,13 @@ fn run_own(processes: &[&str], steps: &[&str]) -> RunReport {
             let _error = inbox.context.call_timeout(&first, (), Duration::from_secs(60)).await;
         }
     });
+    // Its child is no process of the scenario, and never answers.
+    behaviours.add("parent", |inbox, setup| async move {
+        let options = regatta::actor::SpawnOptions { label: Some("wallet/ann".into()), ..Default::default() };
+        let child = inbox.context.runtime().spawn_with(options, |_| std::future::pending::<()>());
+        setup.cluster_node().expect("it runs").register_global("ann", child.pid());
+        child.join().await;
+    });
     behaviours.add("fragile", |mut inbox, setup| async move {
         let node = setup.cluster_node().expect("it runs");
         let _message = inbox.next().await;
@@ -595,6 +602,20 @@ fn run_own(processes: &[&str], steps: &[&str]) -> RunReport {
     let mut cells = cells.unwrap_or_else(|problems| panic!("{problems}"));
     let options = RunOptions { behaviours, explain: true, ..RunOptions::default() };
     run(Arc::new(cells.swap_remove(0)), World::Sim, &options)
+}
+
+#[test]
+fn a_wait_for_a_process_that_the_scenario_does_not_know_has_its_label() {
+    let report = run_own(
+        &["on = 'n1'\nbehaviour = 'parent'", "on = 'n2'\nbehaviour = 'starter'\nargs = { to = 'ann' }"],
+        &[
+            "await = \"nodes.all(n, 'ann' in n.names)\"",
+            "send = { from = 'n1', to = 'starter' }",
+            "await = 'received.starter.messages == 2'\nwithin = '2s'",
+        ],
+    );
+    let waits: Vec<_> = report.waits.iter().map(|wait| [&*wait.process, &*wait.waits_for]).collect();
+    assert_eq!(waits, [["starter", "wallet/ann"]]);
 }
 
 #[test]

@@ -13,7 +13,8 @@
 //! use regatta_entities::transfer::{export, import};
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let (old, new) = (Simulated::default(), Simulated::default());
+//! let old = Simulated::default();
+//! let new = Simulated::default();
 //! old.open("cart", 8).await?;
 //!
 //! let mut lines = Vec::new();
@@ -90,7 +91,8 @@ pub async fn export(
     };
     write_line(&mut lines, &Head { format: FORMAT.to_owned(), kind: kind.to_owned(), shards })?;
 
-    let (mut count, mut floor_us) = (0, 0);
+    let mut count = 0;
+    let mut floor_us = 0;
     for shard in 0..shards {
         let mut first = String::new();
         while let Some(records) = page(store, kind, shard, &mut first).await? {
@@ -252,7 +254,8 @@ impl<R: BufRead> Reader<R> {
 
     /// The next records, or `None` after the last.
     fn batch(&mut self) -> Result<Option<BTreeMap<String, Vec<u8>>>, TransferError> {
-        let (mut batch, mut bytes) = (BTreeMap::new(), 0);
+        let mut batch = BTreeMap::new();
+        let mut bytes = 0;
         while self.floor_us.is_none() && batch.len() < PAGE as usize && bytes < BATCH_BYTES_MAX {
             let Some(line) = self.lines.next().transpose()? else {
                 return refuse("the file lacks its last line, so the export is not complete".to_owned());

@@ -88,7 +88,8 @@ impl<D: Driven, S: Socket> Worker<D, S> {
     /// Does the loop's work until the loop is polled again. Reports that if it takes longer than `grace`.
     fn take_over(&self, shared: &LoopState<D, S>, polls: u64, grace: Duration) {
         let mut report_at = Some(Instant::now() + grace);
-        let (mut lasted, mut looked_at) = (Duration::ZERO, Instant::now());
+        let mut lasted = Duration::ZERO;
+        let mut looked_at = Instant::now();
         loop {
             thread::park_timeout(TURN_EVERY);
             if shared.polls.load(Ordering::Relaxed) != polls || self.stop.load(Ordering::Acquire) {

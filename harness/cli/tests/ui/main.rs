@@ -266,7 +266,8 @@ impl regatta_entities::Entity for Stuck {
 
 #[test]
 fn a_slow_key_is_shown_as_text() {
-    let (home, tokio) = (project(), tokio::runtime::Runtime::new().expect("a runtime"));
+    let home = project();
+    let tokio = tokio::runtime::Runtime::new().expect("a runtime");
     let identity = regatta::Identity::generate().expect("an identity");
     identity.save(home.path().join("identity")).expect("it is saved");
     let node = tokio.block_on(async {

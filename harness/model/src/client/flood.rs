@@ -50,7 +50,8 @@ impl Player {
                 runtime.spawn(move |context| pour(context, flood, (op, sender), sink, until));
             }
 
-            let (stage, flood) = (self.stage.clone(), flood.clone());
+            let stage = self.stage.clone();
+            let flood = flood.clone();
             runtime.spawn(move |_| measure(stage, flood, op));
             Answer::Done
         });

@@ -191,7 +191,8 @@ impl<'a> Facts<'a> {
 
         for op in &self.ops {
             let (Act::Flood(flood), Some(sink)) = (&op.act, op.other()) else { continue };
-            let (from, to) = (self.node_of(op.by).index, self.node_of(sink).index);
+            let from = self.node_of(op.by).index;
+            let to = self.node_of(sink).index;
             self.network.add_flood(from, to, op.span.from, flood.senders);
         }
     }

@@ -126,7 +126,8 @@ fn check_flood(facts: &Facts<'_>, op: &Op, flood: &Flood, verdict: &mut Verdict)
 
     // Each sender may have a body under way at either end of the time.
     let under_way = 2 * flood.bytes as u64;
-    let (least, most) = (carried.iter().min().unwrap_or(&0), carried.iter().max().unwrap_or(&0));
+    let least = carried.iter().min().unwrap_or(&0);
+    let most = carried.iter().max().unwrap_or(&0);
     let limits = here.file.limits.applied();
     let senders = usize::from(flood.senders);
     let all_have_turns = 4 * flood.bytes.max(LITTLE_BYTES) * senders <= limits.queue_bytes_high;

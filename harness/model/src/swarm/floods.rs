@@ -29,7 +29,9 @@ impl Floods {
     pub(super) fn begin<'c>(&mut self, cluster: &'c Cluster) -> Vec<(&'c Role, Act)> {
         let mut nodes: Vec<usize> = (0..cluster.nodes.len()).collect();
         self.dice.shuffle(&mut nodes);
-        let (one, other, last) = (nodes[0], nodes[1], nodes[nodes.len() - 1]);
+        let one = nodes[0];
+        let other = nodes[1];
+        let last = nodes[nodes.len() - 1];
         self.ends = (one, other);
 
         let second = self.dice.pick(&[None, None, Some((one, other)), Some((other, one)), Some((one, last))]);

@@ -24,7 +24,7 @@ const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
 /// How often the parent looks whether the run has to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Whether a simulation with these options gets a process of its own.
+/// Whether a simulation with these options gets its own process.
 pub(in crate::run) fn is_possible(options: &RunOptions) -> bool {
     // Valgrind counts the instructions of one process, and the gate gives it one run.
     let is_counted = std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.contains("vgpreload"));

@@ -103,7 +103,8 @@ impl Sim {
         let mut builder = Builder::new_current_thread();
         blocking::configure(&mut builder, &self.system, adopt);
         // The clock of tokio advances only while it parks.
-        let (system, started) = (self.system.clone(), self.started);
+        let system = self.system.clone();
+        let started = self.started;
         builder.on_thread_unpark(move || system.set_tick(tokio::time::Instant::now().into_std() - started));
         let tokio = builder.enable_time().start_paused(true).build()?;
         // Dropped before the runtime, which waits for its threads.

@@ -194,7 +194,8 @@ impl OnEntity {
         (request.kind, request.key, request.cbor) = (kind.clone(), key.clone(), cbor.to_vec());
         let report = inquiry.ask(&node, &request).await?;
 
-        let (entity, verb) = (format!("{kind}/{key}"), format!("{action:?}").to_lowercase());
+        let entity = format!("{kind}/{key}");
+        let verb = format!("{action:?}").to_lowercase();
         let mut summary = BTreeMap::from([("dry_run", self.dry_run.into())]);
         let line = match action {
             _ if self.dry_run => format!("dry run: would {verb} {entity} on {node}"),
@@ -220,7 +221,8 @@ async fn list(inquiry: &Inquiry, prefix: &str, after: Option<&str>, limit: u32) 
     let mut request = Key { kind: kind.to_owned(), key: key.to_owned() }.request(EntityView::Keys);
     request.after = after.unwrap_or_default().to_owned();
 
-    let (mut table, mut more) = (Table::default(), true);
+    let mut table = Table::default();
+    let mut more = true;
     while more && table.rows.len() < limit as usize {
         request.max = limit - table.rows.len() as u32;
         let page = inquiry.ask(host, &request).await?;

@@ -71,7 +71,8 @@ impl Backlog {
             return Vec::new();
         }
 
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         let is_next = |_: &usize, group: &mut Group| {
             let is_next = count < count_max
                 && bytes < BATCH_BYTES_MAX

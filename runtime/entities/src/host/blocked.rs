@@ -32,7 +32,8 @@ struct Blocker {
 /// Runs on the node's fallback thread, each second. No process runs, so this does their part.
 pub(super) fn give_up(host: &Host, blocked: &Blocked) {
     // The only host keeps its shards, and refuses no key.
-    let (runtime, stewards) = (&host.runtime, steward::of_other_hosts(host));
+    let runtime = &host.runtime;
+    let stewards = steward::of_other_hosts(host);
     if blocked.time < host.settings.blocked_timeout || stewards.is_empty() {
         return;
     }
@@ -148,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_key_is_refused_while_it_blocks_a_node_and_for_long_after_a_second_time() {
-        let (blockers, start) = (Blockers::default(), Instant::now());
+        let blockers = Blockers::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let culprit = |serial| vec![("job/a".to_owned(), Pid::new(Incarnation::at(1, 1), serial))];
         blockers.note(culprit(1), at(0));

@@ -81,7 +81,8 @@ impl Host {
         let keys = store.keys(self.kind, 0..self.layout.shards, &first, max + 1).await;
         let keys = keys.map_err(|error| Cause::Store(error.to_string()).to_string())?;
 
-        let (mut report, mut bytes) = (EntityReport::default(), 0);
+        let mut report = EntityReport::default();
+        let mut bytes = 0;
         for key in keys.into_iter().take_while(|key| key.starts_with(&request.key)) {
             report.more = report.keys.len() == max as usize || bytes > PART_BYTES;
             if report.more {

@@ -69,7 +69,8 @@ impl Waiting {
         let mut stuck = table.handlers.values().take_while(|(_, since)| now >= *since + STUCK_AFTER);
         let (key, since) = stuck.next()?;
 
-        let (key, seconds) = (key.escape_debug(), (now - *since).as_secs());
+        let key = key.escape_debug();
+        let seconds = (now - *since).as_secs();
         let others = match stuck.count() {
             0 => String::new(),
             more => format!(", and {more} more for over {} s", STUCK_AFTER.as_secs()),

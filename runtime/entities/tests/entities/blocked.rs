@@ -44,7 +44,8 @@ fn a_blocked_node_gives_up_its_shards_and_the_key_that_blocks_it_is_refused_and_
         .build()
         .expect("a runtime");
     run(async {
-        let (identity, store) = (identity(), Arc::<Simulated>::default());
+        let identity = identity();
+        let store = Arc::<Simulated>::default();
         let builder = || {
             Entities::<Job>::builder()
                 .shards(SHARDS)

@@ -209,7 +209,8 @@ fn a_stuck_handler_is_reported_until_it_ends_and_without_a_store_no_limit_ends_i
 #[test]
 fn a_call_or_a_timer_that_waits_beyond_the_limit_is_undone() {
     run(async {
-        let (node, store) = (alone(), Arc::<Simulated>::default());
+        let node = alone();
+        let store = Arc::<Simulated>::default();
         let tallies = host(builder(&store).shards(1).handler_timeout(Duration::from_millis(50)), &node).await;
         assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
 

@@ -38,7 +38,8 @@ impl Entity for Hop {
 
 async fn three_hosts() -> (Vec<ClusterNode>, Entities<Hop>) {
     let nodes = cluster(3, &identity()).await;
-    let (store, barrier) = (Arc::<Simulated>::default(), Arc::new(Barrier::new(2)));
+    let store = Arc::<Simulated>::default();
+    let barrier = Arc::new(Barrier::new(2));
     let builder =
         || Entities::<Hop>::builder().shards(SHARDS).store(store.clone()).extension(barrier.clone());
     let hops = join_all(nodes.iter().map(|node| host(builder(), node))).await.remove(0);

@@ -99,7 +99,8 @@ fn postgres_gives_the_reason_of_each_host_if_none_takes_writes() {
     let server = Server::start();
     run(async {
         let silent = Relay::start(&server, true);
-        let (dead, standby) = (silent.folder.path(), server.folder());
+        let dead = silent.folder.path();
+        let standby = server.folder();
         let store = store(&[dead, standby], "options='-c default_transaction_read_only=on'");
 
         let error = store.open("cart", 8).await.expect_err("there is no primary").to_string();

@@ -25,7 +25,8 @@ async fn shows(node: &ClusterNode, command: &str, parts: &[&str]) {
 #[test]
 fn an_entity_is_shown_called_stopped_and_deleted_from_a_node_that_hosts_none() {
     run(async {
-        let (nodes, store) = (cluster(3, &identity()).await, Arc::default());
+        let nodes = cluster(3, &identity()).await;
+        let store = Arc::default();
         let tallies = join_all(nodes[1..].iter().map(|node| host(builder(&store), node))).await.remove(0);
         until_spread(&nodes[1..]).await;
         let prompt = &nodes[0];
@@ -101,7 +102,8 @@ fn hot_and_slow_keys_are_listed_and_an_entity_without_a_store_shows_its_state() 
 #[test]
 fn state_needs_the_right_to_payloads_and_changes_are_audited() {
     run(async {
-        let (ca, folder) = (ClusterCa::generate().expect("a CA"), tempfile::tempdir().expect("a folder"));
+        let ca = ClusterCa::generate().expect("a CA");
+        let folder = tempfile::tempdir().expect("a folder");
         let acl = r#"grant = [
             { peer = "operator/*", verb = "attach:observe", target = "*" },
             { peer = "operator/admin", verb = ["attach:payload", "attach:operate"], target = "*" },

@@ -38,7 +38,8 @@ async fn has_state_and_timers(store: impl Store) {
 #[test]
 fn an_import_has_all_of_an_export_and_takes_nothing_from_a_file_that_does_not_fit() {
     run(async {
-        let (old, new) = (Arc::<Simulated>::default(), Arc::<Simulated>::default());
+        let old = Arc::<Simulated>::default();
+        let new = Arc::<Simulated>::default();
         fill(old.clone()).await;
         let mut lines = Vec::new();
         assert_eq!(export(&old, "tally", &mut lines).await.expect("it is exported"), 303);
@@ -72,7 +73,8 @@ fn an_import_has_all_of_an_export_and_takes_nothing_from_a_file_that_does_not_fi
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_command_moves_a_kind_from_sqlite_to_postgres() {
-    let (server, folder) = (Server::start(), tempfile::tempdir().expect("a folder"));
+    let server = Server::start();
+    let folder = tempfile::tempdir().expect("a folder");
     run(fill(Sqlite::open(folder.path().join("shop.db")).expect("it opens")));
 
     let url = server.url();

@@ -35,7 +35,8 @@ fn calls_whose_callers_have_given_up_in_the_queue_are_dropped() {
 #[test]
 fn a_node_waits_for_a_store_that_is_not_up_yet_and_says_so() {
     run(async {
-        let (node, store) = (alone(), Arc::<Simulated>::default());
+        let node = alone();
+        let store = Arc::<Simulated>::default();
         store.set_away(true);
         let impatient = builder(&store).start_timeout(Duration::ZERO).host(&node).await;
         assert!(matches!(impatient, Err(HostError::Store(_))));
@@ -63,7 +64,8 @@ fn a_node_waits_for_a_store_that_is_not_up_yet_and_says_so() {
 #[test]
 fn two_clusters_on_one_store_are_named_and_their_reads_and_timers_work() {
     run(async {
-        let (nodes, store) = ([alone(), alone()], Arc::default());
+        let nodes = [alone(), alone()];
+        let store = Arc::default();
         let both =
             join_all(nodes.iter().map(|node| host(builder(&store).shards(1).reads_on_lease(), node))).await;
         for node in &nodes {

@@ -195,7 +195,8 @@ async fn one_bad_key(mut inbox: Inbox, setup: Setup) {
 /// At its first message, one node loses the store and one key gets into trouble, both for good and as the seed says. With
 /// the argument `all`, all nodes lose the store instead.
 async fn bad_day(mut inbox: Inbox, setup: Setup) {
-    let (faults, mut random) = (setup.shared::<Faults>(), Random::apart(setup.seed, "bad day"));
+    let faults = setup.shared::<Faults>();
+    let mut random = Random::apart(setup.seed, "bad day");
     inbox.next().await;
     faults.is_silent.store(random.happens(0.5), Relaxed);
     faults.is_open.store(random.happens(0.5), Relaxed);

@@ -66,7 +66,8 @@ impl Database {
             None => None,
         };
 
-        let (mut errors, mut is_lasting) = (Vec::new(), true);
+        let mut errors = Vec::new();
+        let mut is_lasting = true;
         for (host, config) in self.hosts.in_order() {
             let mut config = config.clone();
             config.application_name(APPLICATION);

@@ -60,7 +60,9 @@ pub(super) fn name(config: &Config) -> String {
 
 /// One configuration for each host. `None` if there are not several, or if the lists do not match, which a dial reports.
 fn split(config: &Config) -> Option<Vec<Config>> {
-    let (hosts, addresses, ports) = (config.get_hosts(), config.get_hostaddrs(), config.get_ports());
+    let hosts = config.get_hosts();
+    let addresses = config.get_hostaddrs();
+    let ports = config.get_ports();
     let count = hosts.len().max(addresses.len());
     let lists_match = [0, count].contains(&hosts.len())
         && [0, count].contains(&addresses.len())

@@ -66,13 +66,15 @@ fn of_url(url: &str) -> Result<Pairs, String> {
     let (url, query) = url.split_once('?').unwrap_or((url, ""));
     let (places, dbname) = url.split_once('/').unwrap_or((url, ""));
 
-    let (mut hosts, mut ports) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut ports = Vec::new();
     for place in places.split(',') {
         let (host, port) = place.rsplit_once(':').filter(|_| !place.ends_with(']')).unwrap_or((place, ""));
         hosts.push(host.trim_matches(['[', ']']));
         ports.push(port);
     }
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
 
     let mut all =
         vec![("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", dbname)];
@@ -98,7 +100,8 @@ fn of_pairs(mut text: &str) -> Result<Pairs, String> {
         let rest = rest.trim_start();
         let is_quoted = rest.starts_with('\'');
 
-        let (mut value, mut letters) = (String::new(), rest[usize::from(is_quoted)..].chars());
+        let mut value = String::new();
+        let mut letters = rest[usize::from(is_quoted)..].chars();
         loop {
             match letters.next() {
                 None if is_quoted => return Err("a quote in the settings is not closed".to_owned()),

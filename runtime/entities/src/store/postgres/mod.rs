@@ -89,7 +89,9 @@ impl Postgres {
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
         let database = Arc::new(Database::new(config, tls));
         let line = |lock_timeout| Arc::new(Line::new(&database, Settings { lock_timeout }));
-        let (claims, commits, reads) = (line("1s"), line("100ms"), line("1s"));
+        let claims = line("1s");
+        let commits = line("100ms");
+        let reads = line("1s");
         let shared =
             Shared { database, history: History::default(), locked: Mutex::default(), is_lax: false.into() };
         Self { claims, commits, reads, shared: Arc::new(shared) }
@@ -255,7 +257,8 @@ impl Store for Postgres {
         first: &str,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
-        let (start, end) = (shards.start.cast_signed(), shards.end.cast_signed());
+        let start = shards.start.cast_signed();
+        let end = shards.end.cast_signed();
         texts(
             &self
                 .reads

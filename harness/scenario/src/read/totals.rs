@@ -10,8 +10,8 @@ use serde_json::Value as Json;
 use super::fields::Fields;
 use super::limits::{BYTES_IN_FLIGHT_MAX, HISTOGRAMS_MAX, IN_FLIGHT_TOTAL_MAX, NAME_COPIES_MAX, STRIKES_MAX};
 use crate::model::{
-    Action, Actor, Address, Amount, CallResult, INTERVAL_MIN, INTERVALS_MAX, Load, LoadModel, Round,
-    SCHEDULED_REQUESTS_MAX, Scenario, ScopedName, Strikes,
+    Action, Actor, Address, Amount, CallResult, Connect, INTERVAL_MIN, INTERVALS_MAX, Load, LoadModel, Node,
+    Round, SCHEDULED_REQUESTS_MAX, Scenario, ScopedName, Strikes, World,
 };
 use crate::tree::Table;
 
@@ -21,6 +21,7 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     check_loads(f, scenario);
     check_payloads(f, scenario);
     check_strikes(f, scenario);
+    check_mesh(f, scenario);
 }
 
 /// Reports a total that is above its limit, at the table `f`. Totals are floats, which cannot overflow.
@@ -284,6 +285,21 @@ fn check_strikes(f: &Fields<'_>, scenario: &Scenario) {
     }
 }
 
+/// Only a warning: a large machine, or many hosts, may do it.
+fn check_mesh(f: &Fields<'_>, scenario: &Scenario) {
+    let is_member =
+        |node: &&Node| node.connect_all && !node.hidden && node.connect != Connect::To(Vec::new());
+    let nodes = scenario.nodes.iter().filter(is_member).count();
+    if nodes > MESH_NODES_MAX && scenario.worlds.contains(&World::Sim) {
+        let connections = nodes * (nodes - 1) / 2;
+        let message = format!("{nodes} nodes make {connections} connections, which one thread simulates");
+        let help = "that takes minutes and gigabytes; use fewer nodes, or `connect_all = false`";
+        f.nth("node", 0).warn("", message, help);
+    }
+}
+
+/// The largest mesh without a warning. The time to form one grows with the cube of its nodes.
+const MESH_NODES_MAX: usize = 128;
 /// The largest body of a `mixer`, which it holds all the time.
 const MIXER_BODY_BYTES: f64 = 150_000.0;
 /// The shortest pause between two strikes that timers make.

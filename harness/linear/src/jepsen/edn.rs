@@ -83,7 +83,7 @@ impl FromStr for Value {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut reader = Reader::new(text, 0..text.len());
-        let (value, _) = reader.value().map_err(|problem| problem.message)?;
+        let (value, _) = reader.field().map_err(|problem| problem.message)?;
         reader.discard(0).map_err(|problem| problem.message)?;
         if reader.peek().is_some() { Err("expected only one value".to_owned()) } else { Ok(value) }
     }
@@ -173,10 +173,19 @@ impl<'a> Reader<'a> {
 
     /// The next value and its span.
     pub(super) fn value(&mut self) -> Result<(Value, Range<usize>), Problem> {
-        self.discard(0)?;
+        self.spanned(0)
+    }
+
+    /// The same for a value that will be written within a map, and then be one level deeper.
+    pub(super) fn field(&mut self) -> Result<(Value, Range<usize>), Problem> {
+        self.spanned(1)
+    }
+
+    fn spanned(&mut self, depth: usize) -> Result<(Value, Range<usize>), Problem> {
+        self.discard(depth)?;
         self.peek();
         let start = self.at;
-        let value = self.nested(0)?;
+        let value = self.nested(depth)?;
         Ok((value, start..self.at))
     }
 
@@ -192,6 +201,7 @@ impl<'a> Reader<'a> {
         match next {
             None => problem("expected a value".to_owned()),
             Some(close @ (')' | ']' | '}')) => problem(format!("expected a value, found `{close}`")),
+            Some('\\') if self.rest().len() == 1 => problem("expected a character after `\\`".to_owned()),
             Some('"') => self.string(),
             Some('[') => Ok(Value::List(self.elements(']', depth)?.into())),
             Some('(') => Ok(Value::List(self.elements(')', depth)?.into())),

@@ -224,7 +224,7 @@ fn read_line(text: &str, span: Range<usize>) -> Result<Entry, Problem> {
     let mut end = span.start;
     for name in ["process", "type", "f", "value"] {
         let (value, read) =
-            reader.value().map_err(|problem| problem.help("a line looks like `0 :invoke :write 3`"))?;
+            reader.field().map_err(|problem| problem.help("a line looks like `0 :invoke :write 3`"))?;
         fields.push((Value::keyword(name), value));
         end = read.end;
     }

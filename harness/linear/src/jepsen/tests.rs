@@ -226,3 +226,14 @@ fn only_a_register_has_a_first_value() {
         assert!(verdict_with(text, &options).unwrap_err().contains("has no first value"));
     }
 }
+
+#[test]
+fn a_line_is_read_only_if_it_can_be_written_and_read_again() {
+    let deep = format!("{}{}", "[".repeat(101), "]".repeat(101));
+    for odd in ["\\", &deep] {
+        assert!(Log::read(&format!("0 :invoke :write {odd}")).is_err(), "{odd}");
+
+        let as_error = Log::read(&format!("0 :info :write 1 {odd}")).expect("an error is any text");
+        assert!(Log::read(&as_error.to_string()).is_ok(), "{as_error}");
+    }
+}

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta::server::ServerOptions;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Vocabulary, World, exit, load_str};
@@ -585,8 +586,10 @@ fn run_own(processes: &[&str], steps: &[&str]) -> RunReport {
     });
     // Its child is no process of the scenario, and never answers.
     behaviours.add("parent", |inbox, setup| async move {
-        let options = regatta::actor::SpawnOptions { label: Some("wallet/ann".into()), ..Default::default() };
-        let child = inbox.context.runtime().spawn_with(options, |_| std::future::pending::<()>());
+        let runtime = inbox.context.runtime();
+        let options = ServerOptions { label: Some("wallet/ann".into()), ..ServerOptions::default() };
+        let child = runtime.spawn_server::<Forward>(options, "none".to_owned());
+        runtime.suspend(child.pid());
         setup.cluster_node().expect("it runs").register_global("ann", child.pid());
         child.join().await;
     });
@@ -615,7 +618,7 @@ fn a_wait_for_a_process_that_the_scenario_does_not_know_has_its_label() {
         ],
     );
     let waits: Vec<_> = report.waits.iter().map(|wait| [&*wait.process, &*wait.waits_for]).collect();
-    assert_eq!(waits, [["starter", "wallet/ann"]]);
+    assert_eq!(waits, [["starter", "wallet/ann"]], "{:#?}", report.findings);
 }
 
 #[test]

@@ -384,12 +384,16 @@ fn an_upgrade_needs_a_node_on_the_other_build() {
 #[test]
 fn a_mesh_that_a_simulation_can_hardly_form_gets_a_warning() {
     let warnings = |keys: &str| {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("f.toml");
         let text = format!(
             "about = 'x'\nworlds = ['sim']\nnode = [{{ name = 'n', {keys} }}]\nstep = [{{ sleep = '1s' }}]"
         );
-        let loaded = crate::load_stored("x.toml", &text, &Vocabulary::default()).expect("the file is right");
-        loaded.warnings.iter().map(ToString::to_string).collect::<String>()
+        std::fs::write(&file, text).expect("written");
+
+        let loaded = check(&file, &Vocabulary::default()).expect("the file is right");
+        loaded.warnings.into_iter().map(|it| it.message).collect::<String>()
     };
-    assert!(warnings("count = 200").contains("200 nodes make 19900 connections"));
+    assert!(warnings("count = 200").starts_with("200 nodes make 19900 connections"));
     assert_eq!([warnings("count = 128"), warnings("count = 200, connect_all = false")], ["", ""]);
 }

@@ -16,6 +16,30 @@ use crate::world::NodeCommand;
 const REST_WITHIN: Duration = Duration::from_secs(30);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
+/// An audit reads key after key, and may pass once by chance while work is under way.
+const PASSES_MIN: u32 = 2;
+
+/// How often an audit has passed since its last error.
+#[derive(Clone, Default)]
+struct Streak {
+    passes: u32,
+    last_error: Option<String>,
+}
+
+impl Streak {
+    fn add(&mut self, result: Result<(), String>) {
+        match result {
+            Ok(()) => self.passes += 1,
+            Err(error) => *self = Self { passes: 0, last_error: Some(error) },
+        }
+    }
+
+    fn result(&self) -> Result<(), &str> {
+        let error = self.last_error.as_deref().unwrap_or("the audit has not returned in time");
+        if self.passes >= PASSES_MIN { Ok(()) } else { Err(error) }
+    }
+}
+
 impl ScenarioRunner {
     /// Stops the clients, and waits until those checkers are content. Records the result of each audit.
     pub(super) async fn rest(&self) {
@@ -31,27 +55,26 @@ impl ScenarioRunner {
             return;
         }
 
-        let mut results = vec![Err("the audit has not returned".to_owned()); audits.len()];
+        let mut streaks = vec![Streak::default(); audits.len()];
         let settles = async {
             // A node of an earlier release does not know the command.
             join_all(self.unpaused_nodes().map(|node| node.ask::<()>(NodeCommand::Rest))).await;
 
-            // An audit reads key after key, and may pass by chance while work is under way.
-            let mut passes = 0;
-            while passes < 2 {
+            let mut looks_without_work = 0;
+            while looks_without_work < PASSES_MIN || streaks.iter().any(|streak| streak.result().is_err()) {
                 sleep(LOOK_EVERY).await;
-                for (name, result) in audits.iter().zip(&mut results) {
-                    *result = self.audit(name).await;
+                for (name, streak) in audits.iter().zip(&mut streaks) {
+                    streak.add(self.audit(name).await);
                 }
-                let has_passed =
-                    results.iter().all(Result::is_ok) && (!awaits_work || self.is_work_finished());
-                passes = if has_passed { passes + 1 } else { 0 };
+                let has_work = awaits_work && !self.is_work_finished();
+                looks_without_work = if has_work { 0 } else { looks_without_work + 1 };
             }
         };
         let factor = session.cluster.context().settings.time_factor;
         let _judged_by_checkers = timeout(REST_WITHIN * factor, settles).await;
 
-        for (name, result) in audits.into_iter().zip(results) {
+        for (name, streak) in audits.into_iter().zip(streaks) {
+            let result = streak.result();
             let node = String::new();
             let label = name.to_owned();
             session.record(EventKind::Recorded { node, label, kind: audit_kind(name), value: json!(result) });

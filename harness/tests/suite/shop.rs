@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Outside, OutsideError};
@@ -28,6 +29,12 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
         } else {
             Err(format!("{} charges for {} orders", charged.values().sum::<u64>(), paid.len()))
         }
+    });
+    behaviours.add_audit("passes-once", async |setup| {
+        if setup.shared::<AtomicBool>().swap(true, Ordering::Relaxed) {
+            std::future::pending::<()>().await;
+        }
+        Ok(())
     });
     behaviours.add_audit("broken", async |_| panic!("the books are lost"));
 }
@@ -73,6 +80,7 @@ pub(crate) fn audits_wait_for_rest_and_find_what_the_faults_of_an_outside_servic
     for (mistake, audit, wanted) in [
         ("no-key", "books-agree", "the history violates `books-agree`"),
         ("gives-up", "books-agree", "and was never finished"),
+        ("none", "passes-once", "the audit has not returned in time"),
         ("none", "broken", "the audit has ended without a result: panic: the books are lost"),
     ] {
         let text = shop(mistake, audit).suite("regatta run --world sim --seeds 0..6", 1);

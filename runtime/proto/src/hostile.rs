@@ -246,6 +246,7 @@ impl Hostile {
             lease_ms: self.number().saturating_mul(1_000),
             round: self.number(),
             renews: self.random.bool(),
+            timely: true,
         }
     }
 

@@ -171,11 +171,6 @@ pub(super) fn may_lose_lease(facts: &Facts<'_>, node: &Node<'_>, time: Time) -> 
     facts.is_rough() || !has_majority(facts, node, Span::before(time, LEASE + SECOND))
 }
 
-/// Whether a rival may have kept a new holder from its first renewal, because a voter that had elected it was silent.
-pub(super) fn may_lose_first_lease(facts: &Facts<'_>, node: &Node<'_>, held: Span) -> bool {
-    held.length() <= LEASE && facts.nodes.iter().any(|voter| !facts.is_calm(node, voter, held))
-}
-
 /// Whether a node had undisturbed connections to a majority throughout a span, all of which voted.
 fn has_majority(facts: &Facts<'_>, node: &Node<'_>, span: Span) -> bool {
     let votes = facts.nodes.iter().filter(|voter| {

@@ -83,12 +83,7 @@ fn is_own_end(facts: &Facts<'_>, process: &Process, reason: &ExitReason, at: Tim
     });
     let by_origin = match &process.kind {
         Kind::Player | Kind::Server => false,
-        Kind::Unique { .. } => {
-            let held = Span::new(process.life.from, at);
-            is_killed
-                && (confirmed::may_lose_lease(facts, here, at)
-                    || confirmed::may_lose_first_lease(facts, here, held))
-        }
+        Kind::Unique { .. } => is_killed && confirmed::may_lose_lease(facts, here, at),
         Kind::Placed(_) => true,
         Kind::Spawned(spawn) => facts.op(*spawn).is_some_and(|spawn| {
             let is_cut_off =

@@ -201,6 +201,9 @@ pub struct Ballot {
     /// Whether the process already holds the name under this token.
     #[prost(bool, tag = "6")]
     pub renews: bool,
+    /// Whether the sender ignores late votes: for a new name after half a lease, and for a renewal after the end of its lease.
+    #[prost(bool, tag = "7")]
+    pub timely: bool,
 }
 
 /// Releases a name.
@@ -464,8 +467,15 @@ mod tests {
 
     #[test]
     fn the_bytes_of_ballots_and_votes_are_stable() {
-        let ballot =
-            Ballot { name: "x".into(), serial: 1, token: 2, lease_ms: 3_000, round: 4, renews: true };
+        let ballot = Ballot {
+            name: "x".into(),
+            serial: 1,
+            token: 2,
+            lease_ms: 3_000,
+            round: 4,
+            renews: true,
+            timely: false,
+        };
         let released = Released { name: "y".into(), token: 5 };
         let vote = Vote {
             name: "x".into(),

@@ -56,7 +56,15 @@ async fn an_impossible_token_closes_the_connection() {
 async fn a_confirmed_name_is_neither_taken_without_votes_nor_withdrawn_by_another_node() {
     let mut cluster = Cluster::new().await;
     let token = cluster.a.fencing_token("leader").expect("it is confirmed").raw() + 1;
-    let ballot = Ballot { name: "leader".into(), serial: 1, token, lease_ms: 3_000, round: 1, renews: true };
+    let ballot = Ballot {
+        name: "leader".into(),
+        serial: 1,
+        token,
+        lease_ms: 3_000,
+        round: 1,
+        renews: true,
+        timely: true,
+    };
     for node in ["a", "b"] {
         cluster.attack(node, |raw| {
             raw.control(ControlBody::Names(Names { withdrawn: vec!["leader".into()], ..Names::default() }));

@@ -2,6 +2,7 @@
 //!
 //! # Invariants
 //! - A name is held for one lease, counted from when the votes of the last successful round were requested.
+//! - Votes make a new holder only within half a lease of their request, and renew only a lease that still runs.
 //! - A released token is never used again.
 //! - An attempt that reaches too few voters asks them only at its start and near its deadline, for its error, and
 //!   releases their votes at once.
@@ -10,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use super::rules::{TOKEN_COUNTER_BITS, is_plausible, needed};
+use super::rules::{TOKEN_COUNTER_BITS, is_plausible, needed, round_max};
 use crate::id::{Incarnation, Name, NodeName, Pid};
 use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner, Quorum};
 use crate::wire::control::{Ballot, Released, Verdict, Vote};
@@ -25,6 +26,8 @@ const COLLISION_PAUSE_MS_MAX: u64 = 60;
 const ROUNDS_MAX: usize = 6;
 /// Renewals per lease.
 const RENEWALS: u32 = 4;
+/// The same while a rival has a vote that the holder lacks.
+const CONTESTED_RENEWALS: u32 = 12;
 
 /// What the engine has to do for the claimant.
 #[derive(Debug, PartialEq)]
@@ -304,6 +307,7 @@ impl Claimant {
             lease_ms: u64::try_from(self.lease.as_millis()).unwrap_or(u64::MAX),
             round: number,
             renews,
+            timely: true,
         })
     }
 
@@ -365,15 +369,21 @@ impl Claimant {
                 claim.due = now;
                 self.next = Some(now);
             }
+            if matches!(claim.state, State::Held { .. }) && vote.verdict() == Verdict::Held {
+                claim.due = claim.due.min(now + self.lease / CONTESTED_RENEWALS);
+                self.next = self.next.map(|next| next.min(claim.due));
+            }
             return None;
         }
         match &mut claim.state {
+            // A rival may have won since the lease ended.
+            State::Held { until: before } if *before <= now => None,
             State::Held { until: before } => {
                 *before = until.max(*before);
                 None
             }
-            // The grants have already expired.
-            State::Trying { .. } if until <= now => None,
+            // The voters may have given their votes to a holder as well.
+            State::Trying { .. } if begins + round_max(self.lease) <= now => None,
             State::Trying { call, .. } => {
                 let call = *call;
                 claim.state = State::Held { until };

@@ -9,12 +9,18 @@
 //! margin.
 //!
 //! # Why there is only one holder
-//! Two majorities of the same voters have a voter in common, and a voter grants a name to no other claimant
+//! Two majorities of the same voters have a voter in common, and a voter grants a name to no other attempt
 //! until its earlier grant has expired or was released. A restarted voter does not vote until its forgotten grants
 //! have expired. A member that left still counts for a while. This relies on two assumptions: the clocks of
 //! two nodes run equally fast (up to one part in [`DRIFT`](rules::DRIFT)), and both sides of a split know the
 //! same voters. Nodes that join during a split are known to one side only; to be safe against that too,
 //! configure the number of voters ([`Engine::expect_voters`](crate::engine::Engine::expect_voters)).
+//!
+//! # Why a rival cannot starve the holder
+//! A new holder may need a voter that had voted for its rival. From the first renewal on, that voter refuses the
+//! rival, which then releases the vote. A rival that is cut off cannot, so the voter also grants the renewal once the
+//! rival's [round is over](rules::round_max). That is safe: by then the rival has either failed, or won after the
+//! holder's lease had ended, and a claimant ignores votes for a lease that has ended.
 //!
 //! # Fencing
 //! A token is a hybrid logical clock, higher than every token that the claimant or a voter of its majority

@@ -25,6 +25,11 @@ pub(crate) fn voters_lease(lease: Duration) -> Duration {
     lease + lease / DRIFT
 }
 
+/// How long the votes of a round can make a new holder. With slower votes, it could not renew its first lease in time anyway.
+pub(super) fn round_max(lease: Duration) -> Duration {
+    lease / 2
+}
+
 /// How many of `voters` voters must grant a name.
 pub(super) fn needed(quorum: Quorum, voters: usize) -> usize {
     let voters = match quorum {

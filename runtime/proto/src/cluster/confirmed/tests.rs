@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use proptest::prelude::*;
 
 use super::claimant::{Attempt, Claimant, ClaimantAction, Electorate};
-use super::rules::voters_lease;
+use super::rules::{round_max, voters_lease};
 use super::voter::Voter;
 use crate::id::{Incarnation, Name, NodeId, NodeName};
 use crate::registry::{ConfirmError, ConflictPolicy, Quorum};
@@ -25,7 +25,7 @@ fn node(index: usize, life: u64) -> NodeId {
 
 fn ballot(token: u64, renews: bool) -> Ballot {
     let lease_ms = LEASE.as_millis() as u64;
-    Ballot { name: NAME.into(), serial: 1, token, lease_ms, round: 1, renews }
+    Ballot { name: NAME.into(), serial: 1, token, lease_ms, round: 1, renews, timely: true }
 }
 
 /// A voter that started long enough ago to vote.
@@ -74,6 +74,76 @@ fn a_grant_lasts_until_it_expires_or_is_released() {
     assert_eq!(ask(&mut voter, over, 0, 9, false), Verdict::Granted);
     voter.release_all(&node(0, 1));
     assert_eq!(ask(&mut voter, over, 1, 10, false), Verdict::Granted, "the earlier incarnation has ended");
+}
+
+#[test]
+fn a_renewal_stops_a_rival_and_gets_its_vote_once_its_round_is_over() {
+    let now = start();
+    let over = now + voters_lease(round_max(LEASE));
+    let early = over - Duration::from_millis(1);
+    let [holder, rival, third] = [0, 1, 2].map(|index| node(index, 1));
+    let mut voter = voter(now, 10);
+
+    assert_eq!(voter.vote(now, 0, &rival, &ballot(9, false)).verdict(), Verdict::Granted);
+    assert_eq!(voter.vote(early, 0, &holder, &ballot(5, true)).verdict(), Verdict::Held);
+    assert!(!voter.has_granted(NAME, &holder, 5));
+    assert_eq!(voter.vote(early, 0, &rival, &ballot(9, false)).holder, "n0");
+    assert_eq!(voter.vote(over, 0, &holder, &ballot(5, true)).verdict(), Verdict::Granted);
+
+    voter.released(&holder, NAME, 5);
+    assert_eq!(voter.vote(over, 0, &third, &ballot(10, false)).holder, "n1", "the rival may have won");
+}
+
+#[test]
+fn a_late_renewal_does_not_stop_the_next_holder() {
+    let now = start();
+    let mut voter = voter(now, 10);
+    let mut ask = |who, token, renews| voter.vote(now, 0, &node(who, 1), &ballot(token, renews)).verdict();
+
+    assert_eq!([ask(1, 9, false), ask(0, 5, true)], [Verdict::Granted, Verdict::Held]);
+    assert_eq!([ask(1, 9, true), ask(0, 5, true)], [Verdict::Granted, Verdict::Held]);
+}
+
+#[test]
+fn a_vote_is_not_shared_with_a_claimant_that_counts_late_votes() {
+    for is_rival_timely in [false, true] {
+        let now = start();
+        let mut voter = voter(now, 10);
+        let attempt = Ballot { timely: is_rival_timely, ..ballot(9, false) };
+        let renewal = Ballot { timely: !is_rival_timely, ..ballot(5, true) };
+
+        assert_eq!(voter.vote(now, 0, &node(1, 1), &attempt).verdict(), Verdict::Granted);
+        assert_eq!(voter.vote(now + LEASE, 0, &node(0, 1), &renewal).verdict(), Verdict::Held);
+    }
+}
+
+#[test]
+fn a_claimant_ignores_late_votes() {
+    let now = start();
+    let me = node(0, 1);
+    let alone = Electorate { voters: 1, unverified: 0, reach: 1 };
+    let mut voter = voter(now, 10);
+    let mut claimant = Claimant::new(LEASE, 1);
+    let attempt = Attempt {
+        call: 1,
+        serial: 1,
+        quorum: Quorum::Majority,
+        policy: ConflictPolicy::NotifyLoser,
+        deadline: now + 3 * LEASE,
+    };
+    claimant.begin(now, Name::new(NAME).expect("a name"), attempt);
+
+    let mut round = |asked: Instant, answered: Instant| {
+        let actions = claimant.tick(asked, 0, alone, |_| None);
+        let [ClaimantAction::Ask(ballot)] = &actions[..] else { panic!("{actions:?}") };
+        claimant.voted((answered, 0), &me.name, 1, &voter.vote(asked, 0, &me, ballot), alone);
+        claimant.held_until(NAME)
+    };
+    let second = now + LEASE / 2;
+    let end = second + LEASE;
+    assert_eq!(round(now, second), None);
+    assert_eq!(round(second, second), Some(end));
+    assert_eq!(round(second + LEASE / 2, end), Some(end));
 }
 
 #[test]
@@ -136,6 +206,7 @@ struct World {
     nodes: Vec<Node>,
     flying: BTreeMap<(Instant, u64), (usize, usize, Said)>,
     sent: u64,
+    delay_ms_max: u64,
     /// The side of the split that each node is on.
     side: Vec<bool>,
     random: fastrand::Rng,
@@ -165,6 +236,7 @@ impl World {
             nodes,
             flying: BTreeMap::new(),
             sent: 0,
+            delay_ms_max: 400,
             side,
             random,
             confirmed: Vec::new(),
@@ -188,7 +260,7 @@ impl World {
             return;
         }
         self.sent += 1;
-        let delay = Duration::from_millis(self.random.u64(1..400));
+        let delay = Duration::from_millis(self.random.u64(1..self.delay_ms_max));
         self.flying.insert((self.now + delay, self.sent), (from, to, said));
     }
 
@@ -355,6 +427,20 @@ proptest! {
         world.claim(0, Duration::from_secs(10));
         world.run(Duration::from_secs(10));
         prop_assert_eq!(world.holders(), [0]);
+    }
+
+    /// Votes of all ages meet rivals, renewals and leases that end. The world checks each state.
+    #[test]
+    fn slow_votes_never_make_two_holders(seed in any::<u64>(), nodes in 3usize..6) {
+        let mut world = World::new(nodes, seed);
+        world.run(voters_lease(LEASE));
+        for _ in 0..20 {
+            world.delay_ms_max = [100, 800, 3_000][world.random.usize(..3)];
+            let claimant = world.random.usize(..nodes);
+            world.claim(claimant, 2 * LEASE);
+            let pause = Duration::from_millis(world.random.u64(..1_000));
+            world.run(pause);
+        }
     }
 
     /// All nodes request the name at once, and one of them soon gets it.

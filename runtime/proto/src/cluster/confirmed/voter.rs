@@ -1,26 +1,27 @@
 //! The voter's side of confirmed names: which claimant has a grant for which name, and until when.
 //!
 //! # Invariants
-//! - Each name has at most one grant that has neither expired nor been released.
+//! - An attempt gets a grant only if no other grant of the name is in force.
+//! - A renewal also gets one beside that of an attempt whose round is over. So a name has at most two.
 //! - A token is granted at most once per name, and never after a higher one; only its holder can renew it.
 //! - When names are forgotten for lack of room, their highest token applies to all unknown names.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::rules::{is_plausible, voters_lease};
+use super::rules::{is_plausible, round_max, voters_lease};
 use crate::id::{Name, NodeId};
 use crate::wire::control::{Ballot, Verdict, Vote};
 
 /// A full table is searched for expired grants at most this often per lease, and per table of new names.
 const SWEEPS_MAX: u32 = 16;
 
-/// The last grant for a name.
+/// The last grants for a name.
 #[derive(Debug)]
 struct Entry {
     /// The highest token granted for the name.
     highest: u64,
-    grant: Option<Grant>,
+    grants: Vec<Grant>,
 }
 
 #[derive(Debug)]
@@ -29,6 +30,84 @@ struct Grant {
     serial: u64,
     token: u64,
     until: Instant,
+    kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// For a claimant that does not hold the name yet. From `over_at` on, it cannot get the name with this grant.
+    Attempt { over_at: Instant },
+    /// For the holder.
+    Renewal,
+    /// For the holder, but not given, because an attempt may still succeed. It keeps that attempt from getting another grant.
+    Reserved,
+}
+
+impl Grant {
+    fn new(now: Instant, claimant: &NodeId, ballot: &Ballot) -> Self {
+        let lease = Duration::from_millis(ballot.lease_ms);
+        let until = now + voters_lease(lease);
+        let kind = if ballot.renews {
+            Kind::Renewal
+        } else if ballot.timely {
+            Kind::Attempt { over_at: now + voters_lease(round_max(lease)) }
+        } else {
+            Kind::Attempt { over_at: until }
+        };
+        Self { claimant: claimant.clone(), serial: ballot.serial, token: ballot.token, until, kind }
+    }
+
+    fn is_of(&self, claimant: &NodeId, token: u64) -> bool {
+        self.claimant == *claimant && self.token == token
+    }
+
+    /// Whether it stays in force in spite of a ballot.
+    fn withstands(&self, now: Instant, claimant: &NodeId, ballot: &Ballot) -> bool {
+        let is_replaced = if self.claimant.name == claimant.name {
+            // A node gives a name to one process at a time, so its latest request counts. An earlier incarnation is gone.
+            self.claimant.incarnation < claimant.incarnation
+                || self.claimant == *claimant && self.token <= ballot.token
+        } else {
+            self.kind == Kind::Reserved && ballot.renews
+        };
+        self.until > now && !is_replaced
+    }
+}
+
+impl Entry {
+    fn judge(&mut self, now: Instant, claimant: &NodeId, ballot: &Ballot) -> Verdict {
+        let mut grant = Grant::new(now, claimant, ballot);
+        let mut rivals = self.grants.iter().filter(|it| it.withstands(now, claimant, ballot));
+
+        match (rivals.next(), rivals.next()) {
+            (None, _) => {
+                // A holder may renew its token even if this voter has seen a higher one, which no majority granted.
+                let is_same = self.grants.iter().any(|it| it.is_of(claimant, ballot.token));
+                if !is_same && !ballot.renews && ballot.token <= self.highest {
+                    return Verdict::StaleToken;
+                }
+            }
+            (Some(Grant { kind: Kind::Attempt { over_at }, claimant: rival, .. }), None)
+                if ballot.renews && rival.name != claimant.name =>
+            {
+                if now < *over_at || !ballot.timely {
+                    grant.kind = Kind::Reserved;
+                }
+            }
+            _ => return Verdict::Held,
+        }
+
+        let is_given = grant.kind != Kind::Reserved;
+        self.grants.retain(|it| it.withstands(now, claimant, ballot));
+        self.grants.reserve_exact(1);
+        self.grants.push(grant);
+        if !is_given {
+            return Verdict::Held;
+        }
+
+        self.highest = self.highest.max(ballot.token);
+        Verdict::Granted
+    }
 }
 
 #[derive(Debug)]
@@ -72,7 +151,9 @@ impl Voter {
             if self.votes_from.is_none_or(|from| from > now) { Verdict::JustStarted } else { verdict };
         let entry = self.entries.get(ballot.name.as_str());
         let highest = entry.map_or(self.floor, |entry| entry.highest);
-        let holder = entry.and_then(|entry| entry.grant.as_ref()).filter(|_| verdict == Verdict::Held);
+        let holder = entry
+            .and_then(|entry| entry.grants.iter().rfind(|it| it.withstands(now, claimant, ballot)))
+            .filter(|_| verdict == Verdict::Held);
         let (holder, holder_incarnation, holder_serial) = holder.map_or_else(Default::default, |grant| {
             (grant.claimant.name.to_string(), grant.claimant.incarnation.raw(), grant.serial)
         });
@@ -99,59 +180,31 @@ impl Voter {
                 return Verdict::Refused;
             }
             // After `has_room`, which may have raised the floor.
-            self.entries.insert(name.clone(), Entry { highest: self.floor, grant: None });
+            self.entries.insert(name.clone(), Entry { highest: self.floor, grants: Vec::new() });
         }
-        let entry = self.entries.get_mut(&name).expect("it is there now");
-        let renewed = Grant {
-            claimant: claimant.clone(),
-            serial: ballot.serial,
-            token: ballot.token,
-            until: now + voters_lease(lease),
-        };
-        let is_free = match &entry.grant {
-            None => true,
-            Some(grant) if grant.until <= now => true,
-            // A node gives a name to one process at a time, so its latest request counts. An earlier
-            // incarnation is gone.
-            Some(grant) if grant.claimant.name == claimant.name => {
-                grant.claimant.incarnation < claimant.incarnation
-                    || grant.claimant == *claimant && grant.token <= ballot.token
-            }
-            Some(_) => false,
-        };
-        if !is_free {
-            return Verdict::Held;
-        }
-        let is_same = entry
-            .grant
-            .as_ref()
-            .is_some_and(|grant| grant.claimant == *claimant && grant.token == ballot.token);
-        // A holder may renew its token even if this voter has seen a higher one, which no majority granted.
-        if !is_same && !ballot.renews && ballot.token <= entry.highest {
-            return Verdict::StaleToken;
-        }
-        entry.highest = entry.highest.max(ballot.token);
-        entry.grant = Some(renewed);
-        Verdict::Granted
+        self.entries.get_mut(&name).expect("it is there now").judge(now, claimant, ballot)
     }
 
     /// Whether the last grant of the name went to this claimant under this token, and was not released.
     pub(crate) fn has_granted(&self, name: &str, claimant: &NodeId, token: u64) -> bool {
-        let grant = self.entries.get(name).and_then(|entry| entry.grant.as_ref());
-        grant.is_some_and(|grant| grant.claimant == *claimant && grant.token == token)
+        let grant = self
+            .entries
+            .get(name)
+            .and_then(|entry| entry.grants.iter().rfind(|it| it.kind != Kind::Reserved));
+        grant.is_some_and(|grant| grant.is_of(claimant, token))
     }
 
     /// Releases the claimant's grant if it was made under this token or a lower one.
     pub(crate) fn released(&mut self, claimant: &NodeId, name: &str, token: u64) {
         if let Some(entry) = self.entries.get_mut(name) {
-            entry.grant.take_if(|grant| grant.claimant == *claimant && grant.token <= token);
+            entry.grants.retain(|grant| grant.claimant != *claimant || grant.token > token);
         }
     }
 
     /// Releases all grants of an incarnation that has ended.
     pub(crate) fn release_all(&mut self, claimant: &NodeId) {
         for entry in self.entries.values_mut() {
-            entry.grant.take_if(|grant| grant.claimant == *claimant);
+            entry.grants.retain(|grant| grant.claimant != *claimant);
         }
     }
 
@@ -165,7 +218,7 @@ impl Voter {
             self.sweep = Some((0, now));
             let floor = &mut self.floor;
             self.entries.retain(|_, entry| {
-                let is_held = entry.grant.as_ref().is_some_and(|grant| grant.until > now);
+                let is_held = entry.grants.iter().any(|grant| grant.until > now);
                 if !is_held {
                     *floor = entry.highest.max(*floor);
                 }

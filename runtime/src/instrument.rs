@@ -124,6 +124,7 @@ mod on {
     use std::rc::Rc;
 
     pub use inventory::submit;
+    pub use regatta_proto::constants::seed_thread as seed_constants;
 
     #[doc(hidden)]
     #[macro_export]

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use regatta::{Clock, SystemClock};
 use regatta_scenario::document::Outcome;
+use regatta_scenario::model::Constants;
 use regatta_scenario::{Scenario, World};
 
 use super::apart;
@@ -172,6 +173,9 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         move || {
             crate::load::allocation::count_only_this_thread();
             context.observer().adopt_thread();
+            if context.scenario.constants == Constants::Seeded {
+                regatta::instrument::seed_constants(context.settings.seed);
+            }
             // A bug is planted in a thread.
             #[cfg(feature = "planted")]
             regatta::planted::plant(planted);

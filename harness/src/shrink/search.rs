@@ -108,6 +108,7 @@ impl Search<'_> {
                 self.first_of(self.best.without_network());
             }
             self.first_of(self.best.without_process_order());
+            self.first_of(self.best.without_constants());
             for place in self.best.places() {
                 let step = place.step().and_then(|step| self.best.step(step));
                 if step.is_some_and(|step| self.recovery.contains(&step)) {

@@ -91,6 +91,8 @@ pub mod access;
 pub(crate) mod cluster;
 mod compat;
 pub mod connection;
+#[doc(hidden)]
+pub mod constants;
 pub mod engine;
 pub mod host;
 #[cfg(feature = "hostile")]

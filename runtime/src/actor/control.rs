@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_proto::constants::drawn;
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
 
@@ -220,7 +221,7 @@ impl Runtime {
     pub(super) fn each(&self, mut act: impl FnMut(&Arc<ProcessCell>) -> bool) -> u64 {
         let (mut after, mut done) = (0, 0);
         loop {
-            let page = self.inner.table.page(after, PAGE);
+            let page = self.inner.table.page(after, drawn("page of processes", PAGE));
             let Some(last) = page.last() else { return done };
             after = last.serial();
             done += page.iter().filter(|cell| act(cell)).count() as u64;

@@ -6,6 +6,8 @@
 
 use std::sync::Arc;
 
+use regatta_proto::constants::drawn;
+
 use super::cell::ProcessCell;
 use crate::sync::RwLock;
 use crate::sync::atomic::{AtomicU64, Ordering};
@@ -108,7 +110,7 @@ impl Table {
         while page.len() < max {
             // Reads a slice of each shard. Beyond the end of the shortest slice that was cut off there may be
             // gaps: that part is left for the next round.
-            let each = ((max - page.len()) / SHARDS + 8).min(SLICE_MAX);
+            let each = ((max - page.len()) / SHARDS + 8).min(drawn("slice of a page", SLICE_MAX));
             let mut horizon = u64::MAX;
             let mut slice: Vec<Arc<ProcessCell>> = Vec::new();
             for shard in self.used() {
@@ -147,7 +149,7 @@ impl Table {
             for (shard, next) in self.shards.iter().zip(&mut next) {
                 let Some(after) = next.take() else { continue };
                 let cells = shard.0.read();
-                let slice = cells.above(after).take(SCAN_SLICE);
+                let slice = cells.above(after).take(drawn("slice of a scan", SCAN_SLICE));
                 // In a loop this short, the processor waits for many cache lines at once.
                 std::hint::black_box(slice.clone().fold(0, |any, (_, cell)| any | cell.depth()));
                 for (serial, cell) in slice {

@@ -30,9 +30,11 @@ pub(crate) fn write(seed: u64) -> String {
 
     // A seeded order could put flooding processes before a witness for longer than the moment that it has to record a change.
     let order = if dice.happens(0.6) && floods.is_none() { "seeded" } else { "fifo" };
+    let constants = if seed.is_multiple_of(2) { "seeded" } else { "usual" };
     let text = format!(
         "about = \"Random acts and faults, judged by the model of the runtime's semantics.\"\n\
-         worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n{}\n\
+         worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nprocess_order = \"{order}\"\n\
+         constants = \"{constants}\"\n{}\n\
          [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n",
         cluster.text
     );

@@ -201,6 +201,11 @@ impl Draft {
         self.without_key("process_order")
     }
 
+    /// A copy in which the runtime has its usual constants; `None` if it has no `constants`.
+    pub fn without_constants(&self) -> Option<Self> {
+        self.without_key("constants")
+    }
+
     fn without_key(&self, key: &str) -> Option<Self> {
         self.tree.get(key)?;
         let mut draft = self.clone();

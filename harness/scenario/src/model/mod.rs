@@ -30,7 +30,8 @@ pub use load::{
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use scenario::{
-    Capability, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, Tolerance, World,
+    Capability, Constants, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, Tolerance,
+    World,
 };
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,

@@ -50,6 +50,8 @@ pub struct Scenario {
     pub worlds: Vec<World>,
     /// Which of a node's ready processes runs next in `sim`.
     pub process_order: ProcessOrder,
+    /// The sizes of the runtime's logs, pages and batches in `sim`.
+    pub constants: Constants,
     /// The entries of `[trust]`; `member` is always there.
     pub trust: BTreeMap<String, Trust>,
     /// Every node, `count` written out, in the order in which they start.
@@ -259,6 +261,16 @@ words! {
         /// The one that was woken first.
         Fifo = "fifo",
         /// The one that the seed chooses.
+        Seeded = "seeded",
+    }
+}
+
+words! {
+    /// The sizes of the runtime's logs, pages and batches in `sim`.
+    pub enum Constants {
+        /// As in production.
+        Usual = "usual",
+        /// The seed makes some of them tiny.
         Seeded = "seeded",
     }
 }

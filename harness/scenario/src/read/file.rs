@@ -70,6 +70,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .word("process_order")
             .about("Which of a node's ready processes runs next in `sim`.")
             .or_default(),
+        constants: f
+            .word("constants")
+            .about("The sizes of the runtime's logs, pages and batches in `sim`.")
+            .or_default(),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
         network: f.table("network", network).about("What the network does to packets.").or_default(),

@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crate::cluster::evidence::ProbeResult;
+use crate::constants::drawn;
 use crate::id::{Incarnation, NodeId, NodeName};
 
 /// How many nodes are asked at first.
@@ -205,7 +206,7 @@ impl Detector {
                     let mut helpers: Vec<&NodeId> =
                         trusted.iter().filter(|peer| graph.is_connected_to(peer, &watched.id)).collect();
                     self.random.shuffle(&mut helpers);
-                    helpers.truncate(if wide { usize::MAX } else { ASKED_FIRST });
+                    helpers.truncate(if wide { usize::MAX } else { drawn("first probes", ASKED_FIRST) });
                     for helper in helpers {
                         suspicion.asked.entry(helper.name.clone()).or_insert(None);
                     }

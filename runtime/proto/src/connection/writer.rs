@@ -5,6 +5,8 @@ use std::collections::VecDeque;
 use bytes::{Buf, Bytes};
 use quinn_proto::{Connection, StreamId, WriteError};
 
+use crate::constants::drawn;
+
 /// From this many waiting chunks on, small ones are merged: each costs about 100 bytes besides its content.
 const MERGE_FROM_CHUNKS: usize = 256;
 /// The largest result of a merge.
@@ -46,7 +48,7 @@ impl Writer {
 
     pub(crate) fn push(&mut self, chunk: Bytes) {
         self.waiting_bytes += chunk.len();
-        if self.chunks.len() >= MERGE_FROM_CHUNKS
+        if self.chunks.len() >= drawn("unmerged chunks", MERGE_FROM_CHUNKS)
             && let Some(last) = self.chunks.back_mut()
             && last.len() + chunk.len() <= MERGED_BYTES_MAX
         {

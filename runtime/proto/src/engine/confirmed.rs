@@ -9,6 +9,7 @@ use crate::cluster::confirmed::claimant::{Attempt, ClaimantAction, Electorate};
 use crate::cluster::confirmed::rules::voters_lease;
 use crate::cluster::names::Names;
 use crate::cluster::peers::{ConnectionIndex, PeerTable};
+use crate::constants::drawn;
 use crate::host::{Event, Host};
 use crate::id::{Name, NodeName};
 use crate::limits::NEVER;
@@ -177,10 +178,14 @@ impl Engine {
         let live: Vec<ConnectionIndex> = self.peers.live_connections().collect();
         while !released.is_empty() || !ballots.is_empty() {
             let part = Ballots {
-                released: released.drain(..released.len().min(BALLOTS_PER_MESSAGE)).collect(),
+                released: released
+                    .drain(..released.len().min(drawn("ballots", BALLOTS_PER_MESSAGE)))
+                    .collect(),
                 // Releases go first, because a released name may be requested again.
                 ballots: match released.is_empty() {
-                    true => ballots.drain(..ballots.len().min(BALLOTS_PER_MESSAGE)).collect(),
+                    true => {
+                        ballots.drain(..ballots.len().min(drawn("ballots", BALLOTS_PER_MESSAGE))).collect()
+                    }
                     false => Vec::new(),
                 },
                 seen: self.claimant.highest_token(),

@@ -9,6 +9,7 @@ use crate::cluster::confirmed::rules::TOKEN_MAX;
 use crate::cluster::names::{Change, TooMany};
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason};
+use crate::constants::drawn;
 use crate::host::{Event, Host};
 use crate::id::{Name, Pid};
 use crate::limits::GROUP_JOINS_MAX;
@@ -172,8 +173,9 @@ impl Engine {
 
     /// Continues a full transfer, as far as the control stream has room.
     pub(super) fn send_name_pages(&mut self, connection: &mut PeerConnection) -> Result<(), CloseReason> {
-        while let Some(after) =
-            connection.paging.take_if(|_| connection.sender.control_waiting_bytes() < PAGES_BYTES)
+        while let Some(after) = connection
+            .paging
+            .take_if(|_| connection.sender.control_waiting_bytes() < drawn("queued pages", PAGES_BYTES))
         {
             let (page, next) = self.names.page(after.as_ref());
             connection.send_control(control::ControlBody::Names(page))?;

@@ -6,6 +6,8 @@ use std::sync::{Arc, Weak};
 use std::task::{Context as Poller, Poll, Waker};
 use std::time::Instant;
 
+use regatta_proto::constants::drawn;
+
 use super::super::foreign;
 use super::super::runtime::{Inner, Runtime};
 use super::super::task_tracker::TaskToken;
@@ -43,7 +45,7 @@ impl TimerTask {
             return Taken::Closed;
         }
         let mut due = Vec::new();
-        while due.len() < DUE_AT_ONCE
+        while due.len() < drawn("due timers", DUE_AT_ONCE)
             && let Some((key, entry)) = state.queue.due(now)
         {
             if let Due::Every(period, _) = entry {

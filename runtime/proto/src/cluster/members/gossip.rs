@@ -6,6 +6,7 @@ use super::dials::connects_by_default;
 use super::entry::{Entry, Row};
 use super::status::MemberStatus;
 use super::table::Members;
+use crate::constants::drawn;
 use crate::id::{Incarnation, NodeId, NodeName};
 use crate::limits::UNVERIFIED_PER_PEER_MAX;
 use crate::wire::{address, control};
@@ -220,7 +221,7 @@ impl Members {
 
 /// Splits members into messages that fit into a frame.
 pub(crate) fn in_messages(members: Vec<control::Member>) -> Vec<control::Members> {
-    let chunks = members.chunks(MEMBERS_PER_MESSAGE);
+    let chunks = members.chunks(drawn("members", MEMBERS_PER_MESSAGE));
     chunks.map(|members| control::Members { members: members.to_vec() }).collect()
 }
 

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use crate::cluster::digest::{fnv1a, mix};
+use crate::constants::drawn;
 use crate::id::{Incarnation, Name};
 use crate::registry::ConflictPolicy;
 use crate::wire::control;
@@ -219,7 +220,7 @@ impl OwnClaims {
     fn changed(&mut self, key: Key) {
         self.version += 1;
         self.log.push_back(key);
-        if self.log.len() > LOG_MAX {
+        if self.log.len() > drawn("log of names", LOG_MAX) {
             self.log.pop_front();
         }
     }
@@ -254,7 +255,7 @@ impl OwnClaims {
         let keys: BTreeSet<&Key> = self.log.range(first..).collect();
         let keys: Vec<&Key> = keys.into_iter().collect();
         let mut messages: Vec<control::Names> = keys
-            .chunks(CLAIMS_PER_MESSAGE)
+            .chunks(drawn("claims of an update", CLAIMS_PER_MESSAGE))
             .map(|keys| {
                 let version = self.version;
                 let mut message = control::Names { base, version, more: true, ..control::Names::default() };
@@ -300,7 +301,7 @@ impl OwnClaims {
         let (version, first) = (self.announced.0, after.is_none());
         let mut page = control::Names { version, all: true, first, ..control::Names::default() };
         let mut last = None;
-        for key in keys.by_ref().take(CLAIMS_PER_MESSAGE) {
+        for key in keys.by_ref().take(drawn("claims of a page", CLAIMS_PER_MESSAGE)) {
             self.put(&mut page, &key);
             last = Some(key);
         }

@@ -14,6 +14,7 @@ use super::outlets::Outlets;
 use super::queue::Item;
 use crate::connection::flow::Flow;
 use crate::connection::reserve::Loan;
+use crate::constants::drawn;
 use crate::limits::FLOWS_MAX;
 use crate::wire::frame;
 
@@ -168,7 +169,11 @@ impl Backlog {
 
         // While a shared queue exists, it may hold earlier signals of this flow.
         let shared = shared_flow(flow);
-        if self.flows.len() >= FLOWS_MAX || self.flows.contains_key(&shared) { shared } else { flow }
+        if self.flows.len() >= drawn("flows", FLOWS_MAX) || self.flows.contains_key(&shared) {
+            shared
+        } else {
+            flow
+        }
     }
 
     /// Moves flows that have a backlog from the front of `small` to `turns`.

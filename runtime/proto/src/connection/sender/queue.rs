@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::constants::drawn;
 use crate::wire::codec;
 
 /// A part of a queue.
@@ -47,7 +48,7 @@ impl Queue {
     pub(super) fn push(&mut self, item: Item) {
         match item {
             Item::Frames(frames) if frames.len() < COPY_BELOW_BYTES && !self.is_empty() => {
-                if self.tail.len() + frames.len() > TAIL_BYTES_MAX {
+                if self.tail.len() + frames.len() > drawn("tail of a queue", TAIL_BYTES_MAX) {
                     self.close_tail();
                 }
                 self.tail.extend_from_slice(&frames);

@@ -11,7 +11,7 @@ use regatta_scenario::model::{Effect, PacketKind};
 use regatta_scenario::random::Random;
 use serde::{Deserialize, Serialize};
 
-use super::network::{Key, Network, NodeIndex, Rule};
+use super::network::{Key, Network, NodeIndex, OWN, Rule};
 
 /// What a fault has done so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,18 @@ impl Counts {
         self.duplicated += other.duplicated;
         self.corrupted += other.corrupted;
     }
+}
+
+/// A packet that the file's `[network]` has dropped or damaged. One that met a full queue is not among these.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LostPacket {
+    /// When it was sent, since the run's start.
+    pub at: Duration,
+    /// The sender, as an index of the scenario's nodes.
+    pub from: usize,
+    /// The receiver, likewise.
+    pub to: usize,
 }
 
 /// What becomes of one datagram.
@@ -108,12 +120,13 @@ pub(crate) struct NetworkEmulator {
     /// The nodes at the network's addresses.
     nodes: BTreeMap<SocketAddr, NodeIndex>,
     counts: BTreeMap<Key, Counts>,
+    lost: Vec<LostPacket>,
     random: Random,
 }
 
 impl NetworkEmulator {
     pub(crate) const fn new(random: Random) -> Self {
-        Self { rules: Vec::new(), nodes: BTreeMap::new(), counts: BTreeMap::new(), random }
+        Self { rules: Vec::new(), nodes: BTreeMap::new(), counts: BTreeMap::new(), lost: Vec::new(), random }
     }
 
     /// Replaces the rules. A rule that was in force before keeps its state.
@@ -144,6 +157,11 @@ impl NetworkEmulator {
         &self.counts
     }
 
+    /// What the file's network has lost, in order; `None` if that is more than is kept.
+    pub(crate) fn lost(&self) -> Option<&[LostPacket]> {
+        (self.lost.len() < LOST_MAX).then_some(&self.lost)
+    }
+
     /// What becomes of a datagram that one node sends to another. `now` counts from any fixed moment.
     pub(crate) fn judge(
         &mut self,
@@ -159,6 +177,12 @@ impl NetworkEmulator {
             }
             let memory = memory.entry((from, to)).or_default();
             let action = act(&rule.effect, now, datagram, memory, &mut self.random);
+            let is_lost = matches!(action, Action::Drop | Action::Flip(_))
+                && !matches!(rule.effect, Effect::Bandwidth(_));
+            if is_lost && rule.key == OWN && self.lost.len() < LOST_MAX {
+                self.lost.push(LostPacket { at: now, from, to });
+            }
+
             let counts = self.counts.entry(rule.key).or_default();
             counts.hits += u64::from(action != Action::Pass);
             match action {
@@ -281,6 +305,8 @@ const OVERTAKEN_LATE_MORE: Duration = Duration::from_millis(8);
 const QUEUE_TIME_MAX: Duration = Duration::from_millis(200);
 /// Handshakes in one direction whose packets are told apart.
 const SEEN_MAX: usize = 1_024;
+/// Lost packets that are kept for checkers.
+const LOST_MAX: usize = 65_536;
 
 #[cfg(test)]
 mod tests {

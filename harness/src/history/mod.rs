@@ -35,4 +35,4 @@ pub(crate) use logs::{Logs, current_node, enter, enter_for_good, line_time, subs
 pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};
 pub(crate) use register::{LINEARIZABLE, checker as register_checker};
 pub(crate) use rules::Rules;
-pub use rules::{AppliedFault, FinishedRun, Violation};
+pub use rules::{AppliedFault, FinishedRun, LostPacket, Violation};

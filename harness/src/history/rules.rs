@@ -7,6 +7,7 @@ use regatta_scenario::Scenario;
 use regatta_scenario::model::Fault;
 
 use super::checker::History;
+pub use crate::fault::emulator::LostPacket;
 
 pub(crate) type Rules = Arc<dyn Fn(&FinishedRun<'_>) -> Vec<Violation> + Send + Sync>;
 
@@ -20,6 +21,8 @@ pub struct FinishedRun<'a> {
     pub scenario: &'a Scenario,
     /// The faults of steps and nemeses, in the order of their start.
     pub faults: Vec<AppliedFault>,
+    /// What the file's network has lost without a fault, in order. `None` outside of `sim`, and from 65,536 packets on.
+    pub lost: Option<Vec<LostPacket>>,
     /// When the history ends, since the run's start.
     pub ended: Duration,
 }

@@ -159,7 +159,8 @@ fn check_rules(session: &Session, rules: &Rules, history: &History, ended: Durat
         started: record.started,
         ended: record.ended,
     });
-    let mut violations = rules(&FinishedRun { history, scenario, faults: faults.collect(), ended });
+    let lost = session.cluster.lost();
+    let mut violations = rules(&FinishedRun { history, scenario, faults: faults.collect(), lost, ended });
 
     let mut reported = BTreeSet::new();
     violations.retain(|violation| reported.insert(violation.rule.clone()));

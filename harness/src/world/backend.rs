@@ -17,7 +17,7 @@ use super::command::{NodeCommand, NodeReply};
 use super::error::{NodeError, StartError};
 use super::view::NodeView;
 use crate::fault::capture::Captured;
-use crate::fault::emulator::Counts;
+use crate::fault::emulator::{Counts, LostPacket};
 use crate::fault::network::{Key, Network, NodeIndex};
 
 /// A future of a trait object.
@@ -79,6 +79,11 @@ pub(crate) trait Backend: Send + Sync {
     /// What the rules did in a network for all nodes.
     fn counts(&self) -> BTreeMap<Key, Counts> {
         BTreeMap::new()
+    }
+
+    /// What the file's network has lost, if the backend knows all of that.
+    fn lost(&self) -> Option<Vec<LostPacket>> {
+        None
     }
 
     /// The last datagrams in a network for all nodes.

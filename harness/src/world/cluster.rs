@@ -23,7 +23,7 @@ use super::identities::Identities;
 use super::tasks::Task;
 use super::view::NodeView;
 use crate::disk::temporary_folder;
-use crate::fault::emulator::Counts;
+use crate::fault::emulator::{Counts, LostPacket};
 use crate::fault::network::{Key, Network, NodeIndex, OWN, Rule, own_rules};
 
 /// How long a node may take to hand over its last datagrams for a report.
@@ -535,6 +535,11 @@ impl Cluster {
         let of_nodes = self.nodes().into_iter().map(|node| node.control.counts());
         add_counts(&mut all, of_nodes.chain([self.backend.counts()]).flatten());
         all
+    }
+
+    /// What the file's network has lost, if that is known.
+    pub(crate) fn lost(&self) -> Option<Vec<LostPacket>> {
+        self.backend.lost()
     }
 
     /// The last datagrams of all nodes, ordered by time, and how many older ones there were.

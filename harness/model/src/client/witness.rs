@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use regatta::cluster::{EventsError, MemberStatus, NodeChange, NodeEvents};
+use regatta::cluster::{
+    self, DisconnectReason, DownCause, EventsError, MemberStatus, NodeChange, NodeEvents,
+};
 use regatta::{ClusterNode, Context, NodeId, Pid, ProcessHandle, Received};
 use tokio::sync::{mpsc, watch};
 
 use super::stage::Stage;
-use crate::trace::{Change, Group, Owner, Record, Sight, View};
+use crate::trace::{Cause, Change, Counters, Evidence, Group, Owner, Record, Sight, View};
 
 /// How often it looks without being told of a change. Readiness also changes with time alone.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -48,12 +50,32 @@ async fn record_events(stage: Stage, node: Pid, mut events: NodeEvents) {
             NodeChange::Left => Change::Left,
             _ => continue,
         };
+        let evidence = match &event.change {
+            NodeChange::Down { evidence } => Some(summary(evidence)),
+            _ => None,
+        };
         stage.record(&Record::Peer {
             node,
             peer: Pid::new(event.node.incarnation, 0),
             name: event.node.name.to_string(),
             change,
+            evidence,
         });
+    }
+}
+
+fn summary(evidence: &cluster::Evidence) -> Evidence {
+    Evidence {
+        cause: match evidence.cause {
+            DownCause::Disconnected(DisconnectReason::Silence) => Cause::Silence,
+            DownCause::Restarted => Cause::Restart,
+            _ => Cause::Other,
+        },
+        silent_ns: evidence.silent_for.as_nanos() as u64,
+        stall_ns: evidence.local_stall.as_nanos() as u64,
+        timeout_multiplier: evidence.timeout_multiplier,
+        asked: evidence.probes.iter().map(|(node, _)| node.to_string()).collect(),
+        seen_by: evidence.seen_by.iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -147,7 +169,17 @@ fn look(node: &ClusterNode, told: &[(Group, Pid)]) -> Vec<Sight> {
     let cuts = view.cuts.iter().map(|(one, other)| (pid(one).min(pid(other)), pid(one).max(pid(other))));
     let view = View { members: view.members.iter().map(pid).collect(), cuts: cuts.collect() };
 
+    let stats = node.stats();
+    let counters = Counters {
+        connections_up: stats.connections_up,
+        suspicions: stats.suspicions,
+        false_suspicions: stats.false_suspicions,
+        nodes_down: stats.nodes_down,
+        strange: stats.forgeries + stats.unknown_received,
+    };
+
     vec![
+        Sight::Counters(counters),
         Sight::Names(names.collect()),
         Sight::Groups { listed, told: told.to_vec() },
         Sight::Members(members.collect()),

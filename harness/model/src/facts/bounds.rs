@@ -1,9 +1,8 @@
 //! What follows from the paths: by when a signal has arrived, and when a node knows what another one does.
 
 use super::index::Facts;
-use super::network::Network;
 use super::node::Node;
-use super::time::{MS, NEVER, SECOND, Span, Time, clear_after};
+use super::time::{NEVER, SECOND, Span, Time, clear_after};
 use crate::trace::Change;
 
 impl<'a> Facts<'a> {
@@ -12,17 +11,12 @@ impl<'a> Facts<'a> {
         if from.id == to.id {
             return time;
         }
-        let Network { round_trip, is_rough, .. } = self.network;
         let path = self.network.path(from, to);
 
-        // It may queue behind all other messages of the run, with the smallest window that a connection has then.
-        let window = if is_rough || !path.disturbed.is_empty() { 2_000 } else { 4_000 };
-        let resending = if is_rough { 3 * SECOND } else { 0 };
-        // Beside floods it has its share of the path. Their backlogs are no excuse.
-        let shares = path.bytes * (1 + path.flooders);
-        let transit =
-            100 * MS + resending + round_trip * (8 + shares / window) + 2 * self.network.time_for(shares);
-        clear_after(&path.disturbed, time, transit)
+        // What happens after a first, rough bound cannot delay it.
+        let arrival =
+            |until| clear_after(&path.disturbed, time, self.network.transit(path, Span::new(time, until)));
+        arrival(arrival(NEVER))
     }
 
     /// By when the answer to such a signal is back.
@@ -64,9 +58,25 @@ impl<'a> Facts<'a> {
         paths.iter().flat_map(|path| &path.impaired).any(|fault| fault.overlaps(span))
     }
 
-    /// Whether the network of the file loses or reorders packets by itself.
-    pub(crate) const fn is_rough(&self) -> bool {
-        self.network.is_rough
+    /// How many packets between two nodes may have been lost in a span without any fault.
+    pub(crate) fn losses(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> usize {
+        self.network.losses(self.network.path(one, other), span)
+    }
+
+    /// Whether a span is calm for two nodes, and they lost no packet in it or in the second before it.
+    pub(crate) fn is_clean(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
+        let lately = Span::new(span.from.saturating_sub(SECOND), span.until);
+        self.is_calm(one, other, span) && self.losses(one, other, lately) == 0
+    }
+
+    /// Whether a span is calm for two nodes, and they lost too few packets in it to miss the heartbeats or votes of two seconds.
+    pub(crate) fn keep_in_touch(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
+        self.is_calm(one, other, span) && self.losses(one, other, span) < 3
+    }
+
+    /// Whether QUIC may have taken packets between two nodes for lost by `time` without any fault, and so sends less at a time.
+    pub(crate) fn is_throttled(&self, one: &Node<'_>, other: &Node<'_>, time: Time) -> bool {
+        self.network.reorders || self.losses(one, other, Span::new(0, time)) > 0
     }
 
     /// The parts of a span in which `observer` certainly knows of a state that `source` has throughout the span.
@@ -103,13 +113,12 @@ impl<'a> Facts<'a> {
         self.informed(observer, source, span).into_iter().map(prolong).collect()
     }
 
-    /// Whether all that two nodes send each other in the run fits into one flight, which no packet of theirs has to wait for.
-    pub(crate) fn is_unhindered(&self, one: &Node<'_>, other: &Node<'_>, time: Time) -> bool {
+    /// Whether all that two nodes have under way in a span fits into one flight, which no packet of theirs has to wait for.
+    pub(crate) fn is_unhindered(&self, one: &Node<'_>, other: &Node<'_>, span: Span) -> bool {
         let path = self.network.path(one, other);
-        !self.network.is_rough
-            && path.bytes <= 1_500
-            && path.floods.iter().all(|began| *began > time)
-            && self.is_calm(one, other, Span::new(0, time))
+        path.bytes(span) <= 1_500
+            && path.floods.iter().all(|began| *began > span.until)
+            && self.is_clean(one, other, span)
     }
 
     /// When the floods between two nodes began.

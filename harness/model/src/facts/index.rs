@@ -6,7 +6,7 @@ use regatta::{Incarnation, Pid};
 use regatta_harness::history::{EventKind, FinishedRun, Violation};
 use regatta_harness::scenario::model::{FaultKind, NodeFault};
 
-use super::network::{Network, span_of};
+use super::network::{Network, Traffic, span_of};
 use super::node::{Node, PeerEvent};
 use super::operation::Op;
 use super::process::Process;
@@ -62,8 +62,14 @@ impl<'a> Facts<'a> {
                     self.run.scenario.nodes.iter().enumerate().find(|(_, it)| it.name == name)?;
                 self.nodes.push(Node::new(node.incarnation(), file, index, Span::new(at, self.end)));
             }
-            Record::Peer { node, peer, name, change } => {
-                self.node_mut(node)?.add_event(PeerEvent { at, peer: peer.incarnation(), name, change });
+            Record::Peer { node, peer, name, change, evidence } => {
+                self.node_mut(node)?.add_event(PeerEvent {
+                    at,
+                    peer: peer.incarnation(),
+                    name,
+                    change,
+                    evidence,
+                });
             }
             Record::Saw { node, sight } => self.node_mut(node)?.add_sight(at, sight),
             Record::Born { pid, role, kind, mailbox } => {
@@ -161,11 +167,7 @@ impl<'a> Facts<'a> {
     fn add_operations(&mut self) {
         for op in &self.ops {
             let Some(process) = self.processes.get_mut(&op.by) else { continue };
-            let until = match op.act {
-                Act::Ignore { ms } => op.span.from + ms.saturating_mul(MS).min(NEVER) + TIMER_SLACK,
-                _ => op.span.until,
-            };
-            process.busy.push(Span::new(op.span.from, until));
+            process.busy.push(op.busy());
             if let Act::Trap { on } = op.act {
                 process.traps.set(op.span.from, on);
             }
@@ -183,10 +185,11 @@ impl<'a> Facts<'a> {
                 .iter()
                 .enumerate()
                 .filter(|(_, it)| only.is_none_or(|name| it.name == name));
-            traffic.extend(to.map(|(to, _)| (from, to, copies * op.act.bytes())));
+            let sent = Traffic { span: self.sending(op), bytes: (copies * op.act.bytes()) as u64 };
+            traffic.extend(to.map(|(to, _)| (from, to, sent)));
         }
-        for (from, to, bytes) in traffic {
-            self.network.add_bytes(from, to, bytes);
+        for (from, to, sent) in traffic {
+            self.network.add_traffic(from, to, sent);
         }
 
         for op in &self.ops {
@@ -195,6 +198,17 @@ impl<'a> Facts<'a> {
             let to = self.node_of(sink).index;
             self.network.add_flood(from, to, op.span.from, flood.senders);
         }
+        self.network.carry_traffic();
+    }
+
+    /// While an operation may hand bytes to a connection. A server also replies to a caller that has given up.
+    fn sending(&self, op: &Op) -> Span {
+        let ended = self.processes.get(&op.by).and_then(|it| it.end.as_ref()).map_or(NEVER, |(at, _)| *at);
+        let replies =
+            self.processes.values().filter(|_| matches!(op.act, Act::Call { .. })).filter_map(|server| {
+                Some(self.node_of(server.pid).after(server.got_message(op.id)?, SLOW_MS * MS + TIMER_SLACK))
+            });
+        Span::new(op.span.from, replies.fold(op.span.until.min(ended), Time::max))
     }
 
     fn node_mut(&mut self, pid: Pid) -> Option<&mut Node<'a>> {

@@ -6,8 +6,11 @@ use std::fmt;
 use regatta::{Incarnation, Pid};
 use regatta_harness::scenario::model;
 
-use super::time::{MOMENT, NEVER, Span, Time, Timeline, clear_after, clear_before};
-use crate::trace::{Change, Group, Owner, Sight, View};
+use super::time::{MOMENT, NEVER, SECOND, Span, Time, Timeline, clear_after, clear_before};
+use crate::trace::{Change, Counters, Evidence, Group, Owner, Sight, View};
+
+/// The factor of the timeouts is at most 8, and falls by one in each second.
+const PATIENT_FOR: Time = 8 * SECOND;
 
 pub(crate) struct Node<'a> {
     pub(crate) id: Incarnation,
@@ -28,6 +31,7 @@ pub(crate) struct Node<'a> {
     pub(crate) members: Timeline<Vec<(Pid, Change)>>,
     pub(crate) view: Timeline<View>,
     pub(crate) ready: Timeline<bool>,
+    pub(crate) counters: Timeline<Counters>,
 }
 
 pub(crate) struct PeerEvent {
@@ -35,6 +39,7 @@ pub(crate) struct PeerEvent {
     pub(crate) peer: Incarnation,
     pub(crate) name: String,
     pub(crate) change: Change,
+    pub(crate) evidence: Option<Evidence>,
 }
 
 pub(crate) struct Connection {
@@ -65,6 +70,7 @@ impl<'a> Node<'a> {
             members: Timeline::default(),
             view: Timeline::default(),
             ready: Timeline::default(),
+            counters: Timeline::default(),
         }
     }
 
@@ -88,6 +94,7 @@ impl<'a> Node<'a> {
             Sight::Groups { listed, told } => self.groups.set(at, Groups { listed, told }),
             Sight::Members(members) => self.members.set(at, members),
             Sight::View(view) => self.view.set(at, view),
+            Sight::Counters(counters) => self.counters.set(at, counters),
             Sight::Ready(is_ready) => self.ready.set(at, is_ready),
         }
     }
@@ -129,6 +136,16 @@ impl<'a> Node<'a> {
 
     pub(crate) fn was_paused(&self, span: Span) -> bool {
         self.pauses.iter().any(|pause| pause.overlaps(span))
+    }
+
+    /// Whether a pause may have lengthened its timeouts in a span. They shrink again with its heartbeats, which need a peer.
+    pub(crate) fn may_be_patient(&self, span: Span) -> bool {
+        self.pauses.iter().filter(|pause| pause.from <= span.until && pause.until >= self.life.from).any(
+            |pause| {
+                let since = Span::new(pause.until, span.from);
+                self.connections.iter().all(|it| it.span.within(since).length() < PATIENT_FOR)
+            },
+        )
     }
 
     pub(crate) fn connections_to(&self, peer: Incarnation) -> impl Iterator<Item = Span> {

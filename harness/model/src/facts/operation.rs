@@ -2,7 +2,7 @@
 
 use regatta::Pid;
 
-use super::time::{NEVER, Span};
+use super::time::{MS, NEVER, Span, TIMER_SLACK};
 use crate::trace::{Act, Answer, Failure, OpId, Target};
 
 pub(crate) struct Op {
@@ -18,6 +18,16 @@ pub(crate) struct Op {
 impl Op {
     pub(crate) const fn has_returned(&self) -> bool {
         self.span.until != NEVER
+    }
+
+    /// While it keeps its process from reading its mailbox.
+    pub(crate) fn busy(&self) -> Span {
+        match self.act {
+            Act::Ignore { ms } => {
+                Span::new(self.span.from, self.span.from + ms.saturating_mul(MS).min(NEVER) + TIMER_SLACK)
+            }
+            _ => self.span,
+        }
     }
 
     pub(crate) const fn failure(&self) -> Option<&Failure> {

@@ -19,7 +19,7 @@ const SETTLES: Time = FLOOD_SETTLES_MS * MS;
 const SLOWEST: Time = 800 * MS;
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
-    if facts.is_rough() || facts.time_for(1_000_000) > SLOWEST {
+    if facts.time_for(1_000_000) > SLOWEST {
         return;
     }
 
@@ -42,10 +42,11 @@ pub(super) fn has_judged_beside_a_flood(facts: &Facts<'_>) -> bool {
                 .any(|began| Span::before(op.span.from, 2 * SETTLES).covers(Span::at(*began)))
         })
     };
-    !facts.is_rough() && facts.ops.iter().any(|op| is_beside(op) && due(facts, op).is_some())
+    facts.ops.iter().any(|op| is_beside(op) && due(facts, op).is_some())
 }
 
-/// Heartbeats and votes pass until a node ends, or a fault strikes that does more than narrow a path.
+/// Heartbeats and votes pass until a node ends, a packet is lost by chance, or a fault strikes that does more than narrow a path.
+/// Other rules judge them after that.
 fn check_control(facts: &Facts<'_>, verdict: &mut Verdict) {
     let harms = facts.run.faults.iter().filter(|it| {
         !matches!(
@@ -55,7 +56,9 @@ fn check_control(facts: &Facts<'_>, verdict: &mut Verdict) {
         )
     });
     let ends = facts.nodes.iter().map(|node| node.life.until);
-    let until = harms.map(|it| it.started.as_nanos() as Time).chain(ends).min().unwrap_or(0);
+    let Some(lost) = &facts.run.lost else { return };
+    let troubles = harms.map(|it| it.started).chain(lost.first().map(|packet| packet.at));
+    let until = troubles.map(|at| at.as_nanos() as Time).chain(ends).min().unwrap_or(0);
 
     for node in &facts.nodes {
         if let Some(event) = node.events.iter().find(|it| it.change == Change::Suspect && it.at < until) {
@@ -92,7 +95,9 @@ fn due(facts: &Facts<'_>, op: &Op) -> Option<Time> {
     let ahead: usize = facts.processes.keys().map(|other| queued(*other).min(LITTLE_BYTES)).sum();
     let due = op.span.from + 3 * facts.round_trip() + 50 * MS + 2 * facts.time_for(ahead as u64);
 
-    is_settled(facts, here, there, Span::new(op.span.from, due)).then_some(due)
+    let under_way = Span::new(op.span.from, due);
+    let has_room = !facts.is_throttled(here, there, due) || facts.is_unhindered(here, there, under_way);
+    (has_room && is_settled(facts, here, there, under_way)).then_some(due)
 }
 
 fn check_delay(facts: &Facts<'_>, op: &Op, due: Time, verdict: &mut Verdict) {
@@ -120,7 +125,11 @@ fn check_flood(facts: &Facts<'_>, op: &Op, flood: &Flood, verdict: &mut Verdict)
     let (Some(carried), Some((here, there))) = (facts.carried.get(&op.id), ends(facts, op)) else { return };
     let measured = Span::new(op.span.from + SETTLES, op.span.from + Time::from(flood.ms) * MS);
     let fits = [here, there].iter().all(|node| flood.bytes <= node.file.limits.applied().message_bytes_max);
-    if !fits || measured.length() < SECOND || !is_settled(facts, here, there, measured) {
+    if !fits
+        || measured.length() < SECOND
+        || facts.is_throttled(here, there, measured.until)
+        || !is_settled(facts, here, there, measured)
+    {
         return;
     }
 

@@ -74,10 +74,10 @@ fn check_pair(facts: &Facts<'_>, first: &Holder<'_>, second: &Holder<'_>, verdic
         );
     }
 
-    let has_restarts = facts.nodes.len() > facts.run.scenario.nodes.len()
-        || facts.has_struck(|fault| *fault == NodeFault::Crash, None, facts.end);
-    let may_forget = has_restarts
-        && facts.has_struck(|fault| matches!(fault, NodeFault::Clock { .. }), None, second.held.from);
+    let has_struck = |is_kind: fn(&NodeFault) -> bool| facts.has_struck(is_kind, None, second.held.from);
+    let has_restarts = facts.nodes.iter().any(|node| node.killed.is_some_and(|at| at < second.held.from))
+        || has_struck(|fault| *fault == NodeFault::Crash);
+    let may_forget = has_restarts && has_struck(|fault| matches!(fault, NodeFault::Clock { .. }));
     let was_told_late = nodes[1].was_paused(Span::before(second.held.from, 2 * MS));
     if second.token <= first.token && !may_forget && !was_told_late {
         let [first, second] =
@@ -95,7 +95,10 @@ fn check_take_over(facts: &Facts<'_>, holders: &[Holder<'_>], stand: &Op, name: 
         let runs = |holder: &Holder<'_>| {
             holder.name == name && facts.node_of(holder.process.pid).lasts(holder.held.within(last))
         };
-        if facts.is_stable(span) && has_majority(facts, here, span) && !holders.iter().any(runs) {
+        if facts.is_stable(span)
+            && has_majority(facts, here, span, |voter| facts.is_calm(here, voter, span))
+            && !holders.iter().any(runs)
+        {
             let span = format!("from {} to {}", shown(last.from), shown(last.until));
             return verdict.broken(
                 Rule::AlwaysOne,
@@ -126,8 +129,7 @@ fn check_confirmation(facts: &Facts<'_>, op: &Op, name: &str, verdict: &mut Verd
         && op.span.until < facts.actor(op).life.until
         && free_from < op.span.from
         && had_time
-        && !facts.is_rough()
-        && has_majority(facts, here, asked)
+        && has_majority(facts, here, asked, |voter| facts.is_clean(here, voter, asked))
     {
         verdict.broken(Rule::MajorityGrants, facts.describe_result(op));
     }
@@ -168,16 +170,22 @@ fn free_after(facts: &Facts<'_>, claims: &[Claim<'_>], request: &Op) -> Time {
 
 /// Whether a node may have failed to renew a lease at `time`.
 pub(super) fn may_lose_lease(facts: &Facts<'_>, node: &Node<'_>, time: Time) -> bool {
-    facts.is_rough() || !has_majority(facts, node, Span::before(time, LEASE + SECOND))
+    let lately = Span::before(time, LEASE + SECOND);
+    !has_majority(facts, node, lately, |voter| facts.keep_in_touch(node, voter, lately))
 }
 
 /// Whether a node had undisturbed connections to a majority throughout a span, all of which voted.
-fn has_majority(facts: &Facts<'_>, node: &Node<'_>, span: Span) -> bool {
+fn has_majority(
+    facts: &Facts<'_>,
+    node: &Node<'_>,
+    span: Span,
+    is_undisturbed: impl Fn(&Node<'_>) -> bool,
+) -> bool {
     let votes = facts.nodes.iter().filter(|voter| {
         voter.is_full()
             && voter.after(voter.life.from, LEASE) < span.from
             && facts.is_steady(node, voter, span)
-            && facts.is_calm(node, voter, span)
+            && is_undisturbed(voter)
     });
     node.is_full() && votes.count() as u64 > node.file.expect_nodes.unwrap_or(0).max(voters(facts)) / 2
 }

@@ -37,7 +37,8 @@ fn may_lose_datagram(facts: &Facts<'_>, op: &Op) -> bool {
     let here = facts.node_of(op.by);
     let mut possible =
         facts.nodes.iter().filter(|there| Some(there.file.name.as_str()) == facts.destination(op));
-    possible.any(|there| there.id != here.id && !facts.is_unhindered(here, there, op.span.until + SECOND))
+    let under_way = Span::new(op.span.from, op.span.until + SECOND);
+    possible.any(|there| there.id != here.id && !facts.is_unhindered(here, there, under_way))
 }
 
 /// `others` have received the same message before.

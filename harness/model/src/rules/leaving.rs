@@ -3,11 +3,13 @@
 use regatta::Pid;
 
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, Node, Op, Process, SECOND, Span, Time, shown};
+use crate::facts::{Facts, MS, Node, Op, Process, SECOND, Span, TIMER_SLACK, Time, shown};
 use crate::trace::{Act, Change, Failure, How, Kind};
 
 /// How long a node that shuts down waits for its peers to acknowledge what it has sent.
 const GOODBYE: Time = 80 * MS;
+/// How long a node that leaves still takes calls.
+const NOTICE: Time = 500 * MS;
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for (here, peer) in facts.pairs() {
@@ -21,10 +23,12 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
         }
 
         check_groups(node, leave, verdict);
+        check_duration(facts, node, leave, verdict);
+        check_refusals(facts, node, leave, verdict);
         let is_close = |peer: &&Node<'_>| {
             peer.id != node.id
                 && facts.is_steady(node, peer, Span::at(node.just_before(leave.span.from) - MS))
-                && facts.is_unhindered(node, peer, leave.span.until + SECOND)
+                && facts.is_unhindered(node, peer, Span::new(leave.span.from, leave.span.until + GOODBYE))
                 && peer.life.until > leave.span.until + SECOND
                 && 4 * facts.round_trip() < GOODBYE
         };
@@ -48,6 +52,61 @@ fn check_groups(node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
     }
 }
 
+/// It stays for the notice, and no longer than it has work.
+fn check_duration(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
+    let Act::Leave { timeout_ms: Some(timeout_ms) } = leave.act else { return };
+    let is_early = leave.span.length() / MS + 1 < timeout_ms.min(NOTICE / MS);
+
+    // These leave work that the trace does not show.
+    let lingers = |op: &Op| match op.act {
+        Act::Call { .. } => !op.has_succeeded() || op.span.until > leave.span.from,
+        Act::Drill { .. } | Act::Flood(_) | Act::Supervise(_) | Act::Place { .. } | Act::Stand { .. } => true,
+        _ => false,
+    };
+    let noticed = leave.span.from + NOTICE;
+    let quiet = Span::new(leave.span.from + NOTICE / 2, noticed + NOTICE);
+    let mut processes =
+        facts.processes.values().filter(|it| it.pid.incarnation() == node.id && it.end.is_none());
+    let is_idle = !facts.ops.iter().any(|op| op.span.from < quiet.until && lingers(op))
+        && !facts
+            .ops
+            .iter()
+            .any(|op| op.id != leave.id && op.by.incarnation() == node.id && op.busy().overlaps(quiet))
+        && processes.all(|it| it.got.iter().all(|(at, _)| !quiet.covers(Span::at(*at))));
+
+    if is_early || is_idle && leave.span.until > quiet.until + SECOND {
+        verdict.broken(Rule::Stages, facts.describe_result(leave));
+    }
+}
+
+fn check_refusals(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut Verdict) {
+    let Act::Leave { timeout_ms: Some(timeout_ms) } = leave.act else { return };
+    let noticed = leave.span.from + NOTICE.min(timeout_ms.saturating_mul(MS));
+    let processes = || facts.processes.values().filter(|it| it.pid.incarnation() == node.id);
+    // It takes calls until these have ended.
+    let has_unique = processes().any(|it| matches!(it.kind, Kind::Unique { .. }));
+
+    for op in
+        facts.ops.iter().filter(|op| op.by.incarnation() != node.id && op.span.from > leave.span.from + MS)
+    {
+        let server = processes().find(|it| it.kind == Kind::Server && Some(it.pid) == op.other());
+        let is_wrong = match (&op.act, server) {
+            (Act::Spawn(_), _) => processes().any(|it| it.kind == Kind::Spawned(op.id)),
+            (Act::Call { .. }, Some(server)) if op.span.until + MS < noticed => {
+                server.end.is_none() && op.failure() == Some(&Failure::NoProc)
+            }
+            (Act::Call { .. }, Some(server)) => {
+                op.span.from > noticed + TIMER_SLACK && !has_unique && server.got_message(op.id).is_some()
+            }
+            _ => false,
+        };
+        if is_wrong {
+            let began = format!("{node} began to leave at {}", shown(leave.span.from));
+            verdict.broken(Rule::Stages, format!("{began}, and {}", facts.describe_result(op)));
+        }
+    }
+}
+
 /// What it has accepted before is delivered, and so is what reaches it while it waits for its work to end.
 fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
     let is_sent = |op: &&Op| {
@@ -60,6 +119,7 @@ fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_
         matches!(op.act, Act::Send { how: How::Plain | How::Try | How::Unordered, .. } | Act::Cast { .. })
             && op.has_succeeded()
             && is_in_time
+            && is_on_last_connection(facts, node, leave, peer, op)
     };
 
     for op in facts.ops.iter().filter(is_sent) {
@@ -91,11 +151,24 @@ fn check_calls(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, 
         let mut servers = facts.processes.values().filter(|it| it.kind == Kind::Server);
         let Some(server) = servers.find(|it| it.got_message(op.id).is_some()) else { continue };
         let ends = [op.by.incarnation(), server.pid.incarnation()];
-        if matches!(op.act, Act::Call { .. }) && ends.contains(&node.id) && ends.contains(&peer.id) {
+        if matches!(op.act, Act::Call { .. })
+            && ends.contains(&node.id)
+            && ends.contains(&peer.id)
+            && is_on_last_connection(facts, node, leave, peer, op)
+        {
             let called = facts.describe_result(op);
             verdict.broken(Rule::HandOver, format!("{called}; {node} had time to wait for {server}"));
         }
     }
+}
+
+/// Whether an operation used the connection that the node had when it began to leave.
+fn is_on_last_connection(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, op: &Op) -> bool {
+    let before = node.just_before(leave.span.from) - MS;
+    let has_lost_one = [(node, peer), (peer, node)]
+        .iter()
+        .any(|(here, there)| here.connections_to(there.id).any(|it| it.until < before));
+    !has_lost_one || facts.is_steady(node, peer, Span::new(op.span.from.min(before), before))
 }
 
 /// Whether it has handed all work over before its deadline.
@@ -120,9 +193,8 @@ fn check_left(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut
     // From the node itself, or from a member that it has told.
     let goodbye = Span::new(leave.span.from, leave.span.until + SECOND);
     let is_told = here.connection_during(peer.id, Span::at(goodbye.from)).is_some()
-        && facts.is_calm(here, peer, goodbye)
-        && peer.killed.is_none_or(|at| at > goodbye.until)
-        && !facts.is_rough();
+        && facts.is_clean(here, peer, goodbye)
+        && peer.killed.is_none_or(|at| at > goodbye.until);
     let messengers =
         facts.nodes.iter().filter(|it| it.is_full() && here.is_full() && peer.is_full() && it.id != here.id);
     let passed_on = messengers.filter_map(|messenger| {

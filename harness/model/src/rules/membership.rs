@@ -1,26 +1,17 @@
-//! Nodes and connections: failure detection and reconnecting.
+//! Nodes and connections: the events of a node, and reconnecting.
 
 use regatta_harness::scenario::model::NodeFault;
 
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, NEVER, Node, SECOND, Span, Time, shown};
+use crate::facts::{Facts, Node, SECOND, Span, Time, shown};
 use crate::trace::Change;
-
-/// Silence after which a node is suspected, and after which its connection has ended.
-const SUSPECT_AFTER: Time = 2 * SECOND;
-const LOST_AFTER: Time = 4 * SECOND;
-/// For packets that were on their way when the silence began, and for the timer of the detector.
-const GRACE: Time = 1_500 * MS;
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for (here, peer) in facts.pairs() {
         check_status(here, peer, verdict);
         check_sequence(here, peer, verdict);
-        check_alarms(facts, here, peer, verdict);
-        check_silence(facts, here, peer, verdict);
         if here.is_full() && peer.is_full() {
             check_reconnect(facts, here, peer, verdict);
-            check_downs(facts, here, peer, verdict);
         }
     }
 }
@@ -70,94 +61,6 @@ fn check_sequence(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
     }
 }
 
-fn check_alarms(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
-    for event in here.events.iter().filter(|it| it.peer == peer.id && it.change != Change::Trusted) {
-        let was_connected = here.connections_to(peer.id).any(|it| it.from < event.at && event.at <= it.until);
-        let both_run = here.just_after(event.at) < here.life.until.min(peer.life.until);
-        if was_connected
-            && both_run
-            && !facts.is_rough()
-            && facts.is_calm(here, peer, Span::before(event.at, LOST_AFTER))
-        {
-            verdict.broken(
-                Rule::NoFalseAlarm,
-                format!("at {}, {here} reported {peer} as {:?}", shown(event.at), event.change),
-            );
-        }
-    }
-}
-
-fn check_silence(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
-    let verdicts = here.verdicts(peer.id);
-    let killed = peer.killed.map(|at| Span::new(at, NEVER));
-
-    for silence in facts.cuts(peer, here).iter().copied().chain(killed) {
-        // A node that was late itself is patient.
-        let state_after = |length: Time| {
-            let time = silence.from + length;
-            let is_judged = time < silence.until.min(here.life.until)
-                && !here.was_paused(Span::new(0, time))
-                && !facts.is_impaired(here, peer, Span::before(time, 2 * length));
-            verdicts
-                .at(time)
-                .filter(|_| is_judged && here.connection_during(peer.id, Span::at(silence.from)).is_some())
-        };
-        let mut broken = |rule, state: &Change, length: Time| {
-            let since = shown(silence.from);
-            verdict.broken(
-                rule,
-                format!(
-                    "{peer} was silent from {since} on, and {} later {here} had it as {state:?}",
-                    shown(length)
-                ),
-            );
-        };
-
-        if let Some(state @ (Change::Up | Change::Trusted)) = state_after(SUSPECT_AFTER + GRACE) {
-            broken(Rule::SilenceIsNoticed, state, SUSPECT_AFTER + GRACE);
-        }
-        if let Some(state @ Change::Suspect) = state_after(LOST_AFTER + GRACE) {
-            broken(Rule::SilenceIsNoticed, state, LOST_AFTER + GRACE);
-        }
-
-        let long = Span::new(silence.from, silence.from + 2 * LOST_AFTER);
-        let others = || facts.nodes.iter().filter(|it| it.file.name != peer.file.name);
-        let is_unheard = Some(silence) == killed
-            || others().all(|it| facts.cuts(peer, it).iter().any(|cut| cut.covers(long)));
-        let can_agree = others().all(|one| {
-            others().all(|other| facts.is_calm(one, other, long) && !one.was_paused(Span::new(0, long.until)))
-        });
-        if let Some(state @ Change::Unreachable) = state_after(long.length())
-            && is_unheard
-            && can_agree
-            && others().count() + 1 >= facts.run.scenario.nodes.len()
-        {
-            broken(Rule::SilentIsDown, state, long.length());
-        }
-    }
-}
-
-/// A node that another member has heard all along is only unreachable.
-fn check_downs(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
-    for event in here.events.iter().filter(|it| it.peer == peer.id && it.change == Change::Down) {
-        let lately = Span::before(event.at, 2 * LOST_AFTER);
-        let hears_both = |third: &&Node<'_>| {
-            third.is_full()
-                && [here, peer].iter().all(|it| {
-                    it.id != third.id
-                        && facts.is_steady(third, it, lately)
-                        && facts.is_calm(third, it, lately)
-                })
-        };
-        if let Some(third) = facts.nodes.iter().find(hears_both).filter(|_| !facts.is_rough()) {
-            verdict.broken(
-                Rule::HeardIsNotDown,
-                format!("at {}, {here} reported {peer} as Down, and {third} heard both", shown(event.at)),
-            );
-        }
-    }
-}
-
 /// Two members are connected soon after the last fault between them, if one has lost the other or a third knows both.
 fn check_reconnect(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
     let both_run = here.life.within(peer.life);
@@ -165,10 +68,14 @@ fn check_reconnect(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict:
     if facts.has_struck(|fault| *fault == NodeFault::Rebind, Some(peer), both_run.until) {
         return;
     }
-    // A path that has lost packets is dialled rarely.
-    let is_lossy = facts.is_rough() || facts.is_impaired(here, peer, Span::new(0, NEVER));
-    let patience = if is_lossy { 25 * SECOND } else { 4 * SECOND };
-    let due_from = |time: Time| facts.calm_for(here, peer, time.max(both_run.from), patience);
+    let due_from = |time: Time| {
+        let after = |patience| facts.calm_for(here, peer, time.max(both_run.from), patience);
+        let soon = after(4 * SECOND);
+        // A path that has lost packets is dialled rarely.
+        let is_lossy = facts.is_impaired(here, peer, Span::new(0, soon))
+            || facts.losses(here, peer, Span::new(time.saturating_sub(4 * SECOND), soon)) > 0;
+        if is_lossy { after(25 * SECOND) } else { soon }
+    };
 
     let by_name = || here.events.iter().filter(|it| it.name == peer.file.name);
     let losses = by_name().filter(|it| matches!(it.change, Change::Down | Change::Unreachable));

@@ -8,7 +8,9 @@ mod calls;
 mod claims;
 mod confirmed;
 mod delivery;
+mod detection;
 mod ends;
+mod evidence;
 mod exits;
 mod groups;
 mod leaving;
@@ -17,6 +19,7 @@ mod mailboxes;
 mod membership;
 mod monitors;
 mod names;
+mod news;
 mod order;
 mod readiness;
 mod results;
@@ -43,6 +46,8 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     let mut verdict = Verdict(facts.wrong.clone());
     let parts = [
         membership::check,
+        detection::check,
+        evidence::check,
         views::check,
         readiness::check,
         leaving::check,
@@ -58,6 +63,7 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         exits::check,
         links::check,
         names::check,
+        news::check,
         confirmed::check,
         groups::check,
         spawns::check,

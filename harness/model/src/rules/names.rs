@@ -22,6 +22,7 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for claim in claims.iter().filter(|claim| claim.conflict().is_some()) {
         check_conflicts(facts, &claims, claim, verdict);
         check_loss(facts, &claims, claim, verdict);
+        check_winner(facts, &claims, claim, verdict);
     }
     check_refusals(facts, verdict);
     check_notices(facts, &claims, verdict);
@@ -260,5 +261,30 @@ fn check_notices(facts: &Facts<'_>, claims: &[Claim<'_>], verdict: &mut Verdict)
                 format!("after {made}, {process} ran on and got {} notices of a loss", notices(NEVER)),
             );
         }
+    }
+}
+
+fn check_winner(facts: &Facts<'_>, claims: &[Claim<'_>], claim: &Claim<'_>, verdict: &mut Verdict) {
+    let process = &facts.processes[&claim.pid];
+    let is_notice =
+        |entry: &Entry| matches!(entry, Entry::NameConflict { name, kept: true } if name == claim.name);
+    let notices = process.got.iter().filter(|(_, entry)| is_notice(entry)).count();
+
+    let (own, rivals): (Vec<_>, Vec<_>) =
+        claims.iter().filter(|it| it.name == claim.name).partition(|it| it.pid == claim.pid);
+    let asks = |it: &Claim<'_>| it.conflict() == Some(Conflict::NotifyBoth);
+    let notices_max = own.iter().filter(|it| asks(it)).count() * rivals.len();
+
+    let is_reported = |rival: &&Claim<'_>| {
+        let lost = rival.lost.filter(|lost| rival.lost_to == Some(claim.pid) && claim.held.from < *lost);
+        let arrival = lost
+            .and_then(|lost| facts.certain_arrival(facts.node_of(rival.pid), facts.node_of(claim.pid), lost));
+        arrival.is_some_and(|arrival| arrival < claim.held.until && process.has_read(arrival).is_some())
+    };
+    let is_due = asks(claim) && own.len() == 1 && process.mailbox.is_none() && rivals.iter().any(is_reported);
+
+    if notices > notices_max || is_due && notices == 0 {
+        let made = facts.describe(claim.made_by);
+        verdict.broken(Rule::WinnerIsTold, format!("after {made}, {process} got {notices} notices of a win"));
     }
 }

@@ -63,8 +63,7 @@ fn not_ready(facts: &Facts<'_>, node: &Node<'_>) -> Option<Time> {
 
         let is_due = |lately: &Span| {
             let peers = others().filter(|it| it.is_full() && facts.is_steady(node, it, *lately));
-            let has_names =
-                was_ready || !facts.is_rough() && others().all(|it| facts.is_calm(node, it, *lately));
+            let has_names = was_ready || others().all(|it| facts.is_clean(node, it, *lately));
             has_names && !node.was_paused(*lately) && peers.count() >= peers_needed(node)
         };
         ends.map(|until| Span::before(until, patience)).find(is_due).map(|it| it.until)

@@ -152,21 +152,29 @@ fn can_be_dialled(facts: &Facts<'_>, op: &Op) -> bool {
     let here = facts.node_of(op.by);
     let waits = !matches!(op.act, Act::Send { how: How::Try | How::Datagram, .. })
         && op.act.timeout_ms().is_none_or(|ms| ms >= 1_000);
-    let is_undisturbed = !facts.is_rough()
-        && facts.nodes.len() == facts.run.scenario.nodes.len()
-        && facts.nodes.iter().all(|node| node.life.until > op.span.until)
-        && facts.pairs().all(|(one, other)| facts.is_calm(one, other, Span::new(0, op.span.until)));
 
     let lately = Span::before(op.span.from, 2 * SECOND);
     let is_known = |there: &Node<'_>| {
         let mut common = facts.nodes.iter().filter(|it| it.is_full());
-        common.any(|it| facts.is_steady(it, here, lately) && facts.is_steady(it, there, lately))
+        common.any(|it| {
+            [here, there]
+                .iter()
+                .all(|end| facts.is_steady(it, end, lately) && facts.is_clean(it, end, lately))
+        })
     };
+    // A dial that has failed delays the next one.
+    let is_undisturbed = |there: &Node<'_>| {
+        there.life.until > op.span.until
+            && facts.is_calm(here, there, Span::new(0, op.span.until))
+            && facts.is_clean(here, there, Span::new(lately.from, op.span.until))
+    };
+
     let there = facts.nodes.iter().find(|there| Some(there.file.name.as_str()) == facts.destination(op));
     waits
-        && is_undisturbed
         && !here.file.connect_all
-        && there.is_some_and(|there| !here.file.hidden && !there.file.hidden && is_known(there))
+        && there.is_some_and(|there| {
+            !here.file.hidden && !there.file.hidden && is_known(there) && is_undisturbed(there)
+        })
 }
 
 const fn overhead(op: &Op) -> usize {

@@ -79,11 +79,12 @@ impl Timer<'_> {
         }
 
         // An interval to another node may lose messages, and a pause makes it skip.
-        let ticks = if self.repeats && here.id == there.id && here.pauses.is_empty() { 5 } else { 1 };
+        let ticks = if self.repeats && here.id == there.id { 5 } else { 1 };
         for tick in 1..=ticks {
             let due = self.op.span.from.saturating_add(self.delay.saturating_mul(tick)).min(NEVER);
             let fired = here.after(due, TIMER_SLACK);
-            if self.cancel.is_some_and(|it| it.has_succeeded() && it.span.from < fired) {
+            let may_skip = tick > 1 && here.was_paused(Span::new(self.op.span.from, fired));
+            if may_skip || self.cancel.is_some_and(|it| it.has_succeeded() && it.span.from < fired) {
                 return;
             }
 

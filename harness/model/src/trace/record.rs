@@ -24,6 +24,7 @@ pub(crate) enum Record {
         peer: Pid,
         name: String,
         change: Change,
+        evidence: Option<Evidence>,
     },
     Saw {
         node: Pid,
@@ -220,8 +221,38 @@ pub(crate) enum Sight {
     Members(Vec<(Pid, Change)>),
     View(View),
     Ready(bool),
+    Counters(Counters),
     /// The global names whose local name belongs to another process than it should, or to none.
     Misnamed(Vec<String>),
+}
+
+/// Why a node is down.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Evidence {
+    pub(crate) cause: Cause,
+    pub(crate) silent_ns: u64,
+    pub(crate) stall_ns: u64,
+    pub(crate) timeout_multiplier: u32,
+    pub(crate) asked: Vec<String>,
+    pub(crate) seen_by: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Cause {
+    Silence,
+    Restart,
+    Other,
+}
+
+/// The part of `stats` that follows from the events of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Counters {
+    pub(crate) connections_up: u64,
+    pub(crate) suspicions: u64,
+    pub(crate) false_suspicions: u64,
+    pub(crate) nodes_down: u64,
+    /// Forged and unknown signals, which no honest peer of the same release sends.
+    pub(crate) strange: u64,
 }
 
 /// What `view` returns, with the lower node of each cut first.

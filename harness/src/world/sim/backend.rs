@@ -23,7 +23,7 @@ use super::simulation::{Sim, SimClock, SimSocket};
 use super::workers::SimWorkers;
 use crate::behaviour::Workers;
 use crate::fault::capture::Capture as CapturedDatagrams;
-use crate::fault::emulator::Counts;
+use crate::fault::emulator::{Counts, LostPacket};
 use crate::fault::network::{Key, Network};
 use crate::history::enter;
 use crate::load::SocketCounts;
@@ -121,6 +121,10 @@ impl Backend for SimBackend {
 
     fn counts(&self) -> BTreeMap<Key, Counts> {
         self.sim.network.lock().emulator.counts().clone()
+    }
+
+    fn lost(&self) -> Option<Vec<LostPacket>> {
+        self.sim.network.lock().emulator.lost().map(<[_]>::to_vec)
     }
 
     fn captured(&self) -> Capture {

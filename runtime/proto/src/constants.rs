@@ -47,13 +47,14 @@ mod seeded {
         use super::*;
 
         #[test]
-        fn seeds_draw_each_pair_of_values_and_other_threads_have_the_usual_ones() {
+        fn constants_are_usual_until_seeds_draw_each_pair_of_values() {
+            assert_eq!(drawn("log", 100), 100);
+
             let pairs = (0..500).map(|seed| {
                 seed_thread(seed);
                 (drawn("log", 100), drawn("page", 100))
             });
             assert_eq!(pairs.collect::<BTreeSet<_>>().len(), 16);
-            assert_eq!(std::thread::spawn(|| drawn("log", 100)).join().ok(), Some(100));
         }
     }
 }

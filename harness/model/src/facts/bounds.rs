@@ -19,6 +19,12 @@ impl<'a> Facts<'a> {
         arrival(arrival(NEVER))
     }
 
+    /// By when a path has carried so many bytes from `time` on.
+    pub(crate) fn carried_by(&self, from: &Node<'_>, to: &Node<'_>, time: Time, bytes: u64) -> Time {
+        let path = self.network.path(from, to);
+        clear_after(&path.disturbed, time, self.network.carrying(path, time, bytes))
+    }
+
     /// By when the answer to such a signal is back.
     pub(crate) fn answer(&self, from: &Node<'_>, to: &Node<'_>, time: Time) -> Time {
         self.arrival(to, from, self.arrival(from, to, time))

@@ -135,6 +135,12 @@ impl<'a> Facts<'a> {
                 matches!(it.fault.kind, FaultKind::Nodes(NodeFault::Pause, _))
                     && it.fault.kind.nodes().contains(&node.file.name)
             });
+            let prompt = pauses.clone().filter(|it| {
+                it.fault
+                    .hold
+                    .is_some_and(|hold| span_of(it).length() <= hold.as_nanos() as Time + TIMER_SLACK)
+            });
+            node.stalls = prompt.map(span_of).collect();
             node.pauses = pauses.map(span_of).map(|pause| Span::new(pause.from, pause.until + MS)).collect();
         }
     }

@@ -159,18 +159,23 @@ impl Network {
 
     /// The longest time without faults that a signal takes which is under way only within a span.
     pub(super) fn transit(&self, path: &Path, span: Span) -> Time {
-        // A connection that has lost packets may keep its smallest window.
-        let has_lost = self.reorders
-            || self.losses(path, Span::new(0, span.until)) > 0
-            || path.disturbed.iter().any(|fault| fault.from <= span.until);
-        let window = if has_lost { 2_000 } else { 4_000 };
-
         let lately = Span::new(span.from.saturating_sub(RESENDING), span.until);
         let resending = if self.losses(path, lately) > 0 { RESENDING } else { 0 };
 
         // Beside floods it has its share of the path. Their backlogs are no excuse.
         let shares = path.bytes(span) * (1 + path.flooders);
-        100 * MS + resending + self.round_trip * (8 + shares / window) + 2 * self.time_for(shares)
+        100 * MS + resending + 8 * self.round_trip + self.carrying(path, span.until, shares)
+    }
+
+    /// The longest time without faults that a path takes for so many bytes, up to `time`.
+    pub(super) fn carrying(&self, path: &Path, time: Time, bytes: u64) -> Time {
+        // A connection that has lost packets may keep its smallest window.
+        let has_lost = self.reorders
+            || self.losses(path, Span::new(0, time)) > 0
+            || path.disturbed.iter().any(|fault| fault.from <= time);
+        let window = if has_lost { 2_000 } else { 4_000 };
+
+        self.round_trip * (bytes / window) + 2 * self.time_for(bytes)
     }
 
     /// How many packets a path may have lost in a span without any fault.

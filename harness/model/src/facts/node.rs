@@ -22,6 +22,8 @@ pub(crate) struct Node<'a> {
     /// When it was killed.
     pub(crate) killed: Option<Time>,
     pub(crate) pauses: Vec<Span>,
+    /// Those of them in which it stood still throughout. Others have first waited for the node to start.
+    pub(crate) stalls: Vec<Span>,
     pub(crate) events: Vec<PeerEvent>,
     pub(crate) connections: Vec<Connection>,
 
@@ -62,6 +64,7 @@ impl<'a> Node<'a> {
             life,
             killed: None,
             pauses: Vec::new(),
+            stalls: Vec::new(),
             events: Vec::new(),
             connections: Vec::new(),
             names: Timeline::default(),

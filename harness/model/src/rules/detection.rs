@@ -44,7 +44,7 @@ fn check_haste(facts: &Facts<'_>, here: &Node<'_>, peer: &Node<'_>, verdict: &mu
         let beat = Span::new(silence.from, silence.from + HEARTBEAT + grace(facts));
         let was_heard = facts.is_steady(here, peer, beat) && facts.is_unhindered(here, peer, beat);
 
-        let has_woken = here.pauses.iter().any(|pause| {
+        let has_woken = here.stalls.iter().any(|pause| {
             pause.length() > 2 * HEARTBEAT + 10 * MS
                 && here.connection_during(peer.id, Span::at(pause.from)).is_some()
                 && Span::new(silence.from + 10 * MS, event.at).covers(Span::at(pause.until))

@@ -23,7 +23,7 @@ fn flaw(here: &Node<'_>, peer: &Node<'_>, at: Time, evidence: &Evidence) -> Opti
     let lost = here.connections_to(peer.id).map(|it| it.until).filter(|until| *until <= at).max()?;
     let paused: Time = here.pauses.iter().map(|pause| pause.within(Span::new(0, at)).length()).sum();
     // A heartbeat was due in each of these pauses. A node remembers them for a minute.
-    let noticed = here.pauses.iter().filter(|pause| {
+    let noticed = here.stalls.iter().filter(|pause| {
         pause.until + HEARTBEAT < lost
             && here.connection_during(peer.id, Span::new(pause.from, pause.until + HEARTBEAT)).is_some()
     });

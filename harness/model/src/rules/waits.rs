@@ -1,7 +1,7 @@
 //! Every wait ends: at its deadline, with its connection, or when there is room.
 
 use super::{Rule, Verdict};
-use crate::facts::{Facts, MS, NEVER, Op, SECOND, Span, TIMER_SLACK, Time, shown};
+use crate::facts::{Facts, MS, NEVER, Node, Op, SECOND, Span, TIMER_SLACK, Time, shown};
 use crate::trace::{Act, Failure, Target};
 
 /// How long a send may wait for a dial.
@@ -88,10 +88,30 @@ fn end_of_send(facts: &Facts<'_>, op: &Op) -> Time {
 
         let Some(there) = facts.node(connection.peer) else { continue };
         // Both ends of a new connection are up by then.
-        let from = facts.answer(here, there, op.span.from.max(connection.span.from));
+        let from = facts.answer(here, there, turn(facts, op, there).max(connection.span.from));
         due = due.min(facts.certain_arrival(here, there, from).unwrap_or(NEVER));
     }
     due.min(here.after(alone_since, DIAL))
+}
+
+/// When a send has its turn. One that the reserve may refuse waits for a body of each flooding sender that the reserve has refused too.
+fn turn(facts: &Facts<'_>, op: &Op, there: &Node<'_>) -> Time {
+    let here = facts.node_of(op.by);
+    let reserve = here.file.limits.applied().queue_bytes_high;
+    let may_be_refused = |bytes: usize| 64 * bytes > reserve;
+
+    let floods = facts.ops.iter().filter_map(|other| {
+        let Act::Flood(flood) = &other.act else { return None };
+        let bodies = (u64::from(flood.senders) + 1) * flood.bytes as u64;
+        let carried = facts.carried_by(here, there, op.span.from, bodies);
+        let drained = facts.carried_by(here, there, other.span.from + Time::from(flood.ms) * MS, bodies);
+
+        let shares_queue =
+            other.by.incarnation() == here.id && facts.destination(other) == facts.destination(op);
+        let is_ahead = shares_queue && Span::new(other.span.from, drained).overlaps(op.span);
+        (is_ahead && may_be_refused(flood.bytes) && may_be_refused(op.act.bytes())).then_some(carried)
+    });
+    floods.max().unwrap_or(op.span.from)
 }
 
 fn all_is_quiet(facts: &Facts<'_>, op: &Op) -> Time {

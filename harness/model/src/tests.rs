@@ -56,6 +56,15 @@ fn a_seed_repeats_its_file_and_its_run() {
 }
 
 #[test]
+fn the_drills_with_nodes_of_their_own_pass() {
+    let text = crate::scenario(16);
+    assert!(text.contains(r#"of = "traces""#), "{text}");
+
+    let report = run(&text, 16);
+    assert!(report.findings.iter().all(|finding| finding.outcome != Outcome::Fail), "{:?}", report.findings);
+}
+
+#[test]
 fn an_act_that_cannot_be_read_fails_the_run_and_is_named() {
     let text = r#"
         about   = "A misspelt key."

@@ -123,7 +123,7 @@ impl Player {
         let stage = self.stage.clone();
         self.context.runtime().spawn(move |context| async move {
             // A node that leaves takes its processes out of their groups.
-            if let Err(mismatch) = drills::run(drill, seed, context).await
+            if let Err(mismatch) = drills::run(drill, seed, context, || stage.data_folder()).await
                 && !stage.is_leaving()
             {
                 stage.wrong(drills::rule(drill), mismatch.to_string());

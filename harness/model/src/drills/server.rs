@@ -7,7 +7,7 @@ use regatta::server::{ServerOptions, StartError};
 use regatta::{Context, ExitReason, Next, Received, ReplyTo, Server, ServerRef};
 use serde::{Deserialize, Serialize};
 
-use super::support::{Mismatch, drain, expect, settle};
+use super::support::{Mismatch, drain, expect, panic_as_asked, settle};
 use crate::dice::Dice;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -143,11 +143,6 @@ fn own_reason() -> ExitReason {
 
 fn panic_reason() -> ExitReason {
     ExitReason::Panic("as asked".into())
-}
-
-/// Unlike `panic!`, this prints nothing.
-fn panic_as_asked() -> ! {
-    std::panic::resume_unwind(Box::new("as asked"))
 }
 
 impl Server for Probe {

@@ -213,7 +213,9 @@ impl Acts {
                 timeout_ms,
             }),
             (Topic::Supervisors, _) => supervise(to, reason, dice, cluster),
-            (Topic::Drills, _) => Act::Drill { of: dice.pick(Drill::ALL), seed: dice.within(0..=999_999) },
+            (Topic::Drills, _) => {
+                Act::Drill { of: dice.pick(Drill::AMONG_ACTS), seed: dice.within(0..=999_999) }
+            }
 
             (Topic::Nodes, 0) if dice.happens(0.5) => Act::Leave { timeout_ms },
             (Topic::Nodes, 0..=6) => Act::Connect { to },

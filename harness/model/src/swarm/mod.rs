@@ -10,6 +10,7 @@ mod faults;
 mod file;
 mod floods;
 mod inline;
+mod labs;
 mod sequels;
 mod topics;
 

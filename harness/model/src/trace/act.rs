@@ -193,7 +193,7 @@ pub(crate) enum Act {
         on: Vec<String>,
     },
 
-    /// Starts a process that checks a promise within the node by itself.
+    /// Starts a process that checks a promise by itself.
     Drill {
         of: Drill,
         #[serde(default)]
@@ -342,7 +342,19 @@ words! {
     Overflow { Reject, DropNewest, DropOldest, ExitReceiver }
     Strategy { OneForOne, OneForAll, RestForOne }
     Restart { Permanent, Transient, Temporary }
-    Drill { Mailbox, Timers, Server, Supervisor, Groups }
+    Drill {
+        Mailbox, Timers, Server, Supervisor, Groups, Folder,
+        Codec, Ids, Certificates, Damage,
+        Inspection, Shutdown, Process,
+        Calls, Sends, Topics, Children, Access, Rates, Limits, Dials, Trust, Members, Discovery, Quorums, Conflicts,
+        Processes, Tables, Status, Operations, Traces
+    }
+}
+
+impl Drill {
+    /// Those that run among other acts and faults. The others have a file of their own.
+    pub(crate) const AMONG_ACTS: &[Self] =
+        &[Self::Mailbox, Self::Timers, Self::Server, Self::Supervisor, Self::Groups];
 }
 
 impl Ending {

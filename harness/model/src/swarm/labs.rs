@@ -12,9 +12,10 @@ pub(super) fn write(seed: u64) -> Option<String> {
         return None;
     }
 
+    let constants = if seed.is_multiple_of(2) { "seeded" } else { "usual" };
     let mut text = format!(
         "about = \"Drills with runtimes and nodes of their own.\"\n\
-         worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\n\n\
+         worlds = [\"sim\"]\nseed = {seed}\ntimeout = \"10min\"\nconstants = \"{constants}\"\n\n\
          [[node]]\nname = \"n1\"\n\n\
          [[process]]\non = \"n1\"\nbehaviour = \"player\"\nlabel = \"a\"\n\n\
          [[expect]]\nid = \"semantics\"\nhistory = \"semantics\"\n"

@@ -346,7 +346,7 @@ words! {
         Mailbox, Timers, Server, Supervisor, Groups, Folder,
         Codec, Ids, Certificates, Damage,
         Inspection, Shutdown, Process,
-        Calls, Sends, Topics, Children, Access, Rates, Limits, Dials, Trust, Members, Discovery, Quorums, Conflicts,
+        Calls, Sends, Topics, Children, Access, Rates, Limits, Dials, Restarts, Trust, Members, Discovery, Quorums, Conflicts,
         Processes, Tables, Status, Operations, Traces
     }
 }

@@ -130,7 +130,7 @@ async fn digests(dice: &mut Dice, attach: &Attach, here: &ClusterNode) -> Checke
     expect("the digests that change", (buckets.len(), here.global_names_digest() != whole), (1, true))?;
 
     let listed = all_pages(attach, ListNames { buckets, ..Default::default() }).await?.entries;
-    expect_like!("the names of that bucket", listed.as_slice(), [.., last] if last.name == name && listed.len() < 4)?;
+    expect_like!("the names of that bucket", listed.as_slice(), [.., last] if last.name == name && listed.len() < NAMES.len())?;
     expect(
         "the names of all buckets",
         all_pages(attach, ListNames::default()).await?.entries.len(),

@@ -25,6 +25,7 @@ pub(in crate::drills) async fn run(mut dice: Dice, mut lab: Lab) -> Checked {
 
     errands(&mut dice, here.runtime(), there.runtime()).await?;
     other_builds(dice.below(256) as u32, here.runtime(), there.runtime()).await?;
+    largest(here.runtime(), there.runtime()).await?;
     abandoned(&mut dice, here.runtime(), there.runtime()).await?;
     abandoned(&mut dice, here.runtime(), here.runtime()).await?;
 
@@ -127,6 +128,16 @@ async fn other_builds(number: u32, here: &Runtime, there: &Runtime) -> Checked {
         Err(CallError::NoServer),
     )?;
     expect("a free name", ask::<Json>(here, "nobody", number).await?, Err(SendError::NoProc.into()))
+}
+
+async fn largest(here: &Runtime, there: &Runtime) -> Checked {
+    let echo = there.start::<Echo<String, String, PLAIN>>(()).await?;
+    // The head of such a text has five bytes.
+    let text = "x".repeat(MESSAGE_BYTES_MAX - 5);
+    expect("the largest request comes back", here.call(&echo, text.clone()).await? == text, true)?;
+
+    let error = SendError::TooLarge { len: MESSAGE_BYTES_MAX + 1, max: MESSAGE_BYTES_MAX };
+    expect("a byte more", here.cast(&echo, text + "x").await, Err(error.into()))
 }
 
 async fn ask<S: Server>(

@@ -10,6 +10,7 @@ pub(super) mod limits;
 pub(super) mod members;
 pub(super) mod quorums;
 pub(super) mod rates;
+pub(super) mod restarts;
 pub(super) mod sends;
 pub(super) mod topics;
 pub(super) mod trust;

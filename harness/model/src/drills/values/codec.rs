@@ -6,7 +6,8 @@ use std::fmt::Debug;
 use regatta::server::{Codec, CodecError, LocalOnly};
 use regatta::{ExitReason, Incarnation, Pid, Reference};
 use serde::de::{DeserializeOwned, IgnoredAny};
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeSeq;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
 use crate::dice::Dice;
@@ -48,6 +49,17 @@ struct Wrapped(u8);
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 struct Pair(u8, bool);
+
+/// A list that announces so many elements, and has one.
+struct Announced(Option<usize>);
+
+impl Serialize for Announced {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(self.0)?;
+        list.serialize_element(&true)?;
+        list.end()
+    }
+}
 
 /// A map that does not announce its length.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -205,6 +217,9 @@ fn shapes(dice: &mut Dice) -> Checked {
     reads_as(b"ab", Some(c"ab".to_owned()))?;
     reads_as(c"ab", Some(b"ab".to_vec()))?;
     expect_like!("not a number", convert::<f32>(&f64::NAN), Ok(number) if number.is_nan())?;
+
+    expect("a list without a length", convert(&Announced(None)), Ok(vec![true]))?;
+    expect_error("one with a wrong length", Codec::Cbor.encode(&Announced(Some(2))), "announced")?;
 
     let packed = [&[0xd8, 64, 0x48][..], &[id; 8]].concat();
     expect("a list of bytes", &Codec::Cbor.encode(&vec![id; 8])?, &packed)?;

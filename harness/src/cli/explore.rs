@@ -226,7 +226,8 @@ impl Explore {
                 Err(Failure::usage(format!("no scenario is left to explore; {name}: {reason}")))
             }
             (_, []) => Err(Failure::usage(format!(
-                "no scenario is left to explore; no name, cell or tag holds `{filter}`"
+                "no scenario is left to explore; no name, cell or tag holds `{}`",
+                regatta_text::name_text(filter)
             ))),
         }
     }

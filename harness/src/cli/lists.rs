@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use clap::Command;
+use regatta_text::copied::is_blank;
 
 /// The arguments, without empty items and blanks in the values of options that take a list.
 pub(super) fn tidy(mut arguments: Vec<OsString>, command: impl FnOnce() -> Command) -> Vec<OsString> {
@@ -31,7 +32,11 @@ fn list_options(command: &Command) -> Vec<String> {
 }
 
 fn items(list: &str) -> String {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty()).collect::<Vec<_>>().join(",")
+    list.split(',')
+        .map(|item| item.trim_matches(is_blank))
+        .filter(|item| !item.is_empty())
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 #[cfg(test)]

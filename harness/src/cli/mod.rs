@@ -4,6 +4,7 @@
 //! output, errors and notes to the standard error.
 
 mod check;
+mod copied;
 mod explore;
 mod interruption;
 mod lists;

@@ -235,7 +235,9 @@ impl Run {
     fn why_none(&self, deselected: &[Deselected]) -> String {
         let reasons: BTreeSet<_> = deselected.iter().map(|left| left.reason.as_str()).collect();
         match &self.filter {
-            Some(filter) if reasons.is_empty() => format!("; no name, cell or tag holds `{filter}`"),
+            Some(filter) if reasons.is_empty() => {
+                format!("; no name, cell or tag holds `{}`", regatta_text::name_text(filter))
+            }
             _ => format!(": {}", reasons.into_iter().collect::<Vec<_>>().join("; ")),
         }
     }

@@ -9,7 +9,7 @@ use regatta_text::exit;
 
 use super::explore::Explore;
 use super::terminal::{Failure, Terminal};
-use super::{check, replay, run, shrink};
+use super::{check, copied, replay, run, shrink};
 use crate::behaviour::Behaviours;
 use crate::report::output::Output;
 
@@ -116,10 +116,12 @@ pub fn main<C: Parser>(
     if crate::world::run_node_if_asked(behaviours).is_some() {
         return exit::PASS;
     }
-    let arguments = super::lists::tidy(arguments.into_iter().map(Into::into).collect(), C::command);
+    let arguments = arguments.into_iter().map(|argument| copied::tidy(argument.into()));
+    let arguments = super::lists::tidy(arguments.collect(), C::command);
     let cli = match C::try_parse_from(arguments) {
         Ok(cli) => cli,
-        Err(error) => {
+        Err(mut error) => {
+            copied::reveal(&mut error);
             // clap also returns `--help` and `--version` as errors. A failure to print keeps the exit code.
             let _ = error.print();
             return if error.use_stderr() { exit::USAGE } else { exit::PASS };

@@ -87,6 +87,7 @@ pub async fn export(
     let kinds = store.kinds().await?;
     let Some(shards) = shards_of(&kinds, kind) else {
         let known: Vec<&str> = kinds.iter().map(|(known, _)| known.as_str()).collect();
+        let kind = kind.escape_debug();
         return refuse(format!("the store has no `{kind}`, only [{}]", known.join(", ")));
     };
     write_line(&mut lines, &Head { format: FORMAT.to_owned(), kind: kind.to_owned(), shards })?;

@@ -135,6 +135,15 @@ fn variables_are_read_as_they_were_meant() {
 }
 
 #[test]
+fn a_path_that_has_swallowed_the_next_line_of_an_env_file_is_refused() {
+    for variable in ["REGATTA_AUDIT", "REGATTA_ACL", "REGATTA_IDENTITY"] {
+        let refused = NodeSettings::from_sources(None, [(variable, "a\nREGATTA_NAME=b")]);
+        let message = refused.expect_err(variable).to_string();
+        assert!(message.contains(variable) && message.contains("has a line break"), "{message}");
+    }
+}
+
+#[test]
 fn the_builder_can_be_reached() {
     run(async {
         let folder = folder();

@@ -23,6 +23,7 @@
 //! |---|---|
 //! | [`Source`], [`TomlFormat`] | the text of a file, however it was saved; its TOML and the version of its format |
 //! | [`units`], [`seeds`], [`paths`] | durations, sizes, bit rates and shares; ranges of seeds; `~` |
+//! | [`copied`] | characters that no one sees |
 //! | [`diagnostic`] | a mistake and its place |
 //! | [`printable()`], [`xml`], [`shell`] | users' text in a terminal, a document and a command |
 //! | [`columns`], [`plural()`] | tables and counts |
@@ -31,6 +32,7 @@
 //! | `ownership` | keeps the mode, owner and group of a file that is replaced |
 
 pub mod columns;
+pub mod copied;
 pub mod diagnostic;
 pub mod exit;
 #[cfg(feature = "command")]

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::ffi::OsStr;
 
+use crate::copied::is_invisible;
+
 /// The text with a visible sign for each character that controls a terminal, hides the order of letters, or cannot occur in
 /// XML. Line ends and tabs stay.
 #[must_use]
@@ -23,14 +25,16 @@ fn sign(char: char) -> char {
     }
 }
 
-/// A name or path as text on one line. Control characters, and bytes that are not UTF-8, are written as `\n` or `\xff`, so
+/// A name or path as text on one line. Control and invisible characters, and bytes that are not UTF-8, are written as `\n` or `\xff`, so
 /// that different names stay different.
 #[must_use]
 pub fn name_text(name: impl AsRef<OsStr>) -> String {
     let mut text = String::new();
     for chunk in name.as_ref().as_encoded_bytes().utf8_chunks() {
         for char in chunk.valid().chars() {
-            if char.is_control() { text.extend(char.escape_default()) } else { text.push(char) }
+            // The joiners are part of words and emoji.
+            let is_hidden = is_invisible(char) && !matches!(char, '\u{200c}' | '\u{200d}');
+            if char.is_control() || is_hidden { text.extend(char.escape_default()) } else { text.push(char) }
         }
         text.push_str(&chunk.invalid().escape_ascii().to_string());
     }

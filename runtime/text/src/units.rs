@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use crate::copied::is_blank;
+
 /// Reads a duration, such as `250ms`, `1.5s`, `2min` or `1h30m`, of at most 2⁶⁴ ns (584 years).
 ///
 /// # Errors
@@ -37,7 +39,7 @@ pub fn size(text: &str) -> Result<u64, String> {
 /// # Errors
 /// What is wrong with the text.
 pub fn percentage(text: &str) -> Result<f64, String> {
-    let number = text.trim_end().strip_suffix('%').ok_or("the `%` is missing")?;
+    let number = text.trim_end_matches(is_blank).strip_suffix('%').ok_or("the `%` is missing")?;
     Ok(not_negative(number)? / 100.0)
 }
 
@@ -108,7 +110,7 @@ impl Quantity {
 
     fn sum(&self, text: &str) -> Result<u128, String> {
         let is_of_number = |char: char| char.is_ascii_digit() || matches!(char, '.' | '_' | ',');
-        let mut rest = text.trim();
+        let mut rest = text.trim_matches(is_blank);
         let mut sum = 0;
         let mut last_factor = u128::MAX;
 
@@ -120,7 +122,7 @@ impl Quantity {
 
             let next_part = after.find(|char: char| self.has_parts && char.is_ascii_digit());
             let (name, after) = after.split_at(next_part.unwrap_or(after.len()));
-            let factor = self.factor(name.trim())?;
+            let factor = self.factor(name.trim_matches(is_blank))?;
             if factor >= last_factor {
                 return Err("its parts do not go from large to small, as in 1h30m".to_owned());
             }
@@ -175,7 +177,7 @@ fn exact_product(number: &str, factor: u128) -> Result<u128, String> {
 }
 
 fn not_negative(number: &str) -> Result<f64, String> {
-    let number = number.trim();
+    let number = number.trim_matches(is_blank);
     let value = number.parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.0);
     value.ok_or_else(|| format!("`{number}` is not a number of at least 0"))
 }

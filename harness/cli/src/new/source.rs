@@ -15,7 +15,7 @@ pub(super) enum Source {
 
 impl Source {
     pub(super) fn clone_at(path: &Path) -> Result<Self, String> {
-        let shown = path.display();
+        let shown = regatta_text::name_text(path);
         let folder = fs::canonicalize(path).map_err(|error| format!("{shown}: {error}"))?;
         if !folder.join("runtime/entities/Cargo.toml").is_file() {
             return Err(format!("{shown} is not the root of a clone of Regatta with `runtime/entities`"));

@@ -107,3 +107,21 @@ fn a_history_in_which_everything_overlaps_stays_within_the_memory_of_its_bound()
     let output = limited.current_dir(folder.path()).output().expect("it runs");
     assert_eq!(output.status.code(), Some(2), "{output:?}");
 }
+
+#[test]
+fn copied_characters_change_no_verdict_and_messages_show_a_line_break() {
+    let folder = Folder::new();
+    folder.write("zero.txt", "0 :invoke :read nil\n0 :ok :read 0\u{200b}\n");
+    folder.write("named\u{a0}", "0 :invoke :read nil\n0 :ok :read nil\n");
+
+    for (line, code, text) in [
+        ("linear zero.txt --initial 0", 0, "linearizable"),
+        ("linear\u{200b} \u{202a}zero.txt --initial 0\u{200b} --steps=\u{a0}9\r", 0, "linearizable"),
+        ("linear named\u{a0}", 0, "linearizable"),
+        ("linear zero.txt --model k\n\u{202e}v", 64, r"'k\n\u{202e}v'"),
+        ("new shop --path a\nb", 64, r"a\nb: "),
+    ] {
+        let ended = folder.regatta(line.split(' '));
+        assert!(ended.code == Some(code) && ended.text.contains(text), "{line:?}: {}", ended.text);
+    }
+}

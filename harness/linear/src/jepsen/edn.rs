@@ -294,5 +294,5 @@ fn unescaped(mut characters: impl Iterator<Item = char>) -> Option<char> {
 }
 
 fn is_blank(char: char) -> bool {
-    char.is_whitespace() || char == ','
+    regatta_text::copied::is_blank(char) || char == ','
 }

@@ -45,10 +45,15 @@ async fn main() -> ExitCode {
 impl Command {
     async fn run(&self) -> Outcome {
         let (Self::Export { store, .. } | Self::Import { store, .. }) = self;
-        if store.contains([':', '=']) {
+        if store.contains(char::is_control) {
+            // It is not shown, because a URL may have a password.
+            return Err("the name of the store has a line break or another control character".into());
+        }
+
+        let is_new = !Path::new(store).exists();
+        if is_new && store.contains([':', '=']) {
             return self.run_on(Postgres::configure(store)?).await;
         }
-        let is_new = !Path::new(store).exists();
         if is_new && matches!(self, Self::Export { .. }) {
             return Err(format!("{store}: there is no such file").into());
         }

@@ -99,6 +99,21 @@ fn the_command_moves_a_kind_from_sqlite_to_postgres() {
 }
 
 #[test]
+fn the_command_opens_a_file_with_a_time_in_its_name_and_points_out_unseen_characters() {
+    let folder = tempfile::tempdir().expect("a folder");
+    drop(Sqlite::open(folder.path().join("12:30.db")).expect("it opens"));
+
+    for (line, wanted) in [
+        ("export 12:30.db cart\u{200b} lines", r"the store has no `cart\u{200b}`"),
+        ("import lines shop.db\r", "has a line break"),
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_regatta-store"));
+        let output = command.args(line.split(' ')).current_dir(&folder).output().expect("it runs");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(wanted), "{output:?}");
+    }
+}
+
+#[test]
 fn a_refused_import_leaves_no_new_store_and_removes_no_old_one() {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("lines"), "no export").expect("it is written");

@@ -115,6 +115,9 @@ fn address(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn path(text: &str, folder: &Path) -> Result<PathBuf, String> {
+    if text.contains(['\n', '\r']) {
+        return Err(format!("the path {text:?} has a line break"));
+    }
     Ok(folder.join(expand_home(text)?))
 }
 

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 
+use regatta_text::copied::is_blank;
 use regatta_text::diagnostic::nearest;
 
 use super::key::{Key, PREFIX};
@@ -37,10 +38,6 @@ fn unquoted(text: &str) -> &str {
     let text = text.trim_matches(is_blank);
     let inner = text.strip_prefix(is_quote).and_then(|rest| rest.strip_suffix(is_quote));
     inner.unwrap_or(text).trim_matches(is_blank)
-}
-
-fn is_blank(letter: char) -> bool {
-    letter.is_whitespace() || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
 const fn is_quote(letter: char) -> bool {

@@ -116,6 +116,10 @@ impl Network {
         }
     }
 
+    pub(super) fn open_sockets(&self) -> usize {
+        self.sockets.len()
+    }
+
     fn socket(&mut self, id: SocketId) -> io::Result<&mut SocketState> {
         self.sockets.get_mut(&id).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }

@@ -33,6 +33,11 @@ use crate::world::pulse::Pulse;
 const TICK_NS: u64 = 1_000_000;
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
 const TURN_NS: u64 = 1_000;
+/// Each event takes a turn, so all nodes together handle a million in a second at most. More nodes than this would overload
+/// each other, and send ever more for what they take to be lost. So all events that are due share a turn once one is
+/// [`LATE_NS_MAX`] late.
+const FEW_NODES: usize = 32;
+const LATE_NS_MAX: u64 = 1_000_000;
 /// Datagrams in one transmit, like with segmentation offload.
 const SEGMENTS_MAX: usize = 10;
 
@@ -170,9 +175,8 @@ impl Sim {
     /// Lets the next event happen if tokio has reached its tick: tokio's timers fire before the events of their tick.
     fn step(&self, tick_ns: u64, pulse: &Pulse) -> Step {
         let mut queue = self.queue.lock();
-        let Some(at_ns) = queue.next_ns().map(|at_ns| at_ns.max(self.now_ns())) else {
-            return Step::Wait(None);
-        };
+        let Some(due_ns) = queue.next_ns() else { return Step::Wait(None) };
+        let at_ns = due_ns.max(self.now_ns());
         if at_ns / TICK_NS > tick_ns / TICK_NS {
             return Step::Wait(Some(at_ns / TICK_NS * TICK_NS));
         }
@@ -181,13 +185,24 @@ impl Sim {
 
         pulse.beat();
         self.advance_to(at_ns);
+        self.happen(event);
+
+        if at_ns - due_ns > LATE_NS_MAX && self.network.lock().open_sockets() > FEW_NODES {
+            while self.queue.lock().next_ns().is_some_and(|due_ns| due_ns <= at_ns) {
+                let event = self.queue.lock().pop();
+                self.happen(event);
+            }
+        }
+        Step::Happened
+    }
+
+    fn happen(&self, event: Option<SimEvent>) {
         let waker = match event {
-            Some(SimEvent::Arrival(datagram)) => self.network.lock().arrive(at_ns, datagram),
+            Some(SimEvent::Arrival(datagram)) => self.network.lock().arrive(self.now_ns(), datagram),
             Some(SimEvent::Timer(waker)) => Some(waker),
             None => None,
         };
         waker.into_iter().for_each(Waker::wake);
-        Step::Happened
     }
 
     fn now_ns(&self) -> u64 {
@@ -328,5 +343,39 @@ impl Socket for SimSocket {
 
     fn may_fragment(&self) -> bool {
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use super::*;
+
+    #[test]
+    fn the_events_of_many_nodes_do_not_wait_long_for_each_other() {
+        let sim = Sim::new(1, None);
+        for node in 0..=FEW_NODES {
+            sim.network.lock().open(node, None);
+        }
+
+        // With a turn for each, the last would be 10 ms late.
+        let due = sim.started + Duration::from_millis(1);
+        let latest = Arc::new(Mutex::new(due));
+        for _ in 0..10_000 {
+            let clock = SimClock(sim.clone());
+            let latest = latest.clone();
+            let wait = async move {
+                let mut timer = clock.timer();
+                timer.set(due);
+                poll_fn(|cx| timer.poll(cx)).await;
+                *latest.lock() = clock.now();
+            };
+            sim.executor.spawn(OwnerId::HARNESS, Kind::Loop, Box::pin(wait));
+        }
+
+        let root = async { tokio::time::sleep(Duration::from_secs(1)).await };
+        sim.run(root, &Pulse::default(), || ()).expect("a runtime");
+        assert_eq!((*latest.lock() - due).as_millis(), 1);
     }
 }

@@ -53,6 +53,8 @@ fn main() -> ExitCode {
         audits_wait_for_rest_and_find_what_the_faults_of_an_outside_service_do,
         a_service_in_ordinary_rust_has_the_same_digests_in_each_start_and_with_any_jobs,
         the_clocks_of_the_system_are_those_of_the_node_with_its_faults,
+        a_task_has_the_clock_and_the_log_of_the_node_whose_code_has_spawned_it,
+        the_digest_covers_logs_and_findings_but_neither_the_log_level_nor_data_paths,
         code_that_holds_its_thread_until_a_time_or_an_answer_goes_on,
         a_run_that_does_not_repeat_names_the_thread_or_the_socket,
         a_panic_in_a_task_is_a_finding_in_every_world,

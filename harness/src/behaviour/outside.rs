@@ -9,6 +9,8 @@ use regatta::fault_point;
 use thiserror::Error;
 use tokio::time::sleep;
 
+use crate::history::Spawners;
+
 /// A fake of something that your service calls, such as a payment provider. `S` is its state.
 ///
 /// Get it from [`Setup::shared`](super::Setup::shared), and put it behind the trait through which your service calls the real one.
@@ -65,7 +67,8 @@ impl<S: Send + 'static> Outside<S> {
         };
 
         let outside = self.clone();
-        let handled = tokio::spawn(async move {
+        // The clock faults of the caller do not reach it.
+        let handled = Spawners::spawn_outside(async move {
             sleep(fate.arrives_after).await;
             if fate.is_doubled {
                 handle(&mut outside.state());

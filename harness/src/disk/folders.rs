@@ -109,5 +109,21 @@ impl Root {
 
 /// A new folder that is removed when it is dropped. In a simulation, the random part of its name follows from the seed.
 pub(crate) fn temporary_folder() -> std::io::Result<tempfile::TempDir> {
-    tempfile::Builder::new().prefix(&format!("regatta-{}-", std::process::id())).tempdir()
+    let prefix = format!("{TEMPORARY_PREFIX}{}-", std::process::id());
+    tempfile::Builder::new().prefix(&prefix).rand_bytes(RANDOM_CHARS).tempdir()
 }
+
+/// A text without the names of such folders, which differ between two runs of one seed.
+pub(crate) fn without_temporary_names(text: &str) -> String {
+    fn after_name(part: &str) -> Option<&str> {
+        let (process, rest) = part.split_once('-')?;
+        process.parse::<u32>().ok().and(rest.get(RANDOM_CHARS..))
+    }
+
+    let mut parts = text.split(TEMPORARY_PREFIX);
+    let first = parts.next();
+    first.into_iter().chain(parts.map(|part| after_name(part).unwrap_or(part))).collect()
+}
+
+const TEMPORARY_PREFIX: &str = "regatta-";
+const RANDOM_CHARS: usize = 6;

@@ -12,4 +12,4 @@ mod simulated;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use folders::{DataFolders, temporary_folder};
+pub(crate) use folders::{DataFolders, temporary_folder, without_temporary_names};

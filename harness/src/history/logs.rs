@@ -4,23 +4,27 @@
 //! nor mix with the subscriber of the surrounding program. A line belongs to the node that its thread, or in
 //! a simulation its task, runs.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tracing::field::Field;
 use tracing::subscriber::DefaultGuard;
 use tracing::{Dispatch, Event, Subscriber};
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
 use tracing_subscriber::fmt::format::{Format, Full, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::registry::LookupSpan;
 
 use super::recorder::Recorder;
+use super::spawners::Spawners;
+use crate::load::allocation::uncounted;
 
 /// Bytes of one node's log that are kept; the oldest lines are dropped.
 const LOG_BYTES_MAX: usize = 1 << 20;
@@ -82,11 +86,31 @@ where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let default = if time.messages { FILTER } else { FILTER_MEASURED };
+    let default: Targets = default.parse().expect("targets and levels");
     let wanted = std::env::var("RUST_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
-    let filter = wanted.unwrap_or_else(|| default.parse().expect("targets and levels"));
-    let line = Line { time, rest: Format::default().without_time().with_level(false) };
+    let written = wanted.unwrap_or_else(|| default.clone());
+    let digested = if time.simulated { default } else { Targets::new() };
+
+    let both = [written.clone(), digested.clone()];
+    let levels = both.iter().flat_map(|it| it.iter().map(|(_, level)| level).chain(it.default_level()));
+    let level_max = levels.max().unwrap_or(LevelFilter::OFF);
+    let filter = filter_fn(move |line| both.iter().any(|it| it.would_enable(line.target(), line.level())))
+        .with_max_level_hint(level_max);
+
+    let line = Line { time, written, digested, rest: Format::default().without_time().with_level(false) };
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).event_format(line).with_writer(writer);
     tracing_subscriber::registry().with(lines).with(filter)
+}
+
+/// A line of the crate `log` has its target in a field.
+fn target_of(event: &Event<'_>) -> Cow<'static, str> {
+    let mut target = Cow::from(event.metadata().target());
+    event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+        if field.name() == "log.target" {
+            target = format!("{value:?}").trim_matches('"').to_owned().into();
+        }
+    });
+    target
 }
 
 /// Separates a line of such a log into its time and the rest. `None` if it does not begin with a time.
@@ -104,7 +128,7 @@ pub(crate) fn enter(node: Option<Arc<str>>) -> Entered {
 
 /// The node that this thread runs now.
 pub(crate) fn current_node() -> Option<Arc<str>> {
-    NODE.try_with(|node| node.borrow().clone()).ok().flatten()
+    Spawners::of_current_task().unwrap_or_else(|| NODE.try_with(|node| node.borrow().clone()).ok().flatten())
 }
 
 /// Attributes all that this thread does from now on to this node.
@@ -125,7 +149,7 @@ impl Drop for Entered {
 impl io::Write for &Kept {
     /// Adds a line to the log of the thread's node.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let node = NODE.with_borrow(Clone::clone).unwrap_or_else(|| Arc::from("harness"));
+        let node = current_node().unwrap_or_else(|| Arc::from("harness"));
         let mut kept = self.0.lock();
         let log = kept.entry(node).or_default();
         if log.len() + line.len() > LOG_BYTES_MAX {
@@ -145,7 +169,21 @@ impl io::Write for &Kept {
 /// Starts a line with the time since the run's start, the level, and the process that logs it.
 struct Line {
     time: Arc<Recorder>,
+    written: Targets,
+    /// `RUST_LOG` does not change these, so a replay that logs more has the same digest.
+    digested: Targets,
     rest: Format<Full, ()>,
+}
+
+impl Line {
+    /// Leaves out the spans, which depend on `RUST_LOG`.
+    fn add_to_digest(&self, event: &Event<'_>) {
+        let mut text = format!("{:?} {}", current_node(), event.metadata().level());
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            let _as_far_as_it_came = write!(text, " {field}={value:?}");
+        });
+        self.time.mix_text(&text);
+    }
 }
 
 impl<S, N> FormatEvent<S, N> for Line
@@ -159,8 +197,17 @@ where
         mut writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
+        let level = event.metadata().level();
+        let target = uncounted(|| target_of(event));
+        if self.digested.would_enable(&target, level) {
+            uncounted(|| self.add_to_digest(event));
+        }
+        if !self.written.would_enable(&target, level) {
+            return Ok(());
+        }
+
         let now = self.time.now();
-        let level = event.metadata().level().as_str();
+        let level = level.as_str();
         write!(writer, "{:>5}.{:06} {level:>5} ", now.as_secs(), now.subsec_micros())?;
 
         // If `RUST_LOG` enables the runtime's span, that names the process.

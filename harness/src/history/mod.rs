@@ -23,6 +23,7 @@ mod panics;
 mod recorder;
 mod register;
 mod rules;
+mod spawners;
 #[cfg(test)]
 pub(crate) mod testing;
 
@@ -36,3 +37,4 @@ pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};
 pub(crate) use register::{LINEARIZABLE, checker as register_checker};
 pub(crate) use rules::Rules;
 pub use rules::{AppliedFault, FinishedRun, LostPacket, Violation};
+pub(crate) use spawners::Spawners;

@@ -13,6 +13,7 @@ use regatta::{Clock, SystemClock};
 use regatta_scenario::fnv;
 
 use super::event::{Event, EventKind};
+use crate::disk::without_temporary_names;
 
 /// Events that are kept; older ones are dropped and counted.
 pub(crate) const EVENTS_MAX: usize = 200_000;
@@ -25,7 +26,7 @@ pub(crate) struct Recorder {
     /// Whether single messages are recorded.
     pub(crate) messages: bool,
     /// Whether the run is simulated, so that it has a digest.
-    simulated: bool,
+    pub(super) simulated: bool,
     kept: Mutex<Kept>,
 }
 
@@ -99,6 +100,11 @@ impl Recorder {
         if self.simulated {
             self.mix_now(&[BuildHasherDefault::<DefaultHasher>::default().hash_one(value)]);
         }
+    }
+
+    /// The same for a text, which may name a data folder.
+    pub(crate) fn mix_text(&self, text: &str) {
+        self.mix_value(&without_temporary_names(text));
     }
 
     /// The digest so far.

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::options::RunOptions;
 use super::report::RunReport;
 use super::single::run;
+use crate::disk::without_temporary_names;
 use crate::load::allocation::uncounted;
 
 /// The finding of a simulation that does not repeat.
@@ -123,6 +124,16 @@ fn difference(one: &RunReport, other: &RunReport) -> String {
     let events = one.events.iter().zip(&other.events).find(|(one, other)| one != other);
     for event in events.into_iter().flat_map(|(one, other)| [one, other]) {
         let _ = write!(message, "\nevent at {} ns: {:?}", event.at_ns, event.kind);
+    }
+
+    let lines = one.logs.iter().find_map(|(node, log)| {
+        let mut pairs = log.lines().zip(other.logs.get(node)?.lines());
+        let (one, other) =
+            pairs.find(|(one, other)| without_temporary_names(one) != without_temporary_names(other))?;
+        Some([(node, one), (node, other)])
+    });
+    for (node, line) in lines.into_iter().flatten() {
+        let _ = write!(message, "\nlog of `{node}`: {}", line.trim_start());
     }
     message
 }

@@ -43,7 +43,7 @@ pub struct RunReport {
     pub duration: Duration,
     /// The time that passed in a simulation.
     pub virtual_time: Option<Duration>,
-    /// In a simulation, equal for equal runs: over all datagrams and deliveries, and what the service has reported.
+    /// In a simulation, equal for equal runs: over all datagrams and deliveries, records, logs and findings.
     pub digest: Option<u64>,
     /// What went wrong.
     pub findings: Vec<Finding>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use regatta::{Clock, SystemClock};
-use regatta_scenario::document::Outcome;
+use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Constants;
 use regatta_scenario::{Scenario, World};
 
@@ -14,6 +14,7 @@ use super::options::RunOptions;
 use super::report::RunReport;
 use super::runner::ScenarioRunner;
 use super::session::Session;
+use super::snapshot;
 use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
@@ -218,15 +219,21 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     Ok(())
 }
 
-/// Adds what the service has reported to the digest. Datagrams need not show it.
+/// Adds what the run reports to the digest. Datagrams need not show it.
 fn mix_results(context: &RunContext, report: &RunReport) {
     let recorder = &context.shared.recorder;
-    report.exits.iter().for_each(|exit| recorder.mix_value(&(&exit.process, &exit.node, &exit.reason)));
+    recorder.mix_text(&format!("{:?} {:?}", report.exits, report.notes));
+
+    // A replay may reach the file by another path.
+    let snapshots = snapshot::folder(&report.scenario).display().to_string();
+    for Finding { what, message, values, .. } in &report.findings {
+        recorder.mix_text(&format!("{what} {} {values:?}", message.replace(&snapshots, "")));
+    }
 
     let is_panic = |event: &Event| matches!(event.kind, EventKind::TaskPanicked { .. });
-    recorder.select(is_panic).iter().for_each(|event| recorder.mix_value(&format!("{event:?}")));
+    recorder.select(is_panic).iter().for_each(|event| recorder.mix_text(&format!("{event:?}")));
 
-    recorder.mix_value(&*context.shared.instruments.observed.lock());
+    recorder.mix_value(&context.shared.instruments.observed.lock().situations);
 }
 
 /// What the nodes of a run are started with. A run that measures records nothing, and its datagrams take

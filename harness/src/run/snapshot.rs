@@ -22,8 +22,7 @@ pub(super) fn compare(
     accept: bool,
 ) -> Result<Option<PathBuf>, Finding> {
     let source = &scenario.file;
-    let folder = source.parent().unwrap_or_else(|| Path::new(".")).join("snapshots");
-    let path = folder.join(scenario.snapshot_file(id));
+    let path = folder(scenario).join(scenario.snapshot_file(id));
     let waiting = path.with_extension("snap.new");
     let what = format!("snapshot `{id}`");
     let failed = |error: io::Error| {
@@ -57,6 +56,11 @@ pub(super) fn compare(
     let values = Some(difference(&accepted.unwrap_or_default(), text));
     let message = format!("{state}; accept it with --accept{review}");
     Err(Finding { values, ..finding(Outcome::Fail, what, message) })
+}
+
+/// Where the snapshots of a scenario are.
+pub(super) fn folder(scenario: &Scenario) -> PathBuf {
+    scenario.file.parent().unwrap_or_else(|| Path::new(".")).join("snapshots")
 }
 
 /// The text below insta's header.

@@ -33,6 +33,9 @@ pub(crate) trait Simulated: Send + Sync {
     /// The thread has slept for this time, or has waited for it in vain.
     fn has_slept(&self, time: Duration);
 
+    /// The thread may be spawning a task of tokio, which has its id already.
+    fn may_spawn(&self);
+
     /// The thread uses something that no simulation can repeat.
     fn escapes(&self, escape: Escape);
 }

@@ -189,6 +189,48 @@ unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int
     }
 }
 
+/// Defines `posix_memalign` as a jump to [`allocate_aligned`]. The symbol is weak, because an allocator may define it too.
+macro_rules! weak_posix_memalign {
+    ($jump:literal) => {
+        std::arch::global_asm!(
+            ".balign 4",
+            ".weak posix_memalign",
+            ".type posix_memalign, %function",
+            "posix_memalign:",
+            $jump,
+            sym allocate_aligned,
+        );
+    };
+}
+
+#[cfg(target_arch = "x86_64")]
+weak_posix_memalign!("jmp {}");
+#[cfg(target_arch = "aarch64")]
+weak_posix_memalign!("b {}");
+
+unsafe extern "C" fn allocate_aligned(result: *mut *mut c_void, alignment: usize, size: usize) -> c_int {
+    /// Tokio gives its tasks this alignment, and little else has it.
+    const TASK_ALIGNMENT: usize = 128;
+
+    if !alignment.is_power_of_two() || alignment < size_of::<usize>() {
+        return libc::EINVAL;
+    }
+    if alignment >= TASK_ALIGNMENT {
+        simulated(|system| system.may_spawn());
+    }
+
+    // SAFETY: the alignment is valid, and the caller gives room for a pointer.
+    unsafe {
+        // Not the original: the memory must come from the allocator that has `free`, which may be a sanitizer's.
+        let memory = libc::memalign(alignment, size);
+        if memory.is_null() {
+            return libc::ENOMEM;
+        }
+        result.write(memory);
+    }
+    0
+}
+
 /// How long a wait takes that has this timeout, or this deadline on a simulated clock.
 fn span_of(system: &dyn Simulated, time: timespec, is_deadline: bool, is_wall: bool) -> Duration {
     let now = match (is_deadline, is_wall) {

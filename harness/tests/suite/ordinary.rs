@@ -12,7 +12,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use axum::routing::get;
 use regatta::always;
-use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
+use regatta_harness::behaviour::{Behaviours, Inbox, Outside, Setup};
 use serde_json::Value;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
@@ -23,6 +23,9 @@ use crate::{Project, ended};
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("ordinary", ordinary);
     behaviours.add("clock-reader", clock_reader);
+    behaviours.add("spawner", spawner);
+    behaviours.add_audit("unsteady", async |_| Err(format!("in process {}", std::process::id())));
+    behaviours.add_audit("steady", async |setup| Err(format!("in {}", setup.data_path().display())));
     behaviours.add("waiter", waiter);
     behaviours.add("mistake", mistake);
 }
@@ -105,6 +108,31 @@ async fn clock_reader(mut inbox: Inbox, setup: Setup) {
     }
 }
 
+/// Its tasks, and theirs, take turns with those of the other node, whose clock is an hour off.
+async fn spawner(inbox: Inbox, setup: Setup) {
+    let hour = || SystemTime::now().duration_since(UNIX_EPOCH).expect("it is later").as_secs() / 3_600;
+    let true_hour = hour();
+    sleep(Duration::from_millis(500)).await;
+
+    let mut tasks = JoinSet::new();
+    for _ in 0..40 {
+        tasks.spawn_blocking(hour);
+        tasks.spawn(async move { hour() });
+        tasks.spawn(async move {
+            sleep(Duration::from_millis(10)).await;
+            let innermost = move || tokio::spawn(async move { spawn_blocking(hour).await });
+            let task = spawn_blocking(innermost).await.expect("it returns");
+            task.await.flatten().expect("they return")
+        });
+    }
+    let node_hour = inbox.context.runtime().clock().unix_us() / 3_600_000_000;
+    assert_eq!(tasks.join_all().await, [node_hour; 120]);
+    assert_eq!(setup.shared::<Outside<()>>().call(move |()| hour()).await, Ok(true_hour));
+
+    let ahead = node_hour - true_hour;
+    tokio::spawn(async move { tracing::info!("{ahead} h ahead") });
+}
+
 /// Waits for the clock in each way that holds a thread, and for async code in a blocking task.
 async fn waiter(mut inbox: Inbox, _: Setup) {
     let waits: [fn(); 4] = [
@@ -141,6 +169,11 @@ async fn mistake(_: Inbox, setup: Setup) {
         "task" => drop(tokio::spawn(async { panic!("the stock is negative") })),
         "blocking" => drop(spawn_blocking(|| panic!("the stock is negative"))),
         "thread" => setup.record("id", &thread::spawn(rand::random::<u64>).join().expect("it returns")),
+        "log" => tracing::info!("in process {}", std::process::id()),
+        "none" => {
+            tracing::info!("in {}", setup.data_path().display());
+            tracing::debug!("in process {}", std::process::id());
+        }
         "socket" => {
             let _socket = std::net::UdpSocket::bind("127.0.0.1:0").expect("a port");
             setup.record("id", &std::process::id());
@@ -196,6 +229,37 @@ pub(crate) fn the_clocks_of_the_system_are_those_of_the_node_with_its_faults() {
          step = [{calls}, {{ fault = {{ clock = 'n2', offset = '-90s', drift = 0.01 }} }}, {calls}]"
     ))
     .suite("regatta run --twice", 0);
+}
+
+pub(crate) fn a_task_has_the_clock_and_the_log_of_the_node_whose_code_has_spawned_it() {
+    let project = project(
+        "worlds = ['sim']\nprocess = [{ on = 'n', behaviour = 'spawner' }]\n\
+         step = [{ sleep = '100ms' }, { fault = { clock = 'n2', offset = '1h' } }, { sleep = '2s' }]\n\
+         expect = [{ id = 'calm', history = 'no-panic' }]",
+    );
+    project.suite("regatta run --twice --explain --report out", 0);
+
+    let log = fs::read_to_string(project.0.path().join("out/a-it@sim-1/log.txt")).expect("it is written");
+    for (node, text) in [(" n1 ", "0 h ahead"), (" n2 ", "1 h ahead")] {
+        assert!(log.lines().any(|line| line.contains(node) && line.contains(text)), "{log}");
+    }
+}
+
+pub(crate) fn the_digest_covers_logs_and_findings_but_neither_the_log_level_nor_data_paths() {
+    let text = with_mistake("log", "['sim']").suite("regatta run --twice", 2);
+    assert_eq!(text.matches("log of `n1`: ").count(), 2, "{text}");
+
+    for (audit, verdict) in [("steady", "as recorded: the same run"), ("unsteady", "not the same run")] {
+        let project = project(&format!(
+            "worlds = ['sim']\nprocess = [{{ on = 'n1', behaviour = 'mistake', args = {{ what = 'none' }} }}]\n\
+             step = [{{ sleep = '1s' }}]\nexpect = [{{ id = 'books', history = '{audit}' }}]"
+        ));
+        project.suite("regatta run", 1);
+        for level in ["off", "debug"] {
+            let text = ended(project.command("regatta replay").env("RUST_LOG", level), 1);
+            assert!(text.contains(verdict), "{text}");
+        }
+    }
 }
 
 pub(crate) fn code_that_holds_its_thread_until_a_time_or_an_answer_goes_on() {

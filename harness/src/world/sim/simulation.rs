@@ -26,6 +26,7 @@ use super::queue::{EventKey, EventQueue, SimEvent};
 use super::system::{START_UNIX_US, SimSystem};
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
+use crate::history::Spawners;
 use crate::system;
 use crate::world::pulse::Pulse;
 
@@ -105,8 +106,14 @@ impl Sim {
     ) -> io::Result<Option<T>> {
         let _crypto = SeededCrypto::new(self.seed);
         let _system = system::enter(self.system.clone());
+        let spawners = Spawners::new()?;
+        spawners.adopt_thread();
+
         let mut builder = Builder::new_current_thread();
-        blocking::configure(&mut builder, &self.system, adopt);
+        blocking::configure(&mut builder, &self.system, move || {
+            spawners.adopt_thread();
+            adopt();
+        });
         // The clock of tokio advances only while it parks.
         let system = self.system.clone();
         let started = self.started;

@@ -10,7 +10,7 @@ use regatta::Clock;
 use regatta_scenario::random::Random;
 
 use super::blocking::{self, BlockingPool};
-use crate::history::current_node;
+use crate::history::{Spawners, current_node};
 use crate::system::{Escape, Simulated};
 use crate::world::clock::NodeClock;
 
@@ -125,6 +125,10 @@ impl Simulated for SimSystem {
         let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let _never_refused =
             self.spent_ns.fetch_update(Relaxed, Relaxed, |ns| Some(ns.saturating_add(time_ns)));
+    }
+
+    fn may_spawn(&self) {
+        Spawners::note(current_node());
     }
 
     fn escapes(&self, escape: Escape) {

@@ -172,6 +172,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
+            apart::prepare_thread();
             crate::load::allocation::count_only_this_thread();
             context.observer().adopt_thread();
             if context.scenario.constants == Constants::Seeded {

@@ -29,6 +29,14 @@ pub(in crate::run) fn command() -> Pid {
     PARENT.get().copied().flatten().unwrap_or_else(getpid)
 }
 
+/// Prepares the thread of a simulation, if that has the process to itself.
+pub(in crate::run) fn prepare_thread() {
+    #[cfg(target_env = "gnu")]
+    if PARENT.get().is_some() {
+        super::heap::reserve();
+    }
+}
+
 /// Simulates a run if the environment asks for one, and returns after its end.
 pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
     let socket: RawFd = std::env::var(SOCKET_VARIABLE).ok()?.parse().ok()?;

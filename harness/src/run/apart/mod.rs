@@ -7,14 +7,17 @@
 //! |---|---|
 //! | `parent` | starts the process, and waits for it |
 //! | `child` | is that process |
+//! | `heap` | prepares its memory |
 //! | `messages` | what they say |
 
 mod child;
+#[cfg(target_env = "gnu")]
+mod heap;
 mod messages;
 mod parent;
 
-pub(super) use child::command;
 pub(crate) use child::simulate_if_asked;
+pub(super) use child::{command, prepare_thread};
 pub(super) use parent::{is_possible, simulate};
 
 /// Has the descriptor of the socket in the child.

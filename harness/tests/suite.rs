@@ -3,6 +3,7 @@
 mod suite {
     pub(crate) mod ordinary;
     pub(crate) mod shop;
+    pub(crate) mod waits;
 }
 
 use std::fs;
@@ -16,6 +17,7 @@ use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
 use suite::ordinary::*;
 use suite::shop::*;
+use suite::waits::*;
 
 /// The environment variable that makes this program a suite.
 const AS_SUITE: &str = "REGATTA_TEST_AS_SUITE";
@@ -55,6 +57,7 @@ fn main() -> ExitCode {
         the_clocks_of_the_system_are_those_of_the_node_with_its_faults,
         a_task_has_the_clock_and_the_log_of_the_node_whose_code_has_spawned_it,
         the_digest_covers_logs_and_findings_but_neither_the_log_level_nor_data_paths,
+        a_wait_for_a_server_in_another_os_process_has_its_label,
         code_that_holds_its_thread_until_a_time_or_an_answer_goes_on,
         a_run_that_does_not_repeat_names_the_thread_or_the_socket,
         a_panic_in_a_task_is_a_finding_in_every_world,
@@ -83,6 +86,7 @@ fn behaviours() -> Behaviours {
     });
     suite::ordinary::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
+    suite::waits::add(&mut behaviours);
     behaviours.add("diarist", diarist);
     behaviours.add("sum", sum);
     let model = linear::from_fn(0, |sum: &mut u64, add: &u64| {

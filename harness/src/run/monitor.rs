@@ -24,7 +24,7 @@ use super::observe::{Observer, Views, view_text};
 use super::received::Received;
 use super::session::Session;
 use super::snapshot;
-use super::waits::Waits;
+use super::waits::{Waits, ask_labels};
 use crate::history::EventKind;
 use crate::load::allocation::uncounted;
 use crate::world::{NodeView, conditions};
@@ -356,6 +356,13 @@ impl Monitor {
     pub(super) fn finish(&self) -> (Vec<Verdict>, Vec<bool>) {
         let mut state = self.state.lock();
         (std::mem::take(&mut state.verdicts), state.taken.clone())
+    }
+
+    /// Finds the labels that callers cannot see, because their servers are in other OS processes.
+    pub(super) async fn label_waits(&self) {
+        let servers = self.state.lock().waits.unlabelled();
+        let labels = ask_labels(&self.session, servers).await;
+        self.state.lock().waits.add_labels(&labels);
     }
 
     /// The processes that waited long for a reply.

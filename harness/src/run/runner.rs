@@ -28,7 +28,7 @@ use super::timeline::{self, timeline};
 use super::upgrade::judge_builds;
 use crate::history::EventKind;
 use crate::system;
-use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task};
+use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
 
 /// The timeout of a run that waits for a person or for other runs.
 const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
@@ -137,6 +137,9 @@ impl ScenarioRunner {
         }
         // After a failure anything may be left. That failure is the finding to read.
         let passed = !self.session.has_findings();
+        if !passed && runs_programs(self.session.world) {
+            self.monitor.label_waits().await;
+        }
         if !passed || options.explain {
             linear::export(&self.session, || collect_history(&self.session, until));
             report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));

@@ -1,17 +1,23 @@
 //! Which process waited for which: the calls that took long, and the cycles among them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use regatta::Pid;
 use regatta::attach::{Waiter, deadlocks};
 use regatta_scenario::document::ProcessWait;
+use regatta_scenario::model::Build;
+use tokio::time::timeout;
 
 use super::observe::Views;
 use super::session::Session;
-use crate::world::LongCall;
+use crate::world::{LongCall, NodeCommand};
 
 /// Calls that are kept; later ones are not.
 const CALLS_MAX: usize = 100;
+/// How long a node may take to tell a label.
+const LABEL_WITHIN: Duration = Duration::from_secs(5);
 
 /// The long calls of a run.
 #[derive(Debug, Default)]
@@ -21,6 +27,8 @@ pub(super) struct Waits(Vec<Wait>);
 struct Wait {
     node: String,
     call: LongCall,
+    /// The label of its server.
+    to_label: Option<String>,
     is_deadlock: bool,
     /// When it was seen last.
     seen: Duration,
@@ -38,8 +46,26 @@ impl Waits {
                 known.seen = now;
                 known.is_deadlock |= is_deadlock;
             } else if self.0.len() < CALLS_MAX {
-                self.0.push(Wait { node: node.clone(), call: call.clone(), is_deadlock, seen: now });
+                self.0.push(Wait {
+                    node: node.clone(),
+                    call: call.clone(),
+                    to_label: call.to_label.clone(),
+                    is_deadlock,
+                    seen: now,
+                });
             }
+        }
+    }
+
+    /// The servers of which only the pid is known.
+    pub(super) fn unlabelled(&self) -> BTreeSet<Pid> {
+        let waits = self.0.iter().filter(|wait| wait.call.name.is_none() && wait.to_label.is_none());
+        waits.map(|wait| wait.call.to).collect()
+    }
+
+    pub(super) fn add_labels(&mut self, labels: &BTreeMap<Pid, String>) {
+        for wait in self.0.iter_mut().filter(|wait| wait.to_label.is_none()) {
+            wait.to_label = labels.get(&wait.call.to).cloned();
         }
     }
 
@@ -51,11 +77,11 @@ impl Waits {
             waiting.map_or_else(|| session.shared.registry.label(pid), |wait| wait.call.label.clone())
         };
         let shown = |wait: &Wait| {
-            let LongCall { process, to, name, to_label, since, .. } = &wait.call;
+            let LongCall { process, to, name, since, .. } = &wait.call;
             ProcessWait {
                 process: label_of(*process),
                 node: wait.node.clone(),
-                waits_for: name.clone().or_else(|| to_label.clone()).unwrap_or_else(|| label_of(*to)),
+                waits_for: name.clone().or_else(|| wait.to_label.clone()).unwrap_or_else(|| label_of(*to)),
                 waits_for_node: nodes
                     .get(&to.incarnation())
                     .cloned()
@@ -70,6 +96,23 @@ impl Waits {
         all.sort_by_key(|wait| !wait.is_deadlock);
         all
     }
+}
+
+/// Asks the nodes of these processes for their labels. A previous build may not know the question.
+pub(super) async fn ask_labels(session: &Session, processes: BTreeSet<Pid>) -> BTreeMap<Pid, String> {
+    let cluster = &session.cluster;
+    let mut nodes = cluster.nodes();
+    nodes.retain(|node| {
+        cluster.build(&node.name) != Build::Previous && !cluster.paused().contains(&node.name)
+    });
+
+    let replies = processes.into_iter().map(async |process| {
+        let node = nodes.iter().find(|node| node.control_pid.incarnation() == process.incarnation())?;
+        let reply = timeout(LABEL_WITHIN, node.ask::<Option<String>>(NodeCommand::Label { process })).await;
+        let Ok(Ok(Some(label))) = reply else { return None };
+        Some((process, label))
+    });
+    join_all(replies).await.into_iter().flatten().collect()
 }
 
 /// For each of the calls, whether it is part of a cycle.

@@ -60,6 +60,8 @@ pub(crate) enum NodeCommand {
     Load { load: usize, to: Vec<Pid>, label: String },
     /// Replies whether all mailboxes and connection queues are empty.
     IsIdle,
+    /// Replies the label of a process, as an `Option<String>`.
+    Label { process: Pid },
     /// Check what must hold at the end of every run. Replies the check and a message for each problem.
     Check,
     /// Apply these rules to what the node sends.

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use regatta::server::{Codec, CodecError, Message};
 use regatta::topic::Topic;
@@ -122,6 +122,7 @@ pub struct EntityContext<'a> {
     /// `None` without a store.
     pub(crate) timers: Option<Timers>,
     pub(crate) events: Vec<Event>,
+    pub(crate) is_deleted: bool,
 }
 
 impl<'a> EntityContext<'a> {
@@ -135,6 +136,20 @@ impl<'a> EntityContext<'a> {
     #[must_use]
     pub const fn runtime(&self) -> &'a Runtime {
         self.runtime
+    }
+
+    /// The wall clock of the node, by which timers fire. Tests and the clock faults of a scenario control it in every world.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us())
+    }
+
+    /// Deletes the state and all timers when this handler returns. Its reply and its events are still sent, and the next
+    /// call meets the default.
+    ///
+    /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
+    pub const fn delete(&mut self) {
+        self.is_deleted = true;
     }
 
     /// The value of this type that the [builder](crate::EntitiesBuilder::extension) was given.

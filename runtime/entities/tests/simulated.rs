@@ -8,6 +8,7 @@
 
 mod simulated {
     pub(crate) mod bad_day;
+    pub(crate) mod punctual;
 }
 
 use std::process::ExitCode;
@@ -24,6 +25,7 @@ fn main() -> ExitCode {
     let model = linear::from_fn(0, |count: &mut u64, operation: &Operation| operation.apply(count));
     let mut behaviours = Behaviours::default();
     behaviours.add("host", host);
+    behaviours.add("punctual", simulated::punctual::measure);
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)

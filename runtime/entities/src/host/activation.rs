@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 
+use super::alarm;
 use super::concerns::Concern;
 use super::cycles::Listed;
 use super::job::{Job, Outcome, Resident, Responder, Ticket, Work};
@@ -120,11 +121,23 @@ async fn step<E: Entity>(
     };
     match work {
         Work::Call(attempt) => live.call(resident, attempt).await,
-        Work::Wake if Box::pin(is_committed(resident)).await => Ok(Box::pin(live.wake(resident)).await),
-        Work::Wake => Err(Answer::Moving),
+        Work::Wake => Box::pin(wake(live, resident)).await.ok_or(Answer::Moving),
         Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
         Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),
     }
+}
+
+/// Handles the timers that are due. If none is yet, sets the alarm for the next.
+async fn wake<E: Entity>(live: &mut Live<E>, resident: &Arc<Resident>) -> Option<Step> {
+    let due_us = live.due_us()?;
+    let now_us = resident.term.host.runtime.clock().unix_us();
+    if now_us < due_us {
+        // The shard takes no further wake-up until this one has ended.
+        alarm::set(resident, due_us.max(now_us + 1_000));
+        return None;
+    }
+
+    if is_committed(resident).await { Some(live.wake(resident).await) } else { None }
 }
 
 /// Waits until the store has all changes of the entity, and has confirmed the term. A timer may act on the world outside.

@@ -1,16 +1,20 @@
-//! Asks the store which entities have a timer that is due, and wakes them.
+//! Wakes entities when their timers are due.
+//!
+//! The store knows all timers, and is asked for those of the near future. Only these are also kept in memory.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use regatta::server::LocalOnly;
 use regatta::{Context, ServerRef};
 
 use super::concerns::Concern;
+use super::job::Resident;
 use super::shard::{Notice, Shard};
 use super::shared::Host;
 use crate::placement::{shard_name, shard_of};
-use crate::time::sleep;
+use crate::time::{sleep, unix_us_in};
 
 /// A key stays due until its entity has committed the timer's outcome, so a wake-up that is lost is repeated.
 pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
@@ -28,20 +32,37 @@ pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
             continue;
         }
 
-        let due = store.due(host.kind, open, host.runtime.clock().unix_us(), PAGE).await;
+        let due = store.due(host.kind, open, unix_us_in(&host.runtime, LOOK_AHEAD), PAGE).await;
         let keys = host.noted(Concern::Reads, due).unwrap_or_default();
         if keys.len() >= PAGE as usize {
             pause = NEXT_PAGE_AFTER;
         }
         for key in keys {
-            let name = shard_name(host.kind, shard_of(&key, host.layout.shards));
-            let shard = ServerRef::<Shard>::named(name).expect("a kind and a number make a name");
+            let shard = shard(&host, shard_of(&key, host.layout.shards));
             let _moved = ctx.cast(&shard, LocalOnly(Notice::Wake(key))).await;
         }
     }
 }
 
+/// Has an entity woken at `due_us`, unless a look at the store or another wake-up comes before that.
+pub(super) fn set(resident: &Resident, due_us: u64) {
+    let term = &resident.term;
+    let runtime = &term.host.runtime;
+    let delay = Duration::from_micros(due_us.saturating_sub(runtime.clock().unix_us()));
+
+    if delay <= LOOK_AHEAD && resident.alarm_us.fetch_min(due_us, Ordering::SeqCst) > due_us {
+        let wake = LocalOnly(Notice::Wake(resident.key.to_string()));
+        runtime.cast_after(&shard(&term.host, term.shard), wake, delay);
+    }
+}
+
+fn shard(host: &Host, number: u32) -> ServerRef<Shard> {
+    ServerRef::named(shard_name(host.kind, number)).expect("a kind and a number make a name")
+}
+
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Until the next look has returned, and its entities are loaded.
+const LOOK_AHEAD: Duration = Duration::from_millis(600);
 /// Shards are claimed in bursts.
 const GATHER: Duration = Duration::from_millis(10);
 const PAGE: u32 = 1_024;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::alarm;
 use super::backlog::{Backlog, Group};
 use super::concerns::Concern;
 use super::job::{Outcome, Term, Ticket};
@@ -175,6 +176,9 @@ fn settle(is_accepted: bool, group: Group) {
 
     group.resident.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
     group.outcomes.into_iter().for_each(Outcome::release);
+    if let Some(due_us) = group.change.and_then(|change| change.due_us) {
+        alarm::set(&group.resident, due_us);
+    }
 }
 
 /// Entities in one batch.

@@ -79,7 +79,7 @@ impl<E: Entity> Live<E> {
                 reply => reply,
             };
 
-            let has_changed = self.adopt(resident, state, ctx.timers)?;
+            let has_changed = self.adopt(resident, state, &mut ctx)?;
             Ok((reply?, has_changed, ctx.events))
         });
         let (reply, has_changed, events) = handled.await.map_err(Answer::Failed)?;
@@ -91,6 +91,10 @@ impl<E: Entity> Live<E> {
             self.change(resident)
         });
         Ok(Step { reply, change, events })
+    }
+
+    pub(super) fn due_us(&self) -> Option<u64> {
+        self.record.due_us()
     }
 
     /// Handles the timers that are due, or has the record deleted if it has expired.
@@ -130,7 +134,7 @@ impl<E: Entity> Live<E> {
         ctx.cancel_timer(name);
         watched(resident, state.timer(name, &mut ctx)).await?;
 
-        self.adopt(resident, state, ctx.timers)?;
+        self.adopt(resident, state, &mut ctx)?;
         Ok(ctx.events)
     }
 
@@ -170,9 +174,19 @@ impl<E: Entity> Live<E> {
     }
 
     /// Keeps what a handler has left. Returns whether that differs from the record.
-    fn adopt(&mut self, resident: &Resident, state: E, timers: Option<Timers>) -> Result<bool, String> {
+    fn adopt(
+        &mut self,
+        resident: &Resident,
+        mut state: E,
+        ctx: &mut EntityContext<'_>,
+    ) -> Result<bool, String> {
+        if ctx.is_deleted {
+            state = E::default();
+            ctx.timers.iter_mut().for_each(Timers::clear);
+        }
+
         let mut has_changed = false;
-        if let Some(timers) = timers {
+        if let Some(timers) = ctx.timers.take() {
             let mut encoded = encode_within(resident, "state", &state)?;
             if self.record.state != encoded
                 && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
@@ -230,6 +244,7 @@ fn context<'a>(resident: &'a Resident, timers: &Timers) -> EntityContext<'a> {
         extensions: &host.settings.extensions,
         timers: host.store().map(|_| timers.clone()),
         events: Vec::new(),
+        is_deleted: false,
     }
 }
 

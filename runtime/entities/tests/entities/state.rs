@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::world::{Do, SHARDS, alone, alone_with_clock, builder, counts, gauge, host, run, until};
+use super::world::{Do, SHARDS, Tally, alone, alone_with_clock, builder, counts, gauge, host, run, until};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -234,16 +234,57 @@ fn the_record_of_a_cleared_entity_is_deleted_and_a_retry_from_before_is_still_re
 }
 
 #[test]
+fn a_deleted_entity_loses_its_state_and_timers_once_and_its_record_later() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let (node, clock) = alone_with_clock();
+        let tallies = host(builder(&store).shards(1), &node).await;
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+        let mut delete = tallies.request("k", &Do::Delete).expect("a request");
+        assert_eq!(delete.send().await, Ok(1));
+
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+        assert_eq!(delete.send().await, Ok(1));
+        assert_eq!(
+            tallies.call("k", Do::AddIn("later".into(), HOUR)).await,
+            Ok(1),
+            "a retry deletes nothing"
+        );
+
+        // A record with a timer would stay.
+        assert_eq!(tallies.call("k", Do::Delete).await, Ok(1));
+        clock.skip(Duration::from_secs(600));
+        until(async || store.load("tally", 0, "k").await == Ok(None)).await;
+    });
+}
+
+#[test]
+fn a_handler_reads_the_clock_of_its_runtime_and_deletes_without_a_store_too() {
+    run(async {
+        let (node, clock) = alone_with_clock();
+        let tallies = host(Entities::<Tally>::builder().shards(1), &node).await;
+        let before = tallies.call("k", Do::TellTime).await.expect("a reply");
+        clock.skip(2 * HOUR);
+        assert!(tallies.call("k", Do::TellTime).await.expect("a reply") > before + HOUR.as_secs());
+
+        for (request, count) in [(Do::Add, 1), (Do::Delete, 1), (Do::Read, 0)] {
+            assert_eq!(tallies.call("k", request).await, Ok(count));
+        }
+    });
+}
+
+#[test]
 fn a_timer_that_takes_long_is_queued_once() {
     run(async {
-        let node = alone();
+        let (node, clock) = alone_with_clock();
         let tallies = host(builder(&Arc::default()), &node).await;
         assert_eq!(tallies.call("slow", Do::AddIn("hang".into(), Duration::ZERO)).await, Ok(0));
 
         // Each of these takes another look at the store, which also returns the first.
         let mut feed = counts().subscribe(node.runtime());
         for count in 1..=3 {
-            tallies.call("k", Do::AddIn("quick".into(), Duration::ZERO)).await.expect("a reply");
+            tallies.call("k", Do::AddIn("quick".into(), HOUR)).await.expect("a reply");
+            clock.skip(HOUR);
             assert_eq!(feed.recv().await, Some(count));
         }
         until(async || gauge(&node, "queued_bytes").await == 512).await;

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use regatta::attach::{GetHealth, Health};
@@ -170,6 +170,9 @@ pub(crate) enum Do {
     AddIn(String, Duration),
     Cancel(String),
     Clear,
+    Delete,
+    /// Replies with the seconds since 1970 instead.
+    TellTime,
     /// Never replies.
     Hang(String),
 }
@@ -194,6 +197,8 @@ impl Entity for Tally {
             Do::AddIn(name, delay) => ctx.set_timer(&name, delay),
             Do::Cancel(name) => assert!(ctx.cancel_timer(&name)),
             Do::Clear => *self = Self::default(),
+            Do::Delete => ctx.delete(),
+            Do::TellTime => return ctx.now().duration_since(UNIX_EPOCH).expect("after 1970").as_secs(),
             Do::Hang(_) => std::future::pending().await,
         }
         self.count

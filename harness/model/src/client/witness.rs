@@ -10,15 +10,17 @@ use regatta::{ClusterNode, Context, NodeId, Pid, ProcessHandle, Received};
 use tokio::sync::{mpsc, watch};
 
 use super::stage::Stage;
-use crate::trace::{Cause, Change, Counters, Evidence, Group, Owner, Record, Sight, View};
+use crate::trace::{Cause, Change, Counters, Evidence, Group, Meter, Owner, Record, Sight, View};
 
 /// How often it looks without being told of a change. Readiness also changes with time alone.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
+const METER_EVERY: Duration = Duration::from_secs(2);
 
 pub(super) fn start(stage: &Stage, node: &ClusterNode, mut adopted: mpsc::UnboundedReceiver<ProcessHandle>) {
     let runtime = node.runtime();
     runtime.spawn(|_| record_events(stage.clone(), runtime.node_pid(), node.node_events()));
     runtime.spawn(|context| record_sights(stage.clone(), context, node.changes()));
+    runtime.spawn(|context| record_meters(stage.clone(), context));
 
     let stage = stage.clone();
     runtime.spawn(|context| async move {
@@ -111,6 +113,22 @@ async fn record_sights(stage: Stage, mut context: Context, mut changes: watch::R
     }
 }
 
+async fn record_meters(stage: Stage, mut context: Context) {
+    while context.recv_timeout(METER_EVERY).await.is_none()
+        && let Some(node) = stage.node()
+    {
+        let meters = node.connections().into_iter().map(|it| Meter {
+            peer: Pid::new(it.peer.incarnation, 0),
+            sent_packets: it.sent_packets,
+            sent_bytes: it.sent_bytes,
+            queued_bytes: it.queued_bytes,
+            lanes: it.lanes,
+        });
+        stage
+            .record(&Record::Saw { node: node.runtime().node_pid(), sight: Sight::Meters(meters.collect()) });
+    }
+}
+
 /// Applies what a monitor of a group tells.
 fn follow(stage: &Stage, told: &mut Vec<(Group, Pid)>, received: Received) {
     let has_joined = matches!(received, Received::GroupJoined { .. });
@@ -180,6 +198,7 @@ fn look(node: &ClusterNode, told: &[(Group, Pid)]) -> Vec<Sight> {
 
     vec![
         Sight::Counters(counters),
+        Sight::LeasesLost(stats.leases_lost),
         Sight::Names(names.collect()),
         Sight::Groups { listed, told: told.to_vec() },
         Sight::Members(members.collect()),

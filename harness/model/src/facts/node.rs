@@ -7,7 +7,7 @@ use regatta::{Incarnation, Pid};
 use regatta_harness::scenario::model;
 
 use super::time::{MOMENT, NEVER, SECOND, Span, Time, Timeline, clear_after, clear_before};
-use crate::trace::{Change, Counters, Evidence, Group, Owner, Sight, View};
+use crate::trace::{Change, Counters, Evidence, Group, Meter, Owner, Sight, View};
 
 /// The factor of the timeouts is at most 8, and falls by one in each second.
 const PATIENT_FOR: Time = 8 * SECOND;
@@ -34,6 +34,8 @@ pub(crate) struct Node<'a> {
     pub(crate) view: Timeline<View>,
     pub(crate) ready: Timeline<bool>,
     pub(crate) counters: Timeline<Counters>,
+    pub(crate) leases_lost: u64,
+    pub(crate) meters: Vec<(Time, Meter)>,
 }
 
 pub(crate) struct PeerEvent {
@@ -74,6 +76,8 @@ impl<'a> Node<'a> {
             view: Timeline::default(),
             ready: Timeline::default(),
             counters: Timeline::default(),
+            leases_lost: 0,
+            meters: Vec::new(),
         }
     }
 
@@ -98,6 +102,8 @@ impl<'a> Node<'a> {
             Sight::Members(members) => self.members.set(at, members),
             Sight::View(view) => self.view.set(at, view),
             Sight::Counters(counters) => self.counters.set(at, counters),
+            Sight::LeasesLost(count) => self.leases_lost = count,
+            Sight::Meters(meters) => self.meters.extend(meters.into_iter().map(|meter| (at, meter))),
             Sight::Ready(is_ready) => self.ready.set(at, is_ready),
         }
     }

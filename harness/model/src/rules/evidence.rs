@@ -3,7 +3,7 @@
 use super::detection::{DENIED_AFTER, HEARTBEAT};
 use super::{Rule, Verdict};
 use crate::facts::{Facts, MS, Node, SECOND, Span, Time, shown};
-use crate::trace::{Cause, Change, Counters, Evidence};
+use crate::trace::{Act, Cause, Change, Counters, Entry, Evidence};
 
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
     for (here, peer) in facts.pairs() {
@@ -15,7 +15,10 @@ pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
             }
         }
     }
-    facts.nodes.iter().for_each(|node| check_counters(node, verdict));
+    for node in &facts.nodes {
+        check_counters(node, verdict);
+        check_leases(facts, node, verdict);
+    }
 }
 
 fn flaw(here: &Node<'_>, peer: &Node<'_>, at: Time, evidence: &Evidence) -> Option<&'static str> {
@@ -34,6 +37,12 @@ fn flaw(here: &Node<'_>, peer: &Node<'_>, at: Time, evidence: &Evidence) -> Opti
 
     let flaws = [
         (evidence.cause == Cause::Silence && evidence.silent_ns < DENIED_AFTER, "it was not silent for long"),
+        (
+            evidence.cause == Cause::Other
+                && at < lost + DENIED_AFTER
+                && !here.was_paused(Span::before(lost, MS)),
+            "it had just closed the connection itself",
+        ),
         (evidence.cause == Cause::Restart && peer.life.until > at, "it had not restarted"),
         (evidence.stall_ns > paused + 10 * MS, "its own node had not stalled for so long"),
         (at < 60 * SECOND && evidence.stall_ns < stall_min, "its own node had stalled for longer"),
@@ -62,5 +71,28 @@ fn check_counters(node: &Node<'_>, verdict: &mut Verdict) {
     };
     if let Some(counted) = node.counters.at(last.until.saturating_sub(MS)).filter(|it| **it != expected) {
         verdict.broken(Rule::Counters, format!("{node} had {counted:?}\nnot {expected:?}"));
+    }
+}
+
+fn check_leases(facts: &Facts<'_>, node: &Node<'_>, verdict: &mut Verdict) {
+    let entries =
+        facts.processes.values().filter(|it| it.pid.incarnation() == node.id).flat_map(|it| &it.got);
+    let notices = entries.filter(|(at, entry)| {
+        matches!(entry, Entry::NameLost { .. }) && node.after(*at, SECOND) < node.life.until
+    });
+
+    // A candidate gets a name again and again, and loses it at most once in a second.
+    let leases = facts.ops.iter().filter(|op| op.by.incarnation() == node.id).map(|op| match op.act {
+        Act::Confirm { .. } => 1,
+        Act::Stand { .. } => facts.end / SECOND,
+        _ => 0,
+    });
+
+    let possible = notices.count() as u64..=leases.sum();
+    if !possible.contains(&node.leases_lost) {
+        verdict.broken(
+            Rule::Counters,
+            format!("{node} counted {} lost leases, not {possible:?}", node.leases_lost),
+        );
     }
 }

@@ -13,6 +13,7 @@ mod ends;
 mod evidence;
 mod exits;
 mod groups;
+mod idle;
 mod leaving;
 mod links;
 mod mailboxes;
@@ -56,6 +57,7 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         delivery::check,
         order::check,
         busy::check,
+        idle::check,
         mailboxes::check,
         timers::check,
         calls::check,

@@ -61,6 +61,7 @@ rules! {
     Stages = "a node that leaves refuses spawns at once and calls after half a second, and ends when it is idle",
     Left = "all members learn that a node has left",
     Reconnect = "a lost node is dialled until it is connected",
+    Idle = "an idle connection carries only heartbeats, and a far one has all lanes",
     Mesh = "members form a full mesh",
     View = "nodes that hear each other have the same view",
     TrueView = "a view has the nodes that are reached, and the cuts between them",

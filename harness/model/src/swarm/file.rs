@@ -9,7 +9,7 @@ use super::floods::{self, Floods};
 use super::inline::inline;
 use super::topics::Topic;
 use crate::dice::Dice;
-use crate::trace::{Act, FLOOD_SETTLES_MS};
+use crate::trace::{Act, Conflict, FLOOD_SETTLES_MS};
 
 /// After the last fault, QUIC has recovered and the nodes have met again within this time.
 const CALM_MS: u64 = 10_000;
@@ -57,6 +57,9 @@ pub(crate) fn write(seed: u64) -> String {
         } else {
             file.burst(fault_chance);
         }
+    }
+    if file.acts.topics.has(Topic::GlobalNames) {
+        (1..=3).for_each(|number| file.contest(&format!("prize-{number}")));
     }
     file.finish();
     file.text
@@ -118,6 +121,25 @@ impl File<'_> {
         self.sleep(self.faults.until_ms.saturating_sub(self.now_ms));
         self.play(0..=12, 0.0);
         self.rest();
+    }
+
+    /// Two or three nodes register a new name behind a short cut, so the model knows the rivals and their order.
+    fn contest(&mut self, name: &str) {
+        let cluster = self.cluster;
+        let mut rivals: Vec<_> = cluster.roles[..cluster.nodes.len()].iter().collect();
+        self.dice.shuffle(&mut rivals);
+        rivals.truncate(self.dice.pick(&[2, 2, 2, 3]));
+
+        let sides: Vec<_> = rivals.iter().map(|role| [&cluster.nodes[role.node]]).collect();
+        self.fault(&format!("partition = {sides:?}, hold = \"20ms\""));
+        self.faults.until_ms = self.faults.until_ms.max(self.now_ms + 20);
+
+        let usual = self.dice.pick(&[Conflict::KeepLater, Conflict::NotifyBoth]);
+        for role in rivals {
+            let conflict = if self.dice.happens(0.8) { usual } else { self.dice.pick(Conflict::ALL) };
+            self.act(&role.name, &Act::Claim { name: name.to_owned(), conflict });
+            self.sleep(5);
+        }
     }
 
     /// Floods, with small messages and a few other acts beside them. What is left of the backlogs meets the next burst.

@@ -8,6 +8,6 @@ pub(crate) use act::{
     Overflow, Restart, RoleArgs, SLOW_MS, Spawn, Strategy, Supervision, Via,
 };
 pub(crate) use record::{
-    Answer, Cause, Change, ChildEvent, ChildState, Counters, Entry, Evidence, Failure, KIND, Kind, Owner,
-    Record, Sight, Target, View,
+    Answer, Cause, Change, ChildEvent, ChildState, Counters, Entry, Evidence, Failure, KIND, Kind, Meter,
+    Owner, Record, Sight, Target, View,
 };

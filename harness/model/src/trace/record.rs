@@ -222,6 +222,9 @@ pub(crate) enum Sight {
     View(View),
     Ready(bool),
     Counters(Counters),
+    LeasesLost(u64),
+    /// Every two seconds.
+    Meters(Vec<Meter>),
     /// The global names whose local name belongs to another process than it should, or to none.
     Misnamed(Vec<String>),
 }
@@ -253,6 +256,16 @@ pub(crate) struct Counters {
     pub(crate) nodes_down: u64,
     /// Forged and unknown signals, which no honest peer of the same release sends.
     pub(crate) strange: u64,
+}
+
+/// What `connections` tells of one connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Meter {
+    pub(crate) peer: Pid,
+    pub(crate) sent_packets: u64,
+    pub(crate) sent_bytes: u64,
+    pub(crate) queued_bytes: usize,
+    pub(crate) lanes: usize,
 }
 
 /// What `view` returns, with the lower node of each cut first.

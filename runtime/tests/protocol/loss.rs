@@ -152,6 +152,28 @@ fn frames_queued_for_a_lost_connection_fail_like_those_on_it() {
 }
 
 #[test]
+fn the_backlog_of_a_lost_connection_is_counted() {
+    let mut mesh = connected_pair(1);
+    let connection = mesh.nodes[0].connection("b").expect("they are connected");
+    let b5 = pid(&mesh, 1, 5);
+    mesh.cut(0, 1);
+    mesh.cut(1, 0);
+
+    mesh.act(0, |now, engine, host| {
+        let mut out = regatta_proto::connection::outgoing::Outgoing::new(1 << 20);
+        for _ in 0..1_000 {
+            assert!(out.signal(1, b5, Signal::Message(vec![0; 1_000].into())).is_ok());
+            engine.flush(now, connection, &mut out, host);
+        }
+    });
+    assert!(mesh.run_until(DEADLINE, |mesh| mesh.nodes[0].downs() == 1));
+
+    // The first flight has left.
+    let dropped = mesh.nodes[0].engine.stats().signals_dropped;
+    assert!((900..1_000).contains(&dropped), "{dropped}");
+}
+
+#[test]
 fn a_crashed_peer_is_noticed_by_its_silence_within_the_limits() {
     for seed in 0..4 {
         let mut mesh = connected_pair(seed);

@@ -105,6 +105,7 @@ impl Engine {
         let (id, peer) = (connection.id, connection.peer_id().clone());
         let watches = std::mem::take(&mut connection.watches);
         let budget = connection.sender.budget.clone();
+        self.stats.signals_dropped += connection.sender.waiting_signals();
         connection.free_buffers();
         self.held_bytes -= std::mem::take(&mut connection.held_bytes);
         self.stats.connections_down += 1;

@@ -70,6 +70,10 @@ impl Backlog {
         self.flows.values().all(|state| state.bytes == 0)
     }
 
+    pub(super) fn signals(&self) -> u64 {
+        self.flows.values().map(|state| state.queue.signals()).sum()
+    }
+
     pub(super) fn held_bytes(&self) -> usize {
         self.flows.values().map(|state| state.queue.held_bytes()).sum()
     }

@@ -71,6 +71,11 @@ impl Sender {
         self.backlog.held_bytes() + self.outlets.held_bytes()
     }
 
+    /// The signals that still wait for their turn. Those that have had it may have arrived.
+    pub(crate) fn waiting_signals(&self) -> u64 {
+        self.backlog.signals()
+    }
+
     /// Queues a control message.
     pub(crate) fn control(&mut self, message: Bytes) {
         self.control.push(message);

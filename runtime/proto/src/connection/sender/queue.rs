@@ -45,6 +45,14 @@ impl Queue {
         self.items.iter().map(Item::len).sum::<usize>() + self.tail.len()
     }
 
+    pub(super) fn signals(&self) -> u64 {
+        let signals = self.items.iter().map(|item| match item {
+            Item::Frames(frames) => count_frames(frames),
+            Item::Body { .. } | Item::Datagram(_) => 1,
+        });
+        signals.sum::<u64>() + count_frames(&self.tail)
+    }
+
     pub(super) fn push(&mut self, item: Item) {
         match item {
             Item::Frames(frames) if frames.len() < COPY_BELOW_BYTES && !self.is_empty() => {
@@ -105,6 +113,15 @@ impl Queue {
             self.tail.clear();
         }
     }
+}
+
+fn count_frames(mut frames: &[u8]) -> u64 {
+    let mut count = 0;
+    while !frames.is_empty() {
+        frames = &frames[codec::first_len(frames)..];
+        count += 1;
+    }
+    count
 }
 
 /// Fewer bytes are copied behind the frames that wait already.

@@ -96,7 +96,7 @@ impl Player {
             | Act::TerminateChild { .. }
             | Act::RestartChild { .. }
             | Act::DeleteChild { .. } => self.supervise(act).await,
-            Act::Drill { of, seed } => self.drill(*of, *seed),
+            Act::Drill { of, seed } => self.drill(act, *of, *seed),
             Act::Connect { .. } | Act::List { .. } | Act::Leave { .. } => self.use_node(act).await,
             Act::Register { .. }
             | Act::Unregister { .. }
@@ -119,7 +119,9 @@ impl Player {
         }
     }
 
-    fn drill(&self, drill: Drill, seed: u64) {
+    fn drill(&self, act: &Act, drill: Drill, seed: u64) {
+        self.stage.at_once(self.context.pid(), act, None, |_| Answer::Done);
+
         let stage = self.stage.clone();
         self.context.runtime().spawn(move |context| async move {
             // A node that leaves takes its processes out of their groups.

@@ -4,11 +4,16 @@
 //! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios --seeds 0..1000
 //! ```
 //!
+//! Without a path, `explore` runs the files of the generator.
+//!
 //! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that.
 
 mod simulated {
     pub(crate) mod bad_day;
+    pub(crate) mod drills;
+    pub(crate) mod generator;
     pub(crate) mod punctual;
+    mod way;
 }
 
 use std::process::ExitCode;
@@ -28,6 +33,8 @@ fn main() -> ExitCode {
     behaviours.add("punctual", simulated::punctual::measure);
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
+    simulated::drills::add(&mut behaviours);
+    behaviours.add_generator("entities", simulated::generator::scenario);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)
 }
 
@@ -84,7 +91,12 @@ async fn host(mut inbox: Inbox, setup: Setup) {
 
     let node = setup.cluster_node().expect("the node runs");
     // Entities stop soon, so that they are often loaded.
-    let builder = || Entities::<Counter>::builder().shards(8).idle_timeout(Duration::from_millis(200));
+    let builder = || {
+        Entities::<Counter>::builder()
+            .shards(setup.number("shards", 8) as u32)
+            .idle_timeout(Duration::from_millis(setup.number("idle_ms", 200)))
+            .entities_max(setup.number("entities_max", u64::MAX))
+    };
     while let Err(error) = builder().store(store.clone()).host(&node).await {
         match error {
             HostError::Store(_) => tokio::time::sleep(Duration::from_millis(100)).await,

@@ -134,8 +134,9 @@ impl Shard {
     async fn run(&mut self, errand: Option<Errand>, ctx: &mut Context) {
         match errand {
             Some(Errand::Find(key, found)) => {
-                let _gone =
-                    found.send(self.entities.get(&*key).map(|slot| (slot.pid, slot.resident.clone())));
+                // The slot of a killed process stays until the next call or sweep.
+                let slot = self.entities.get(&*key).filter(|slot| self.host.runtime.is_alive(slot.pid));
+                let _gone = found.send(slot.map(|slot| (slot.pid, slot.resident.clone())));
             }
             Some(Errand::Work(key, work, responder)) => self.dispatch(&key, work, None, responder, ctx).await,
             None => {}

@@ -1,17 +1,15 @@
 //! Faults of a bad day, and whether the other keys go on beside them.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use parking_lot::Mutex;
-use regatta_entities::store::{Commit, Epoch, Opened, Simulated, Store, StoreError};
 use regatta_entities::{Entities, Entity, EntityContext};
 use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
+
+use super::way::{BAD, Faults, Way};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("bad-day-host", host);
@@ -20,78 +18,6 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add("blocking-key", blocking_key);
     behaviours.add("progress", progress);
 }
-
-/// What is wrong in this run.
-#[derive(Default)]
-struct Faults {
-    /// The nodes that do not reach the store.
-    cut: Mutex<BTreeSet<String>>,
-    /// Whether they learn that only after 5 s.
-    is_silent: AtomicBool,
-    /// Whether they can still open it, as with a role that may not read the records.
-    is_open: AtomicBool,
-    is_locked: AtomicBool,
-    /// How often the bad key has blocked a node.
-    blocks: AtomicU64,
-}
-
-/// The store as one node sees it. It writes 50 MB a second.
-struct Way {
-    store: Arc<Simulated>,
-    faults: Arc<Faults>,
-    node: String,
-}
-
-impl Way {
-    async fn reach(&self) -> Result<&Simulated, StoreError> {
-        if !self.faults.cut.lock().contains(&self.node) {
-            return Ok(&self.store);
-        }
-        sleep(Duration::from_millis(if self.faults.is_silent.load(Relaxed) { 5_000 } else { 1 })).await;
-        Err(StoreError::new("the store is not reached"))
-    }
-}
-
-impl Store for Way {
-    async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
-        let store = if self.faults.is_open.load(Relaxed) { &self.store } else { self.reach().await? };
-        store.open(kind, shards).await
-    }
-
-    async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
-        self.reach().await?.claim(kind, shard).await
-    }
-
-    async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.reach().await?.load(kind, shard, key).await
-    }
-
-    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        let store = self.reach().await?;
-        let changes = || commits.iter().flat_map(|commit| &commit.changes);
-        if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
-            sleep(Duration::from_millis(2)).await;
-            return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
-        }
-
-        let bytes: usize =
-            changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
-        sleep(Duration::from_millis(bytes as u64 / 50_000)).await;
-        store.commit(kind, commits).await
-    }
-
-    async fn due(
-        &self,
-        kind: &'static str,
-        shards: Vec<u32>,
-        now_us: u64,
-        max: u32,
-    ) -> Result<Vec<String>, StoreError> {
-        self.reach().await?.due(kind, shards, now_us, max).await
-    }
-}
-
-const BAD: &str = "bad";
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 enum Trouble {
@@ -142,7 +68,7 @@ impl Entity for Seat {
 
 async fn host(_: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    let way = Way { store: setup.shared(), faults: setup.shared(), node: setup.node.clone() };
+    let way = Way::of(&setup);
     let builder = Entities::<Seat>::builder().shards(6).store(way).handler_timeout(Duration::from_secs(2));
     let _leaves = builder.extension(setup).start_timeout(Duration::MAX).host(&node).await;
 }

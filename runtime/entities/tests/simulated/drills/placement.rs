@@ -1,0 +1,129 @@
+//! Hosts that join, leave, block or disagree.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use regatta::always;
+use regatta_entities::store::{Simulated, StoreId};
+use regatta_entities::{Entities, HostError};
+use tokio::time::{Instant, sleep};
+
+use super::purse::{Do, KIND, Purse};
+use super::rig::{Rig, fails_with, ms};
+
+pub(super) async fn moves(mut rig: Rig) {
+    rig.shards = rig.pick(&[1, 4, 7, 13, 41]);
+    let mut hosts = Vec::new();
+
+    for node in 0..rig.nodes.len() {
+        let before = rig.owners();
+        hosts.push(node);
+        rig.host_on(node, rig.builder::<Purse>(node)).await;
+        tokio::join!(biased; add_slowly(&rig, hosts.len()), rig.spread(&hosts, ms(3_000)));
+
+        sleep(ms(500)).await;
+        let after = rig.owners();
+        let joined = Some(rig.nodes[node].name());
+        let is_minimal = before.iter().zip(&after).all(|(old, new)| old == new || new.as_deref() == joined);
+        always!(is_minimal, "shards move only to the host that joins", "{before:?} to {after:?}");
+    }
+    rig.is_at_rest().await;
+
+    let key = rig.random.next_u64().to_string();
+    let shard = released_hash(&key) % u64::from(rig.shards);
+    same!(
+        rig.show(&key).await.shard,
+        format!("entities/{KIND}/{shard}"),
+        "a key has the same shard in each release"
+    );
+
+    let leaving = &rig.nodes[hosts.remove(1)];
+    let leave = async {
+        sleep(ms(50)).await;
+        let begun = Instant::now();
+        let left = leaving.leave(ms(10_000)).await;
+        always!(
+            left.is_complete() && begun.elapsed() < ms(3_000),
+            "a host leaves when its calls are done",
+            "{left:?}"
+        );
+        rig.spread(&hosts, ms(900)).await;
+    };
+    tokio::join!(biased; add_slowly(&rig, rig.nodes.len() + 1), leave);
+}
+
+/// FNV-1a and the finaliser of SplitMix64, which the stores of all releases rely on.
+fn released_hash(key: &str) -> u64 {
+    let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+    for byte in key.bytes() {
+        hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+    }
+    for (shift, factor) in [(30, 0xbf58_476d_1ce4_e5b9), (27, 0x94d0_49bb_1331_11eb), (31, 1)] {
+        hash = (hash ^ (hash >> shift)).wrapping_mul(factor);
+    }
+    hash
+}
+
+async fn add_slowly(rig: &Rig, round: usize) {
+    let purses = rig.caller::<Purse>();
+    let calls = ["a", "b", "c", "d", "e", "f"].map(|key| purses.call(key, Do::Linger(ms(400))));
+    same!(join_all(calls).await, vec![Ok(round as u64); 6], "callers notice nothing of a move");
+}
+
+/// One key blocks a host twice. The drill's own node hosts nothing, so that it goes on.
+pub(super) async fn blocks(mut rig: Rig) {
+    rig.shards = 2;
+    let key = rig.pick(&["k".to_owned(), "é".repeat(200)]);
+    for node in [1, 2] {
+        rig.host_on(node, rig.builder::<Purse>(node).blocked_timeout(ms(1_000))).await;
+    }
+    let purses = rig.caller::<Purse>().with_timeout(ms(500));
+
+    for (count, reason) in [(1, "is refused while it does"), (2, "again and again")] {
+        rig.spread(&[1, 2], ms(10_000)).await;
+        same!(purses.call(&key, Do::Block(ms(8_000))).await.ok(), None, "a blocked node does not reply");
+        sleep(ms(6_000)).await;
+        fails_with(&purses.call(&key, Do::Read).await, reason);
+        for other in ["a", "b", "c", "d"] {
+            same!(purses.call(other, Do::Add).await, Ok(count), "a key in trouble holds up no other");
+        }
+
+        sleep(ms(8_000)).await;
+        let later = purses.call(&key, Do::Read).await;
+        always!(later.is_ok() == (count == 1), "only a key that blocks again stays refused", "{later:?}");
+    }
+    rig.reports("again and again").await;
+}
+
+pub(super) async fn refusals(mut rig: Rig) {
+    rig.store.set_id(StoreId(rig.random.next_u64()));
+    let stored = rig.shards;
+    let given = rig.pick(&[stored + 1, 4_096]);
+    let impossible = rig.pick(&[0, 4_097]);
+    rig.host_on(0, rig.builder::<Purse>(0)).await;
+    rig.spread(&[0], ms(1_000)).await;
+
+    for (node, shards, error) in [
+        (0, stored, HostError::AlreadyHosted(KIND)),
+        (1, impossible, HostError::BadShards(impossible)),
+        (1, given, HostError::OtherShards { kind: KIND, stored, given }),
+    ] {
+        let result = rig.builder::<Purse>(node).shards(shards).host(&rig.nodes[node]).await;
+        same!(result.err(), Some(error), "`host` refuses wrong settings");
+    }
+    for builder in
+        [Entities::<Purse>::builder().shards(stored), rig.builder(1).store(Arc::<Simulated>::default())]
+    {
+        let result = builder.host(&rig.nodes[1]).await;
+        let is_refused = matches!(&result, Err(HostError::Disagreement(text)) if text.contains("`n1` hosts"));
+        always!(is_refused, "`host` refuses another store", "{result:?}");
+    }
+
+    // One node of two is no majority.
+    rig.nodes.remove(1).shutdown();
+    sleep(ms(2_500)).await;
+    rig.is_at_rest().await;
+    sleep(ms(5_500)).await;
+    rig.reports("no owner").await;
+    same!(rig.gauge("shards").await, 0, "a shard needs a majority");
+}

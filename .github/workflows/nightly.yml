@@ -62,12 +62,12 @@ jobs:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
-      - run: cargo build --release --locked -p regatta-cli
+      - run: cargo build --profile sim --locked -p regatta-cli
       - name: the runtime, with new seeds
-        run: target/release/regatta explore --for 1h --report explored --json explored/runtime.json --junit explored/runtime.xml
+        run: target/sim/regatta explore --for 1h --report explored --json explored/runtime.json --junit explored/runtime.xml
       - name: the scenarios, with added faults
         if: ${{ !cancelled() }}
-        run: target/release/regatta explore scenarios --for 30m --report explored --json explored/scenarios.json --junit explored/scenarios.xml
+        run: target/sim/regatta explore scenarios --for 30m --report explored --json explored/scenarios.json --junit explored/scenarios.xml
       - if: always()
         uses: actions/upload-artifact@v4
         with:

@@ -149,6 +149,7 @@ impl Engine {
                     self.ballots.released.push(released);
                 }
                 ClaimantAction::Confirmed { call, name, serial, token, policy } => {
+                    self.voter.won(name.as_str(), &self.me, token.raw());
                     let changes = self.names.claim_confirmed(name, serial, policy, token, host.wall_ms());
                     self.report(changes, host);
                     self.names_changed(now);

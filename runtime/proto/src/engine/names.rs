@@ -258,6 +258,7 @@ impl Engine {
             .iter()
             .filter(|claim| claim.token > 0 && self.voter.has_granted(&claim.name, peer, claim.token));
         let granted: Vec<control::Claim> = granted.cloned().collect();
+        granted.iter().for_each(|claim| self.voter.won(&claim.name, peer, claim.token));
         let mut changes = match self.names.handle_update(peer, names, host.wall_ms()) {
             Ok(changes) => changes,
             Err(TooMany { claims, changes }) => {

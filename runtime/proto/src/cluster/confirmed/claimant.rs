@@ -22,8 +22,8 @@ const ROUND: Duration = Duration::from_millis(250);
 /// this; up to sixteen times as long after repeated collisions, so that one of them succeeds even if the
 /// voters are far away.
 const COLLISION_PAUSE_MS_MAX: u64 = 60;
-/// Rounds per name whose votes still count.
-const ROUNDS_MAX: usize = 6;
+/// Rounds per name whose votes still count: those of a whole lease.
+const ROUNDS_MAX: usize = CONTESTED_RENEWALS as usize;
 /// Renewals per lease.
 const RENEWALS: u32 = 4;
 /// The same while a rival has a vote that the holder lacks.

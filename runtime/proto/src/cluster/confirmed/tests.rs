@@ -95,6 +95,16 @@ fn a_renewal_stops_a_rival_and_gets_its_vote_once_its_round_is_over() {
 }
 
 #[test]
+fn the_vote_for_a_known_winner_is_not_shared() {
+    let now = start();
+    let mut voter = voter(now, 10);
+    assert_eq!(voter.vote(now, 0, &node(0, 1), &ballot(5, false)).verdict(), Verdict::Granted);
+    voter.won(NAME, &node(0, 1), 5);
+
+    assert_eq!(voter.vote(now + LEASE, 0, &node(1, 1), &ballot(9, true)).verdict(), Verdict::Held);
+}
+
+#[test]
 fn a_late_renewal_does_not_stop_the_next_holder() {
     let now = start();
     let mut voter = voter(now, 10);

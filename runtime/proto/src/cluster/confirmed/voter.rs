@@ -194,6 +194,14 @@ impl Voter {
         grant.is_some_and(|grant| grant.is_of(claimant, token))
     }
 
+    /// Notes that an attempt has succeeded, so that its grant is never shared.
+    pub(crate) fn won(&mut self, name: &str, claimant: &NodeId, token: u64) {
+        let grants = self.entries.get_mut(name).into_iter().flat_map(|entry| &mut entry.grants);
+        for grant in grants.filter(|it| it.is_of(claimant, token) && it.kind != Kind::Reserved) {
+            grant.kind = Kind::Renewal;
+        }
+    }
+
     /// Releases the claimant's grant if it was made under this token or a lower one.
     pub(crate) fn released(&mut self, claimant: &NodeId, name: &str, token: u64) {
         if let Some(entry) = self.entries.get_mut(name) {

@@ -48,9 +48,12 @@ pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
 pub(super) fn set(resident: &Resident, due_us: u64) {
     let term = &resident.term;
     let runtime = &term.host.runtime;
-    let delay = Duration::from_micros(due_us.saturating_sub(runtime.clock().unix_us()));
+    let now_us = runtime.clock().unix_us();
+    let delay = Duration::from_micros(due_us.saturating_sub(now_us));
+    let is_set = (now_us + 1..=due_us).contains(&resident.alarm_us.load(Ordering::SeqCst));
 
-    if delay <= LOOK_AHEAD && resident.alarm_us.fetch_min(due_us, Ordering::SeqCst) > due_us {
+    if delay <= LOOK_AHEAD && !is_set {
+        resident.alarm_us.store(due_us, Ordering::SeqCst);
         let wake = LocalOnly(Notice::Wake(resident.key.to_string()));
         runtime.cast_after(&shard(&term.host, term.shard), wake, delay);
     }

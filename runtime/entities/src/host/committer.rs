@@ -136,9 +136,16 @@ fn refuse(group: Group) {
 
 /// Publishes events in the order of their commits. This may wait for a slow node, which commits must not.
 pub(super) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec<Event>, Ticket)>) {
-    while let Some((events, _ticket)) = committed.recv().await {
+    while let Some((events, ticket)) = committed.recv().await {
         for (group, event) in events {
             ctx.send_group(group, event).await;
+        }
+
+        // Timers wait for their events, so a wake-up may have been refused since the commit.
+        if ticket.is_wake {
+            let resident = ticket.resident.clone();
+            drop(ticket);
+            alarm::set(&resident, 0);
         }
     }
 }

@@ -66,7 +66,7 @@ pub(crate) struct Resident {
     bytes: Count,
     /// Whether one of them is that of a wake-up.
     is_waking: AtomicBool,
-    /// The earliest time for which its alarm was set since its last wake-up.
+    /// The time for which its alarm was last set.
     pub(super) alarm_us: AtomicU64,
     /// Its changes that are not committed yet.
     pub(super) uncommitted: AtomicU32,
@@ -87,7 +87,7 @@ impl Resident {
             jobs: 0.into(),
             bytes: Count::default(),
             is_waking: false.into(),
-            alarm_us: u64::MAX.into(),
+            alarm_us: 0.into(),
             uncommitted: 0.into(),
             spoiled: OnceLock::new(),
         }
@@ -114,7 +114,7 @@ impl Resident {
 pub(crate) struct Ticket {
     pub(super) resident: Arc<Resident>,
     pub(super) bytes: usize,
-    is_wake: bool,
+    pub(super) is_wake: bool,
 }
 
 impl Ticket {
@@ -127,19 +127,11 @@ impl Ticket {
 
     /// The ticket of a wake-up, unless one is under way. The store names a key until its timers are done, however long they take.
     pub(super) fn of_wake(resident: &Arc<Resident>) -> Option<Self> {
-        resident.alarm_us.store(u64::MAX, Ordering::SeqCst);
         (!resident.is_waking.swap(true, Ordering::SeqCst)).then(|| {
             let mut ticket = Self::new(resident, 0);
             ticket.is_wake = true;
             ticket
         })
-    }
-
-    /// Allows the next wake-up, if this is the ticket of one.
-    pub(super) fn end_wake(&mut self) {
-        if std::mem::take(&mut self.is_wake) {
-            self.resident.is_waking.store(false, Ordering::SeqCst);
-        }
     }
 
     pub(super) fn grow(&mut self, bytes: usize) {
@@ -153,7 +145,9 @@ impl Drop for Ticket {
     fn drop(&mut self) {
         self.resident.term.host.figures.queued_bytes.subtract(self.bytes);
         self.resident.bytes.subtract(self.bytes);
-        self.end_wake();
+        if self.is_wake {
+            self.resident.is_waking.store(false, Ordering::SeqCst);
+        }
         self.resident.jobs.fetch_sub(1, Ordering::SeqCst);
     }
 }
@@ -254,8 +248,7 @@ pub(crate) struct Outcome {
 impl Outcome {
     /// Replies, and has the events published.
     pub(super) fn release(self) {
-        let Self { mut ticket, responder, answer, events, .. } = self;
-        ticket.end_wake();
+        let Self { ticket, responder, answer, events, .. } = self;
         if !events.is_empty() {
             let term = ticket.resident.term.clone();
             // Fails only when the host ends.

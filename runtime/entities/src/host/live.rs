@@ -188,8 +188,9 @@ impl<E: Entity> Live<E> {
         let mut has_changed = false;
         if let Some(timers) = ctx.timers.take() {
             let mut encoded = encode_within(resident, "state", &state)?;
-            if self.record.state != encoded
-                && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
+            if ctx.is_deleted
+                || self.record.state != encoded
+                    && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
             {
                 encoded = Vec::new();
             }

@@ -71,6 +71,36 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
     });
 }
 
+/// A version of `Tally` without its fields, so every state reads as the default.
+#[derive(Default, Serialize, Deserialize)]
+struct Eraser {}
+
+impl Entity for Eraser {
+    const KIND: &'static str = "tally";
+    type Call = ();
+    type Reply = ();
+
+    async fn call(&mut self, (): (), ctx: &mut EntityContext<'_>) {
+        ctx.delete();
+    }
+}
+
+#[test]
+fn a_state_that_reads_as_the_default_is_deleted_too() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let [first, second, third] = [alone(), alone(), alone()];
+        assert_eq!(host(builder(&store), &first).await.call("k", Do::Add).await, Ok(1));
+        first.shutdown();
+
+        let erasers = host(Entities::<Eraser>::builder().shards(SHARDS).store(store.clone()), &second).await;
+        assert_eq!(erasers.call("k", ()).await, Ok(()));
+        second.shutdown();
+
+        assert_eq!(host(builder(&store), &third).await.call("k", Do::Read).await, Ok(0));
+    });
+}
+
 /// Without tags, the field is not written, and then missed.
 #[derive(Default, Serialize, Deserialize)]
 struct Note {

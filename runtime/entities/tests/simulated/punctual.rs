@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use regatta::topic::Topic;
 use regatta_entities::store::Simulated;
 use regatta_entities::{Entities, Entity, EntityContext};
 use regatta_harness::behaviour::{Inbox, Setup};
@@ -39,6 +40,7 @@ impl Entity for Metronome {
 
     async fn timer(&mut self, _: &str, ctx: &mut EntityContext<'_>) {
         self.delays.push(self.due.and_then(|due| ctx.now().duration_since(due).ok()));
+        ctx.publish(&Topic::new("ticks").expect("a name"), &());
         if self.delays.len() < TICKS {
             self.wind(ctx);
         }

@@ -1,7 +1,8 @@
 //! The clocks and the randomness of the operating system, which a simulation replaces on its own threads.
 //!
 //! A program that contains the harness defines a few functions of the C library itself, so the standard library and every
-//! crate get those. On a thread that has not [entered](enter) a simulation, they only pass the call on.
+//! crate get those. On a thread that has not [entered](enter) a simulation, they only pass the call on:
+//! `posix_memalign` to `memalign`, the others to their originals.
 //!
 //! | File | Its one job |
 //! |---|---|

@@ -45,7 +45,8 @@ async fn main() -> ExitCode {
 impl Command {
     async fn run(&self) -> Outcome {
         let (Self::Export { store, .. } | Self::Import { store, .. }) = self;
-        if store.contains(char::is_control) {
+        // Settings such as `host=db user=shop` may stand on several lines.
+        if store.contains(char::is_control) && !store.contains('=') {
             // It is not shown, because a URL may have a password.
             return Err("the name of the store has a line break or another control character".into());
         }

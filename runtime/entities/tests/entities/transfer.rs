@@ -106,6 +106,7 @@ fn the_command_opens_a_file_with_a_time_in_its_name_and_points_out_unseen_charac
     for (line, wanted) in [
         ("export 12:30.db cart\u{200b} lines", r"the store has no `cart\u{200b}`"),
         ("import lines shop.db\r", "has a line break"),
+        ("export host=/nowhere\nuser=shop cart lines", "the store has failed"),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_regatta-store"));
         let output = command.args(line.split(' ')).current_dir(&folder).output().expect("it runs");

@@ -36,9 +36,10 @@ impl<E: Error> From<E> for Mismatch {
 /// Like [`expect`], for a result of which only the form is promised.
 macro_rules! expect_like {
     ($what:expr, $found:expr, $pattern:pat $(if $guard:expr)?) => {{
-        let found = &$found;
-        let holds = matches!(found, $pattern $(if $guard)?);
-        $crate::drills::support::expect_that($what, found, holds, stringify!($pattern $(if $guard)?))
+        match &$found {
+            $pattern $(if $guard)? => Ok(()),
+            found => $crate::drills::support::expect_that($what, found, false, stringify!($pattern $(if $guard)?)),
+        }
     }};
 }
 pub(super) use expect_like;

@@ -62,7 +62,7 @@ async fn counters(dice: &mut Dice, here: &ClusterNode, there: &ClusterNode, star
         let pid = there
             .runtime()
             .spawn_with(SpawnOptions { mailbox, held: true, ..Default::default() }, |mut it| async move {
-                drop(it.recv().await)
+                drop(it.recv().await);
             })
             .pid();
         there.try_register_global(pid.to_string(), pid)?;

@@ -136,7 +136,7 @@ impl Server for Clerk {
                 caller.reply(String::new());
             }
             Errand::Forward(to, count) => {
-                caller.forward(context.runtime(), &to, Errand::Letters(count), ms(1_000))
+                caller.forward(context.runtime(), &to, Errand::Letters(count), ms(1_000));
             }
             Errand::Forget => {}
             Errand::Panic => panic_as_asked(),

@@ -101,7 +101,7 @@ impl Expected {
             1 if process.names.remove(&name) => expect("`unregister`", runtime.unregister(name, pid), true)?,
             1 => expect("`register`", runtime.register(&name, pid).is_ok(), process.names.insert(name))?,
             2 if process.groups.remove(&name) => {
-                expect("`leave_group`", runtime.leave_group(name, pid), true)?
+                expect("`leave_group`", runtime.leave_group(name, pid), true)?;
             }
             2 => expect("`join_group`", runtime.join_group(&name, pid).is_ok(), process.groups.insert(name))?,
             3 | 4 if other != pid && process.links.insert(other) => {

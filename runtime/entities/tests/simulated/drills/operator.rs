@@ -45,7 +45,7 @@ pub(super) async fn inspection(mut rig: Rig) {
                 same!(Codec::Cbor.decode(&report.reply), Ok(purse.count), "an operator gets the reply");
             }
             EntityAction::Stop if rig.has_store => {
-                same!(rig.show("k").await.process, None, "`stop` ends the process")
+                same!(rig.show("k").await.process, None, "`stop` ends the process");
             }
             _ => purse = Purse::default(),
         }

@@ -1,6 +1,6 @@
 //! Calls: each ends with what its server did.
 
-use super::{Rule, Verdict, addresses};
+use super::{Rule, Verdict, addresses, waits};
 use crate::facts::{Facts, MS, Op, Process, Span, TIMER_SLACK, Time, shown};
 use crate::trace::{Act, Ending, Entry, Failure, Handling, Kind, SLOW_MS};
 
@@ -77,7 +77,8 @@ fn end_of(facts: &Facts<'_>, op: &Op, then: Handling, handled: Option<(&Process,
             let addressee = addressees
                 .rfind(|it| facts.is_steady(here, facts.node_of(it.process.pid), Span::at(op.span.from)))?;
             let server = addressee.process;
-            let arrival = facts.answer(here, facts.node_of(server.pid), op.span.from);
+            let there = facts.node_of(server.pid);
+            let arrival = facts.answer(here, there, waits::turn(facts, op, there));
             let read = if server.kind == Kind::Server { server.has_read(arrival) } else { None };
             let ended = server.end.as_ref().filter(|_| op.other().is_some()).map(|(at, _)| arrival.max(*at));
             (server, read.filter(|_| arrival < addressee.until).or(ended)?)

@@ -94,29 +94,33 @@ fn end_of_send(facts: &Facts<'_>, op: &Op) -> Time {
     due.min(here.after(alone_since, DIAL))
 }
 
-/// When a send has its turn. One that the reserve may refuse waits for a body of each flooding sender that the reserve has refused too.
-fn turn(facts: &Facts<'_>, op: &Op, there: &Node<'_>) -> Time {
+/// When a message or call has its turn. One that the reserve may refuse waits for a body of each flooding sender that it has refused too.
+pub(super) fn turn(facts: &Facts<'_>, op: &Op, there: &Node<'_>) -> Time {
     let here = facts.node_of(op.by);
     let reserve = here.file.limits.applied().queue_bytes_high;
     let may_be_refused = |bytes: usize| 64 * bytes > reserve;
 
     let floods = facts.ops.iter().filter_map(|other| {
         let Act::Flood(flood) = &other.act else { return None };
-        let bodies = (u64::from(flood.senders) + 1) * flood.bytes as u64;
-        let carried = facts.carried_by(here, there, op.span.from, bodies);
-        let drained = facts.carried_by(here, there, other.span.from + Time::from(flood.ms) * MS, bodies);
-
         let shares_queue =
-            other.by.incarnation() == here.id && facts.destination(other) == facts.destination(op);
-        let is_ahead = shares_queue && Span::new(other.span.from, drained).overlaps(op.span);
-        (is_ahead && may_be_refused(flood.bytes) && may_be_refused(op.act.bytes())).then_some(carried)
+            other.by.incarnation() == here.id && facts.destination(other) == Some(&there.file.name);
+        (shares_queue && may_be_refused(flood.bytes)).then_some((other.span.from, flood))
     });
-    floods.max().unwrap_or(op.span.from)
+    let bodies = floods.clone().map(|(_, flood)| (u64::from(flood.senders) + 1) * flood.bytes as u64).sum();
+    let carried = |from| facts.carried_by(here, there, from, bodies);
+
+    let mut queued = floods.map(|(from, flood)| Span::new(from, carried(from + Time::from(flood.ms) * MS)));
+    let waits = may_be_refused(op.act.bytes()) && queued.any(|span| span.overlaps(op.span));
+    if waits { carried(op.span.from) } else { op.span.from }
 }
 
 fn all_is_quiet(facts: &Facts<'_>, op: &Op) -> Time {
     let here = facts.node_of(op.by);
     let last_event = here.events.last().map_or(0, |event| event.at).max(op.span.from);
-    let settled = facts.nodes.iter().map(|there| facts.answer(here, there, last_event)).max();
+    let settled = facts
+        .nodes
+        .iter()
+        .map(|there| facts.answer(here, there, last_event.max(turn(facts, op, there))))
+        .max();
     here.after(settled.unwrap_or(last_event), DIAL)
 }

@@ -1,5 +1,6 @@
 """Which mutants count, which are drawn, and how they are scored."""
 
+import json
 import tempfile
 import unittest
 from collections import Counter
@@ -11,7 +12,7 @@ from mutant import Genre, Mutant
 from population import LEFT_OUT, counts, offset, shuffled
 from rewrite import Drop
 from sample import Compiler, Sample
-from score import report
+from score import labels_beside, report
 from test_rewrite import MUTANTS, mutant_of
 from throwaway import SEARCH, Throwaway
 from tools import ROOT, CannotMeasure
@@ -73,3 +74,13 @@ class Score(unittest.TestCase):
             [line for line in text.splitlines() if not line.startswith(" ")],
             ["never reached: 1", "reached but unchecked: 1", "equivalent: 1", "finds 1 of 3 mutants (33 %)"],
         )
+
+    def test_the_manual_has_the_stored_score_and_each_survivor_has_a_reason(self) -> None:
+        stored = ROOT / "results/mutants/score.json"
+        document = json.loads(stored.read_text())
+        text = report(document, labels_beside(stored))
+        self.assertNotIn("no reason yet", text)
+
+        manual = (ROOT / "docs/PLANTED.md").read_text()
+        self.assertIn(document["command"], manual)
+        self.assertIn(text.splitlines()[-1].replace(" of ", " of the other ").replace(" mutants", ""), manual)

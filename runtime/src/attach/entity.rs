@@ -19,7 +19,7 @@ messages! {
         17 kind: String = (string),
         /// The key. For a list, the start of its keys.
         18 key: String = (string),
-        /// The last key of the previous page.
+        /// The last key of the previous page. For parked messages, its [`next`](EntityReport::next).
         19 after: String = (string),
         /// Keys at most, from 1 to 1,000.
         20 max: u32 = (uint32),
@@ -40,6 +40,8 @@ messages! {
         18 key: String = (string),
         /// The request of a call: a JSON value, encoded with [`Codec::Cbor`](crate::server::Codec::Cbor).
         19 cbor: Vec<u8> = (bytes = "vec"),
+        /// The [sender](ParkedMessage::sender) of the parked message to retry or drop.
+        20 sender: String = (string),
     }
 
     /// What a node says about entities. The request decides which fields are set.
@@ -75,6 +77,23 @@ messages! {
         14 more: bool = (bool),
         /// The keys with the most calls, and those with the slowest handlers.
         15 busiest: Vec<KeyUsage> = (message, repeated),
+        /// A page of parked messages.
+        16 parked: Vec<ParkedMessage> = (message, repeated),
+        /// Where the search for parked messages goes on, if there may be [`more`](Self::more).
+        17 next: String = (string),
+    }
+
+    /// A durable message that has failed too often. It holds back the later ones of its sender to its receiver.
+    #[non_exhaustive]
+    ParkedMessage {
+        /// The key of its receiver.
+        1 key: String = (string),
+        /// Its sender, such as `cart/alice`.
+        2 sender: String = (string),
+        /// How often it has failed.
+        3 attempts: u32 = (uint32),
+        /// Why it failed the last time.
+        4 reason: String = (string),
     }
 
     /// A timer of an entity.
@@ -116,6 +135,8 @@ pub enum EntityView {
     Keys = 2,
     /// The hot and the slow keys of all kinds on the node.
     Busiest = 3,
+    /// The parked messages to one entity, or to all of the kind if the key is empty.
+    Parked = 4,
 }
 
 /// What an operator can do to an entity.
@@ -130,6 +151,10 @@ pub enum EntityAction {
     Stop = 2,
     /// Deletes its state and its timers.
     Delete = 3,
+    /// Has it handle a parked message again.
+    Retry = 4,
+    /// Deletes a parked message to it.
+    Drop = 5,
 }
 
 /// The answer of an [`EntityDesk`], or the reason of a refusal. The node drops it after 4 s.

@@ -8,6 +8,7 @@ use regatta::attach::{
 };
 
 use super::nodes::per_second;
+use super::parked::{self, Unpark};
 use super::processes::Limit;
 use crate::inquiry::{Inquiry, Result};
 use crate::json::Json;
@@ -56,6 +57,18 @@ pub enum EntityCommand {
     Stop(OnEntity),
     /// Delete an entity's state and timers for good.
     Delete(OnEntity),
+    /// List the durable messages that have failed too often.
+    Parked {
+        #[arg(value_name = "KIND[/KEY]")]
+        receiver: String,
+        #[command(flatten)]
+        limit: Limit,
+    },
+    /// Have parked messages handled again.
+    Retry(Unpark),
+    /// Delete the parked messages of one sender for good. It gets no reply.
+    #[command(mut_arg("from", |from| from.required(true)))]
+    Drop(Unpark),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -69,15 +82,16 @@ pub struct OnEntity {
 
 #[derive(Debug, Clone)]
 pub struct Key {
-    kind: String,
-    key: String,
+    pub(super) kind: String,
+    pub(super) key: String,
 }
 
 impl EntityCommand {
     pub(super) const fn changes_nodes(&self) -> bool {
         match self {
             Self::Call { on, .. } | Self::Stop(on) | Self::Delete(on) => !on.dry_run,
-            Self::Show { .. } | Self::List { .. } | Self::Top { .. } => false,
+            Self::Retry(unpark) | Self::Drop(unpark) => !unpark.dry_run,
+            Self::Show { .. } | Self::List { .. } | Self::Top { .. } | Self::Parked { .. } => false,
         }
     }
 
@@ -89,6 +103,9 @@ impl EntityCommand {
             Self::Call { on, request } => on.operate(inquiry, EntityAction::Call, request.cbor()).await,
             Self::Stop(on) => on.operate(inquiry, EntityAction::Stop, &[]).await,
             Self::Delete(on) => on.operate(inquiry, EntityAction::Delete, &[]).await,
+            Self::Parked { receiver, limit } => parked::list(inquiry, receiver, limit.limit).await,
+            Self::Retry(unpark) => unpark.run(inquiry, EntityAction::Retry).await,
+            Self::Drop(unpark) => unpark.run(inquiry, EntityAction::Drop).await,
         }
     }
 }
@@ -105,14 +122,19 @@ impl Key {
         host_of(inquiry, &entity.kind).await.is_ok().then_some(entity)
     }
 
-    fn request(&self, view: EntityView) -> InspectEntities {
+    /// The key is empty if the text has only a kind.
+    pub(super) fn or_kind(text: &str) -> Self {
+        Self::parse(text).unwrap_or_else(|_| Self { kind: text.to_owned(), key: String::new() })
+    }
+
+    pub(super) fn request(&self, view: EntityView) -> InspectEntities {
         let mut request = InspectEntities::default();
         (request.view, request.kind, request.key) = (view.into(), self.kind.clone(), self.key.clone());
         request
     }
 
     /// The owner if there is one, or else any host; and what that says of the entity.
-    async fn locate(&self, inquiry: &Inquiry) -> Result<(String, EntityReport)> {
+    pub(super) async fn locate(&self, inquiry: &Inquiry) -> Result<(String, EntityReport)> {
         let request = self.request(EntityView::Entity);
         let host = host_of(inquiry, &self.kind).await?;
         let report = inquiry.ask(host, &request).await?;
@@ -216,9 +238,8 @@ impl OnEntity {
 }
 
 async fn list(inquiry: &Inquiry, prefix: &str, after: Option<&str>, limit: u32) -> Result {
-    let (kind, key) = prefix.split_once('/').unwrap_or((prefix, ""));
-    let host = host_of(inquiry, kind).await?;
-    let mut request = Key { kind: kind.to_owned(), key: key.to_owned() }.request(EntityView::Keys);
+    let mut request = Key::or_kind(prefix).request(EntityView::Keys);
+    let host = host_of(inquiry, &request.kind).await?;
     request.after = after.unwrap_or_default().to_owned();
 
     let mut table = Table::default();
@@ -261,7 +282,7 @@ pub(crate) async fn busiest(inquiry: &Inquiry, node: &str) -> Result {
 }
 
 /// A node that hosts a kind: the current one, if it does.
-async fn host_of<'a>(inquiry: &'a Inquiry, kind: &str) -> Result<&'a str> {
+pub(super) async fn host_of<'a>(inquiry: &'a Inquiry, kind: &str) -> Result<&'a str> {
     let group = format!("entities/{kind}/stewards");
     let (groups, _) = inquiry.entries(&inquiry.node, EntryTable::Groups, &group, 1).await?;
     let homes = groups.iter().filter(|entry| entry.name == group).flat_map(|entry| &entry.homes);

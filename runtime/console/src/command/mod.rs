@@ -9,7 +9,7 @@
 //! | `entries` | `names`, `groups` |
 //! | `deadlocks`, `diff` | `deadlocks`, `diff` |
 //! | `operate` | those that change something |
-//! | `entity` | `entity` |
+//! | `entity`, `parked` | `entity` |
 
 mod check;
 mod console;
@@ -19,6 +19,7 @@ pub(crate) mod entity;
 mod entries;
 pub(crate) mod nodes;
 mod operate;
+mod parked;
 pub(crate) mod processes;
 mod syntax;
 

@@ -47,7 +47,7 @@ impl Core {
                     ..Default::default()
                 }))
             }
-            EntityView::Entity | EntityView::Keys => {
+            EntityView::Entity | EntityView::Keys | EntityView::Parked => {
                 if payloads {
                     let target = format!("{}/{}", request.kind, request.key);
                     self.audit(asker, Verb::Payload, &target.as_str().into(), "state of an entity")?;
@@ -68,6 +68,8 @@ impl Core {
             EntityAction::Call => "call",
             EntityAction::Stop => "stop",
             EntityAction::Delete => "delete",
+            EntityAction::Retry => &format!("retry the message from {:.600} to", request.sender),
+            EntityAction::Drop => &format!("drop the message from {:.600} to", request.sender),
         };
         let target = format!("{}/{}", request.kind, request.key);
         let detail = format!("{}{action} an entity", if request.dry_run { "dry run: " } else { "" });

@@ -1,0 +1,98 @@
+//! `entity parked`, `entity retry` and `entity drop`: durable messages that have failed too often.
+
+use clap::Args;
+use regatta::attach::{EntityAction, EntityView, OperateEntity, ParkedMessage};
+
+use super::entity::{Key, host_of};
+use super::processes::Limit;
+use crate::inquiry::{Inquiry, Result};
+use crate::response::Response;
+use crate::table::{Table, row};
+
+#[derive(Debug, Clone, Args)]
+pub struct Unpark {
+    #[arg(value_name = "KIND[/KEY]")]
+    receiver: String,
+    /// Only messages from this sender, as `entity parked` shows it.
+    #[arg(long, value_name = "SENDER")]
+    from: Option<String>,
+    #[command(flatten)]
+    limit: Limit,
+    /// Check the right and the arguments, but change nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
+}
+
+impl Unpark {
+    pub(super) async fn run(&self, inquiry: &Inquiry, action: EntityAction) -> Result {
+        let receivers = Key::or_kind(&self.receiver);
+        let (messages, more) = find(inquiry, &receivers, self.from.as_deref(), self.limit.limit).await?;
+        let verb = format!("{action:?}").to_lowercase();
+
+        let mut table = Table::default();
+        for ParkedMessage { key, sender, .. } in messages {
+            let receiver = Key { kind: receivers.kind.clone(), key };
+            let (node, _) = receiver.locate(inquiry).await?;
+
+            let mut request = OperateEntity::default();
+            request.set_action(action);
+            request.dry_run = self.dry_run;
+            request.kind = receiver.kind;
+            request.key = receiver.key;
+            request.sender = sender;
+            inquiry.ask(&node, &request).await?;
+
+            let entity = format!("{}/{}", request.kind, request.key);
+            row!(table, action = verb.clone(), entity = entity, from = request.sender, node = node);
+        }
+
+        let mut response = respond(table, more);
+        response.summary.insert("dry_run", self.dry_run.into());
+        response.lines.extend(self.dry_run.then(|| "dry run: nothing was changed".to_owned()));
+        Ok(response)
+    }
+}
+
+pub(super) async fn list(inquiry: &Inquiry, receiver: &str, limit: u32) -> Result {
+    let receivers = Key::or_kind(receiver);
+    let (messages, more) = find(inquiry, &receivers, None, limit).await?;
+
+    let mut table = Table::default();
+    for ParkedMessage { key, sender, attempts, reason, .. } in messages {
+        let entity = format!("{}/{key}", receivers.kind);
+        row!(table, entity = entity, from = sender, attempts = u64::from(attempts), reason = reason);
+    }
+    Ok(respond(table, more))
+}
+
+/// The first `limit` parked messages, and whether there are more.
+async fn find(
+    inquiry: &Inquiry,
+    receivers: &Key,
+    sender: Option<&str>,
+    limit: u32,
+) -> Result<(Vec<ParkedMessage>, bool)> {
+    let host = host_of(inquiry, &receivers.kind).await?;
+    let mut request = receivers.request(EntityView::Parked);
+
+    let mut messages = Vec::new();
+    loop {
+        let page = inquiry.ask(host, &request).await?;
+        messages
+            .extend(page.parked.into_iter().filter(|message| sender.is_none_or(|it| it == message.sender)));
+        request.after = page.next;
+
+        let more = messages.len() > limit as usize;
+        if more || !page.more {
+            messages.truncate(limit as usize);
+            return Ok((messages, more));
+        }
+    }
+}
+
+fn respond(table: Table, more: bool) -> Response {
+    let mut response = Response::of(table, "no such message is parked");
+    response.summary.insert("more", more.into());
+    response.lines.extend(more.then(|| "… and more; see --limit".to_owned()));
+    response
+}

@@ -138,6 +138,14 @@ impl Runtime {
         self.cast_from(self.sender(), server, request).await
     }
 
+    /// Does what [`cast`](Self::cast) does, but never waits.
+    ///
+    /// # Errors
+    /// [`CallError`], with [`SendError::Busy`] while too much is queued for the server's node; the request was not sent.
+    pub fn try_cast<S: Server>(&self, server: &ServerRef<S>, request: S::Cast) -> Result<(), CallError> {
+        self.try_cast_from(self.sender(), server, request)
+    }
+
     pub(crate) fn find_server<S: Server>(&self, server: &ServerRef<S>) -> Option<Arc<ProcessCell>> {
         match self.route(server).ok()? {
             Route::Local(cell) => Some(cell),

@@ -8,11 +8,11 @@ use std::time::Duration;
 use regatta::ClusterNode;
 
 use crate::caller::{Entities, call_with_json};
-use crate::entity::Entity;
+use crate::entity::{AnyEffect, AnyProjection, Effect, EffectAttempt, Entity, Projection};
 use crate::error::HostError;
-use crate::host::{self, Settings};
+use crate::host::{self, OutboxSettings, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
-use crate::store::Store;
+use crate::store::{Store, StoreError};
 use crate::time::FOREVER;
 
 /// The settings with which a node hosts entities of type `E`. Limits are for this kind, on this node.
@@ -59,6 +59,15 @@ impl<E: Entity> Entities<E> {
             state_bytes_max: 1 << 20,
             reads_on_lease: false,
             extensions: Vec::new(),
+            outbox: OutboxSettings {
+                is_enabled: false,
+                effects: Vec::new(),
+                projections: Vec::new(),
+                backlog_max: 1_000_000,
+                message_attempts: 10,
+                feed_age_max: Duration::from_secs(7 * 24 * 3_600),
+                feed_events_max: 100_000,
+            },
             call_with_json: call_with_json::<E>,
         };
         EntitiesBuilder { settings, entity: PhantomData }
@@ -140,6 +149,58 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
+    /// Lets these entities send and receive [messages](crate::EntityContext::send), have a [feed](crate::Feed), give data to
+    /// timers, and take [calls with ids](Entities::call_once). Set it on all hosts of the kind.
+    ///
+    /// The first node with an outbox brings the store to format 2, for good. Releases without an outbox cannot open that.
+    pub const fn outbox(mut self) -> Self {
+        self.settings.outbox.is_enabled = true;
+        self
+    }
+
+    /// Gives the function that does the effects of type `F`, and enables the [outbox](Self::outbox). See [`Effect`].
+    pub fn effect<F: Effect, R, X: fmt::Display>(
+        mut self,
+        run: impl Fn(F, EffectAttempt) -> R + Send + Sync + 'static,
+    ) -> Self
+    where
+        R: Future<Output = Result<F::Output, X>> + Send + 'static,
+    {
+        let effects = &mut self.settings.outbox.effects;
+        effects.retain(|effect| effect.name != F::NAME);
+        effects.push(AnyEffect::new(run));
+        self.outbox()
+    }
+
+    /// Has one host at a time run a [`Projection`], and enables the [outbox](Self::outbox).
+    pub fn projection<P: Projection<Entity = E>>(mut self) -> Self {
+        let projections = &mut self.settings.outbox.projections;
+        projections.retain(|projection| projection.name != P::NAME);
+        projections.push(AnyProjection::of::<P>());
+        self.outbox()
+    }
+
+    /// How many messages and effects of all kinds may wait in the store. From then on, calls and timers that would add one
+    /// wait. Stored messages are always handled. Default 1,000,000, at least 1.
+    pub fn backlog_max(mut self, max: u64) -> Self {
+        self.settings.outbox.backlog_max = max.max(1);
+        self
+    }
+
+    /// How often a message to these entities may fail before it is parked. The pause in between doubles from about a second to
+    /// a minute. Default 10, which takes about three minutes.
+    pub const fn message_attempts(mut self, attempts: u32) -> Self {
+        self.settings.outbox.message_attempts = attempts;
+        self
+    }
+
+    /// An event of the feed expires when it is this old, or when its shard has this many later ones. Default 7 days and 100,000.
+    pub const fn feed_retention(mut self, age: Duration, events_per_shard: u64) -> Self {
+        self.settings.outbox.feed_age_max = age;
+        self.settings.outbox.feed_events_max = events_per_shard;
+        self
+    }
+
     /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Set
     /// [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all nodes.
     ///
@@ -155,9 +216,12 @@ impl<E: Entity> EntitiesBuilder<E> {
             return Err(HostError::BadShards(shards));
         }
 
+        self.check_store()?;
+
         let mut layout = Layout { shards, store: None };
         if let Some(store) = &self.settings.store {
-            let opened = host::open_store(node, &**store, kind, &self.settings).await?;
+            let opened =
+                host::wait_for_store(node, kind, &self.settings, || store.open(kind, shards)).await?;
             if opened.shards != shards {
                 return Err(HostError::OtherShards { kind, stored: opened.shards, given: shards });
             }
@@ -170,8 +234,21 @@ impl<E: Entity> EntitiesBuilder<E> {
         if let Some(text) = layout.disagreement(node.runtime(), kind) {
             return Err(HostError::Disagreement(text));
         }
+        host::enable_outbox(node, kind, layout, &self.settings).await?;
         host::start(node, kind, layout, self.settings, host::activate::<E>)?;
         Ok(Entities::new(node.runtime()))
+    }
+
+    fn check_store(&self) -> Result<(), StoreError> {
+        let store = self.settings.store.as_deref();
+        let outbox = &self.settings.outbox;
+        if outbox.is_enabled && store.and_then(|store| store.outbox()).is_none() {
+            return Err(StoreError::no_outbox());
+        }
+        if !outbox.projections.is_empty() && store.and_then(|store| store.sql()).is_none() {
+            return Err(StoreError::no_sql());
+        }
+        Ok(())
     }
 }
 

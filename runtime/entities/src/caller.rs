@@ -24,7 +24,7 @@ use crate::time::{FOREVER, sleep};
 /// See the [crate](crate) for an example.
 pub struct Entities<E> {
     router: Arc<Router>,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -64,6 +64,25 @@ impl<E: Entity> Entities<E> {
         decode::<E>(&self.router.runtime, &self.router.send(key, &mut sending, self.timeout).await?)
     }
 
+    /// Does what [`call`](Self::call) does, at most once for an id that you choose, such as HTTP's `Idempotency-Key`. A later
+    /// call to this entity with the same id, from any node, gets the first reply. This needs the
+    /// [outbox](crate::EntitiesBuilder::outbox).
+    ///
+    /// The id has 1 to 512 bytes, and is remembered for 24 to 48 hours. A call that has had no effect because it failed does
+    /// not use it up. Each such call also reads from the store, and waits for the entity's previous commit.
+    ///
+    /// # Errors
+    /// [`EntityError`]. Its cause is [`Cause::IdReused`] if the request does not encode to the same bytes as the first, which
+    /// one with a `HashMap` may not.
+    pub async fn call_once(&self, key: &str, id: &str, request: E::Call) -> Result<E::Reply, EntityError> {
+        if !is_key(id) {
+            return Err(EntityError { cause: Cause::BadId(id.len()), may_have_happened: false });
+        }
+        let mut sending =
+            Sending { purpose: Purpose::Once(id.to_owned()), ..self.router.prepare(key, &request)? };
+        decode::<E>(&self.router.runtime, &self.router.send(key, &mut sending, self.timeout).await?)
+    }
+
     /// Prepares a call that can be sent again after it has failed or was dropped, and still takes effect at most once.
     ///
     /// ```
@@ -88,6 +107,16 @@ impl<E: Entity> Entities<E> {
             key: key.to_owned(),
             entities: self.clone(),
         })
+    }
+
+    /// Has an entity store its state in the current version.
+    pub(crate) async fn migrate(&self, key: &str) -> Result<(), EntityError> {
+        let mut sending = Sending { purpose: Purpose::Migrate(E::VERSION), ..self.router.prepare(key, &())? };
+        self.router.send(key, &mut sending, self.timeout).await.map(drop)
+    }
+
+    pub(crate) fn runtime(&self) -> &Runtime {
+        &self.router.runtime
     }
 }
 
@@ -154,7 +183,26 @@ impl<E> fmt::Debug for Request<E> {
 struct Sending {
     id: RequestId,
     body: Vec<u8>,
+    purpose: Purpose,
     may_have_happened: bool,
+}
+
+enum Purpose {
+    Call,
+    /// With the caller's id.
+    Once(String),
+    /// With the version.
+    Migrate(u32),
+}
+
+impl Purpose {
+    fn ask(&self, key: String, attempt: Attempt) -> Ask {
+        match self {
+            Self::Call => Ask::Call { key, attempt },
+            Self::Once(id) => Ask::Once { key, id: id.clone(), body: attempt.body },
+            Self::Migrate(version) => Ask::Migrate { key, version: *version },
+        }
+    }
 }
 
 /// All of a caller that does not depend on the entity's type.
@@ -191,7 +239,7 @@ impl Router {
             runtime: self.runtime.incarnation().raw(),
             number: self.runtime.new_reference().raw(),
         };
-        Ok(Sending { id, body, may_have_happened: false })
+        Ok(Sending { id, body, purpose: Purpose::Call, may_have_happened: false })
     }
 
     async fn send(
@@ -250,9 +298,11 @@ impl Router {
         }
         let attempt = Attempt { id: sending.id, is_retry, body: sending.body.clone() };
         let result = match cycles::Nesting::current(&self.runtime, self.kind, name) {
-            Some(nesting) => Box::pin(nesting.call(key, attempt, timeout)).await,
-            None => {
-                self.runtime.call_timeout(shard, Ask::Call { key: key.to_owned(), attempt }, timeout).await
+            Some(nesting) if matches!(sending.purpose, Purpose::Call) => {
+                Box::pin(nesting.call(key, attempt, timeout)).await
+            }
+            _ => {
+                self.runtime.call_timeout(shard, sending.purpose.ask(key.to_owned(), attempt), timeout).await
             }
         };
 
@@ -264,6 +314,7 @@ impl Router {
             Ok(Answer::Store(error)) => (false, Setback::Passing(Cause::Store(error))),
             // Without a store, there is no earlier state to return to.
             Ok(Answer::Failed(reason)) => (!has_store, Setback::Final(Cause::Failed(reason))),
+            Ok(Answer::IdReused) => (false, Setback::Final(Cause::IdReused)),
             Ok(Answer::Cycle(path)) => (false, Setback::Final(Cause::Cycle(path))),
             Ok(Answer::Forgotten { .. }) if is_retry => (false, Setback::Final(Cause::Forgotten)),
             Ok(Answer::Forgotten { horizon_us }) => {

@@ -1,10 +1,10 @@
-//! Why a call failed, and why a node does not host.
+//! Why a call or a query failed, and why a node does not host.
 
 use regatta::CallError;
 use regatta::server::CodecError;
 use thiserror::Error;
 
-use crate::protocol::KEY_BYTES_MAX;
+use crate::protocol::{KEY_BYTES_MAX, Refusal};
 use crate::store::StoreError;
 
 /// Why a call to an entity has no reply.
@@ -49,8 +49,9 @@ pub enum Cause {
     /// No node that the caller reaches had the shard of the key open. Its owner may be lost, or lack a majority.
     #[error("the shard `{0}` has no owner that this node reaches")]
     NoOwner(String),
-    /// The owner of the shard is at one of its limits, or too many calls wait for an owner on the caller's node.
-    #[error("too many calls or entities are under way; try again later")]
+    /// The owner of the shard is at one of its limits, too many calls wait for an owner on the caller's node, or the call
+    /// would add to a full [backlog](crate::EntitiesBuilder::backlog_max).
+    #[error("too many calls, entities or messages are under way; try again later")]
     Overloaded,
     /// The store has failed, with this error.
     #[error("the store has failed: {0}")]
@@ -67,6 +68,43 @@ pub enum Cause {
     /// The call to the shard has failed.
     #[error(transparent)]
     Call(CallError),
+    /// The [id of the request](crate::Entities::call_once) is empty, or has more than 512 bytes.
+    #[error("the id of the request has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
+    BadId(usize),
+    /// The entity has handled a different request with this id.
+    #[error("the id was used for a different request; use a new one")]
+    IdReused,
+}
+
+/// Why a feed or a scan has no result.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum QueryError {
+    /// Events after the cursor are past their retention, or the store was replaced or has another number of shards.
+    #[error("the cursor has expired, so events would be missed; read the state again, and start a new feed")]
+    Expired,
+    /// The text is no cursor, or the cursor is that of another kind or key.
+    #[error("that is no cursor of this feed")]
+    BadCursor,
+    /// The key is empty, or has more than 512 bytes.
+    #[error("the key has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
+    BadKey(usize),
+    /// No host has answered within the timeout. The text has the last reason. The query can be repeated.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The state or an event of one entity cannot be read or migrated. The text names it.
+    #[error("{0}")]
+    Entity(String),
+}
+
+impl From<Refusal> for QueryError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Expired => Self::Expired,
+            Refusal::BadCursor => Self::BadCursor,
+            Refusal::Unavailable(reason) => Self::Unavailable(reason),
+        }
+    }
 }
 
 /// Why a node does not host a kind of entities. It has started nothing.
@@ -98,4 +136,15 @@ pub enum HostError {
     /// The node began to leave before it was ready.
     #[error("the node leaves the cluster")]
     Leaving,
+    /// A node uses the store with a release that cannot read the tables of an outbox. The store was not changed.
+    #[error(
+        "node `{node}` hosts `{kind}` on this store with a release of Regatta that has no outbox; \
+         first deploy this release to all nodes without `outbox`, `effect` and `projection`, and then with them"
+    )]
+    OlderHost {
+        /// The name of that node.
+        node: String,
+        /// A kind that it hosts.
+        kind: String,
+    },
 }

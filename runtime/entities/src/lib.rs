@@ -37,7 +37,10 @@
 //! # Ok(()) }
 //! ```
 //!
-//! In the repository, `docs/ENTITIES.md` states the guarantees and the limits.
+//! With an [outbox](EntitiesBuilder::outbox), a commit can also [send messages](EntityContext::send) to other entities, request
+//! an [`Effect`], and add events to a [`Feed`], which a [`Projection`] turns into tables.
+//!
+//! In the repository, `docs/ENTITIES.md` and `docs/OUTBOX.md` state the guarantees and the limits.
 //!
 //! # Cargo features
 //!
@@ -52,21 +55,24 @@
 //! |---|---|
 //! | `transfer` | exports a kind from a store, and imports it |
 //! | `builder` | checks the store and the other nodes, and starts to host |
+//! | `query` | reads the feed and the states, through any host |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
 //! | `host` | the processes that hold shards and run entities |
 //! | `entity`, `error` | what a program implements, and what it is told |
-//! | `record` | what is stored of one entity |
+//! | `protocol`, `outbox`, `record` | what nodes say to each other; what is stored of messages and the like, and of one entity |
 //! | `store` | where it is stored |
 //! | `placement` | from a key to a shard, and from a shard to a node |
-//! | `protocol`, `time` | what callers and shards say to each other; the runtime's clock |
+//! | `time` | the runtime's clock |
 
 mod builder;
 mod caller;
 mod entity;
 mod error;
 mod host;
+mod outbox;
 mod placement;
 mod protocol;
+mod query;
 mod record;
 pub mod store;
 mod time;
@@ -75,5 +81,9 @@ pub mod transfer;
 
 pub use builder::EntitiesBuilder;
 pub use caller::{Entities, Request};
-pub use entity::{Entity, EntityContext, StoredState};
-pub use error::{Cause, EntityError, HostError};
+pub use entity::{
+    Effect, EffectAttempt, EffectError, Emits, Entity, EntityContext, Projection, StoredReply, StoredState,
+};
+pub use error::{Cause, EntityError, HostError, QueryError};
+pub use outbox::Cursor;
+pub use query::{Feed, FeedEvent, ScanPage, Start};

@@ -1,10 +1,13 @@
-//! What callers and shards say to each other.
+//! What callers, shards and clerks say to each other.
 //!
 //! These types travel as postcard, between builds too: add variants at the end, and change no existing one. The request
 //! and the reply of the entity are inside, as CBOR.
 
 use regatta::Pid;
 use serde::{Deserialize, Serialize};
+
+use crate::outbox::{Cursor, StoredEvent, Witness};
+use crate::store::StoreError;
 
 /// What a shard is asked.
 #[derive(Debug, Serialize, Deserialize)]
@@ -18,6 +21,18 @@ pub(crate) enum Ask {
         key: String,
         attempt: Attempt,
         from: Box<Place>,
+    },
+    /// A call with an id of its caller. Only hosts with a clerk know this and what follows.
+    Once {
+        key: String,
+        id: String,
+        #[serde(with = "serde_bytes")]
+        body: Vec<u8>,
+    },
+    /// Store the state in this version, or in a later one.
+    Migrate {
+        key: String,
+        version: u32,
     },
 }
 
@@ -68,6 +83,82 @@ pub(crate) enum Answer {
     Failed(String),
     /// The nested attempt was withdrawn, because it closes this cycle.
     Cycle(String),
+    /// The id of an [`Ask::Once`] belongs to a different request.
+    IdReused,
+}
+
+/// What a clerk is told after a commit. The store has the same, so a hint may be lost, late or repeated.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Hint {
+    /// These entities have messages.
+    Messages(Vec<String>),
+    /// These shards have events below these numbers.
+    Heads(Vec<(u32, u64)>),
+}
+
+/// What a clerk is asked.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Query {
+    Scan {
+        after: String,
+        max: u32,
+    },
+    /// A page without events, with the cursor behind the latest event.
+    Now {
+        key: Option<String>,
+    },
+    /// The same, before the oldest event.
+    Oldest {
+        key: Option<String>,
+    },
+    Events {
+        key: Option<String>,
+        cursor: Cursor,
+        waits: bool,
+    },
+}
+
+/// What a clerk answers.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Found {
+    States(StatePage),
+    Events(EventPage),
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct StatePage {
+    /// Each key with its state, or with the reason why its record cannot be read.
+    pub(crate) states: Vec<(String, Result<State, String>)>,
+    pub(crate) next: Option<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct State {
+    pub(crate) version: u32,
+    #[serde(with = "serde_bytes")]
+    pub(crate) bytes: Vec<u8>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct EventPage {
+    pub(crate) events: Vec<(Witness, StoredEvent)>,
+    /// Behind these events, and those of other keys that were passed over.
+    pub(crate) end: Cursor,
+}
+
+/// Why a clerk has found nothing.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    Expired,
+    BadCursor,
+    /// Another clerk, or a later query, may succeed.
+    Unavailable(String),
+}
+
+impl From<StoreError> for Refusal {
+    fn from(error: StoreError) -> Self {
+        Self::Unavailable(format!("the store has failed: {error}"))
+    }
 }
 
 /// Whether a text may be a key. The empty one is that of a shard's own record.

@@ -1,16 +1,31 @@
 //! What a program implements, and what its handlers can do.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `context`, `outputs` | what a handler can do; and what it can do with an outbox |
+//! | `reply` | the reply to a message, or the result of an effect |
+//! | `effect`, `projection` | work outside of the entity; a table that follows the feed |
 
-use std::any::Any;
-use std::collections::BTreeMap;
-use std::fmt;
-use std::time::{Duration, SystemTime};
+mod context;
+mod effect;
+mod outputs;
+mod projection;
+mod reply;
+
+use std::cmp::Ordering;
 
 use regatta::server::{Codec, CodecError, Message};
-use regatta::topic::Topic;
-use regatta::{Bytes, Name, Runtime};
 use serde::de::DeserializeOwned;
 
-use crate::time::unix_us_in;
+pub use context::EntityContext;
+pub(crate) use context::{Event, Extensions};
+pub(crate) use effect::AnyEffect;
+pub use effect::{Effect, EffectAttempt, EffectError};
+pub use outputs::Emits;
+pub(crate) use outputs::Output;
+pub(crate) use projection::AnyProjection;
+pub use projection::Projection;
+pub use reply::StoredReply;
 
 /// A stateful thing with a key. The value is its state: it starts as the default, and is stored whenever a handler has
 /// changed it. Mark fields that are no state with `#[serde(skip)]`. The default is not stored, so it must mean the
@@ -33,7 +48,8 @@ pub trait Entity: Message + Default {
     /// The reply to it.
     type Reply: Message;
 
-    /// Handles a request. The entity handles nothing else in the meantime, so a call that leads back to it [fails](crate::Cause::Cycle).
+    /// Handles a request, of a call or of a [message](EntityContext::send). The entity handles nothing else in the meantime, so a
+    /// call that leads back to it [fails](crate::Cause::Cycle).
     fn call(
         &mut self,
         request: Self::Call,
@@ -43,6 +59,13 @@ pub trait Entity: Message + Default {
     /// Handles a [timer](EntityContext::set_timer) that is due. The default does nothing.
     fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) -> impl Future<Output = ()> + Send {
         let _ = (name, ctx);
+        async {}
+    }
+
+    /// Handles the reply to an [`ask`](EntityContext::ask), or the result of an [`effect`](EntityContext::effect). The default
+    /// reads none: see [`StoredReply`].
+    fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) -> impl Future<Output = ()> + Send {
+        let _ = (reply, ctx);
         async {}
     }
 
@@ -103,119 +126,21 @@ impl StoredState<'_> {
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, CodecError> {
         Codec::Cbor.decode(self.bytes)
     }
-}
 
-/// The timers of an entity: when each is due, in microseconds since 1970.
-pub(crate) type Timers = BTreeMap<String, u64>;
-
-/// An encoded event, and the group of its topic.
-pub(crate) type Event = (Name, Bytes);
-
-/// The values that a program has given to all entities of a kind.
-pub(crate) type Extensions = Vec<Box<dyn Any + Send + Sync>>;
-
-/// What a handler of an [`Entity`] can do. Timers and events take effect together with the state.
-pub struct EntityContext<'a> {
-    pub(crate) key: &'a str,
-    pub(crate) runtime: &'a Runtime,
-    pub(crate) extensions: &'a Extensions,
-    /// `None` without a store.
-    pub(crate) timers: Option<Timers>,
-    pub(crate) events: Vec<Event>,
-    pub(crate) is_deleted: bool,
-}
-
-impl<'a> EntityContext<'a> {
-    /// The key of the entity.
-    #[must_use]
-    pub const fn key(&self) -> &'a str {
-        self.key
-    }
-
-    /// The runtime of the node, to call servers and other entities.
-    #[must_use]
-    pub const fn runtime(&self) -> &'a Runtime {
-        self.runtime
-    }
-
-    /// The wall clock of the node, by which timers fire. Tests and the clock faults of a scenario control it in every world.
-    #[must_use]
-    pub fn now(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_micros(self.runtime.clock().unix_us())
-    }
-
-    /// Deletes the state and all timers when this handler returns. Its reply and its events are still sent, and the next
-    /// call meets the default.
-    ///
-    /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
-    pub const fn delete(&mut self) {
-        self.is_deleted = true;
-    }
-
-    /// The value of this type that the [builder](crate::EntitiesBuilder::extension) was given.
-    #[must_use]
-    pub fn extension<T: Any>(&self) -> Option<&'a T> {
-        self.extensions.iter().rev().find_map(|value| value.downcast_ref())
-    }
-
-    /// Has [`Entity::timer`] called with this name after `delay`, on whichever node the entity is then, and even if it has
-    /// stopped. This replaces a timer of the same name.
-    ///
-    /// ```
-    /// # use std::time::Duration;
-    /// # use regatta_entities::{Entity, EntityContext};
-    /// #[derive(Default, serde::Serialize, serde::Deserialize)]
-    /// struct Cart(Vec<String>);
-    ///
-    /// impl Entity for Cart {
-    /// #   const KIND: &'static str = "cart";
-    /// #   type Call = String;
-    /// #   type Reply = ();
-    ///     async fn call(&mut self, item: String, ctx: &mut EntityContext<'_>) {
-    ///         self.0.push(item);
-    ///         ctx.set_timer("abandoned", Duration::from_secs(24 * 3_600));
-    ///     }
-    ///
-    ///     async fn timer(&mut self, _name: &str, _: &mut EntityContext<'_>) {
-    ///         self.0.clear();
-    ///     }
-    /// }
-    /// ```
-    ///
-    /// # Panics
-    /// If the entity has no store, if it would have more than 64 timers, or if the name has more than 255 bytes.
-    pub fn set_timer(&mut self, name: &str, delay: Duration) {
-        let timers = self.timers.as_mut().expect("only entities with a store have timers");
-        timers.insert(name.to_owned(), unix_us_in(self.runtime, delay));
-        assert!(timers.len() <= TIMERS_MAX, "an entity has at most {TIMERS_MAX} timers");
-        assert!(
-            name.len() <= TIMER_NAME_BYTES_MAX,
-            "the name of a timer has at most {TIMER_NAME_BYTES_MAX} bytes"
-        );
-    }
-
-    /// Cancels a timer. Returns whether it was set.
-    pub fn cancel_timer(&mut self, name: &str) -> bool {
-        self.timers.as_mut().is_some_and(|timers| timers.remove(name).is_some())
-    }
-
-    /// Publishes an event after the commit. The events of an entity keep their order while it stays on its node. They are
-    /// sent at most once: a failure right after the commit loses them.
-    ///
-    /// # Panics
-    /// If the event cannot be encoded.
-    pub fn publish<T: Message>(&mut self, topic: &Topic<T>, event: &T) {
-        let encoded =
-            topic.encode(event).unwrap_or_else(|error| panic!("an event cannot be encoded: {error}"));
-        self.events.push((topic.name().clone(), encoded));
+    /// Decodes or migrates it. An error goes on a sentence that begins with the entity.
+    pub(crate) fn read<E: Entity>(self) -> Result<E, String> {
+        let version = self.version;
+        let state = match version.cmp(&E::VERSION) {
+            Ordering::Greater => {
+                return Err(format!(
+                    "has state of version {version}, and this build reads up to {}",
+                    E::VERSION
+                ));
+            }
+            _ if self.bytes.is_empty() => return Ok(E::default()),
+            Ordering::Less => E::migrate(self),
+            Ordering::Equal => self.decode(),
+        };
+        state.map_err(|error| format!("cannot read its state of version {version}: {error}"))
     }
 }
-
-impl fmt::Debug for EntityContext<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EntityContext").field("key", &self.key).finish_non_exhaustive()
-    }
-}
-
-const TIMERS_MAX: usize = 64;
-const TIMER_NAME_BYTES_MAX: usize = 255;

@@ -10,8 +10,9 @@ use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use super::alarm;
 use super::concerns::Concern;
 use super::cycles::Listed;
-use super::job::{Job, Outcome, Resident, Responder, Ticket, Work};
-use super::live::{Live, Step, TIMER_RETRY, failure};
+use super::failure::failure;
+use super::job::{Job, Outcome, Resident, Work, bytes_of};
+use super::live::{Live, Step, TIMER_RETRY};
 use super::usage::Usage;
 use crate::entity::Entity;
 use crate::protocol::Answer;
@@ -79,12 +80,26 @@ impl<E: Entity> Handler for Activated<E> {
 
             let responder = listed.map_or(responder, |listed| listed.end());
             match stepped {
-                Ok(Step { reply, change, events }) => {
-                    pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events });
+                Ok(Step { reply, change, events, writes }) => {
+                    pass_on(Outcome {
+                        ticket,
+                        responder,
+                        answer: Answer::Reply(reply),
+                        change,
+                        events,
+                        writes,
+                    });
                 }
                 // It may be due to state that is old, or is never committed.
                 Err(answer @ Answer::Failed(_)) => {
-                    pass_on(Outcome { ticket, responder, answer, change: None, events: Vec::new() });
+                    pass_on(Outcome {
+                        ticket,
+                        responder,
+                        answer,
+                        change: None,
+                        events: Vec::new(),
+                        writes: Vec::new(),
+                    });
                 }
                 Err(answer) => responder.answer(answer),
             }
@@ -124,6 +139,10 @@ async fn step<E: Entity>(
         Work::Wake => Box::pin(wake(live, resident)).await.ok_or(Answer::Moving),
         Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
         Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),
+        Work::Once(once) => Box::pin(once.call(live, resident)).await,
+        Work::Deliver(delivery) => Box::pin(delivery.handle(live, resident)).await,
+        Work::Unpark(unpark) => Box::pin(unpark.run(resident)).await,
+        Work::Migrate(version) => Box::pin(live.migrate(resident, version)).await,
     }
 }
 
@@ -137,20 +156,8 @@ async fn wake<E: Entity>(live: &mut Live<E>, resident: &Arc<Resident>) -> Option
         return None;
     }
 
-    if is_committed(resident).await { Some(live.wake(resident).await) } else { None }
-}
-
-/// Waits until the store has all changes of the entity, and has confirmed the term. A timer may act on the world outside.
-async fn is_committed(resident: &Arc<Resident>) -> bool {
-    let (responder, answer) = Responder::channel();
-    let outcome = Outcome {
-        ticket: Ticket::new(resident, 0),
-        responder,
-        answer: Answer::Reply(Vec::new()),
-        change: None,
-        events: Vec::new(),
-    };
-    resident.term.outlets.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+    // A timer may act on the world outside, so the store must first have all changes of the entity, and confirm the term.
+    if resident.commit(Vec::new()).await { Some(live.wake(resident).await) } else { None }
 }
 
 async fn load(resident: &Resident) -> Result<Option<Vec<u8>>, Answer> {
@@ -174,18 +181,26 @@ fn unreadable(resident: &Resident, record: Vec<u8>, why: &str, is_call: bool) ->
 }
 
 fn pass_on(mut outcome: Outcome) {
-    let Outcome { ticket, answer, change, events, .. } = &mut outcome;
+    let Outcome { ticket, answer, change, events, writes, .. } = &mut outcome;
     let reply_bytes = if let Answer::Reply(reply) = answer { reply.len() } else { 0 };
     let record_bytes =
         change.as_ref().and_then(|change| change.record.as_ref()).map_or(0, |record| record.len());
-    ticket.grow(reply_bytes + record_bytes + events.iter().map(|(_, event)| event.len()).sum::<usize>());
+    ticket.grow(
+        reply_bytes
+            + record_bytes
+            + bytes_of(writes)
+            + events.iter().map(|(_, event)| event.len()).sum::<usize>(),
+    );
 
     let resident = &ticket.resident;
     let host = &resident.term.host;
     let settings = &host.settings;
     let uncommitted = resident.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
-    let reads_on_lease =
-        settings.reads_on_lease && change.is_none() && uncommitted == 0 && !host.concerns.has(Concern::Rival);
+    let reads_on_lease = settings.reads_on_lease
+        && change.is_none()
+        && writes.is_empty()
+        && uncommitted == 0
+        && !host.concerns.has(Concern::Rival);
     if settings.store.is_none() || reads_on_lease {
         return outcome.release();
     }

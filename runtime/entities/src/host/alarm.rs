@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use regatta::Context;
 use regatta::server::LocalOnly;
-use regatta::{Context, ServerRef};
 
 use super::concerns::Concern;
 use super::job::Resident;
 use super::shard::{Notice, Shard};
 use super::shared::Host;
-use crate::placement::{shard_name, shard_of};
+use crate::placement::shard_of;
 use crate::time::{sleep, unix_us_in};
 
 /// A key stays due until its entity has committed the timer's outcome, so a wake-up that is lost is repeated.
@@ -38,7 +38,7 @@ pub(super) async fn ring(ctx: Context, host: Arc<Host>) {
             pause = NEXT_PAGE_AFTER;
         }
         for key in keys {
-            let shard = shard(&host, shard_of(&key, host.layout.shards));
+            let shard = Shard::named(&host, shard_of(&key, host.layout.shards));
             let _moved = ctx.cast(&shard, LocalOnly(Notice::Wake(key))).await;
         }
     }
@@ -55,12 +55,8 @@ pub(super) fn set(resident: &Resident, due_us: u64) {
     if delay <= LOOK_AHEAD && !is_set {
         resident.alarm_us.store(due_us, Ordering::SeqCst);
         let wake = LocalOnly(Notice::Wake(resident.key.to_string()));
-        runtime.cast_after(&shard(&term.host, term.shard), wake, delay);
+        runtime.cast_after(&Shard::named(&term.host, term.shard), wake, delay);
     }
-}
-
-fn shard(host: &Host, number: u32) -> ServerRef<Shard> {
-    ServerRef::named(shard_name(host.kind, number)).expect("a kind and a number make a name")
 }
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);

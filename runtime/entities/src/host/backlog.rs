@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
 
-use super::job::{Outcome, Resident};
+use super::job::{Outcome, Resident, bytes_of};
 use crate::store::Change;
 
 #[derive(Default)]
@@ -79,7 +79,8 @@ impl Backlog {
                 && !self.resting.get(&group.resident.key).is_some_and(|rest| rest.is_large);
             if is_next {
                 count += 1;
-                bytes += group.bytes();
+                bytes += group.bytes()
+                    + group.outcomes.iter().map(|outcome| bytes_of(&outcome.writes)).sum::<usize>();
             }
             is_next
         };

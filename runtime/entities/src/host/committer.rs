@@ -12,6 +12,7 @@ use super::alarm;
 use super::backlog::{Backlog, Group};
 use super::concerns::Concern;
 use super::job::{Outcome, Term, Ticket};
+use super::outbox;
 use super::shared::Host;
 use crate::entity::Event;
 use crate::protocol::Answer;
@@ -80,7 +81,11 @@ async fn send(
         host.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
 
         let begun = host.now();
-        let result = store.commit(host.kind, commits).await;
+        let writes = outbox::writes_of(&batch);
+        let result = match store.outbox() {
+            Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
+            _ => store.commit(host.kind, commits).await,
+        };
         if result.as_ref().is_err_and(|error| spoil(host, &batch, error)) {
             // They have had no effect, so their callers may be told so.
             batch
@@ -102,6 +107,8 @@ async fn send(
         accepted.sort_unstable();
         let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
         checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
+
+        outbox::committed(host, batch.iter().filter(|group| is_accepted(&group.resident.term)));
 
         let now = host.now();
         backlog.committed(&batch, now - begun, now);

@@ -28,6 +28,14 @@ pub(super) enum Concern {
     Timer,
     /// Keys that have blocked nodes are refused.
     Refused,
+    /// A message fails, or is parked.
+    Message,
+    Parked,
+    /// Too many messages and effects wait.
+    Backlog,
+    /// Each with its name.
+    Effect(&'static str),
+    Projection(&'static str),
 }
 
 pub(super) struct Concerns {
@@ -52,7 +60,7 @@ impl Concerns {
 
     /// Notes trouble that is over at once. It counts until it has not come back for a while.
     pub(super) fn occurred(&self, concern: Concern, text: String, now: Instant) {
-        let lasts = if concern == Concern::Timer { TIMER_LASTS } else { LASTS };
+        let lasts = if matches!(concern, Concern::Timer | Concern::Effect(_)) { RETRY_LASTS } else { LASTS };
         self.raise(concern, text, Some(now + lasts));
     }
 
@@ -97,11 +105,14 @@ impl Concerns {
             Concern::Unsteady => format!("the store of `{kind}` fails now and then: {text}"),
             Concern::Cycle => format!("calls have formed a cycle: {text}"),
             Concern::Timer => format!("a timer fails, and is put off: {text}"),
+            Concern::Message => format!("a message fails, and is tried again: {text}"),
+            Concern::Effect(name) => format!("the effect `{name}` fails: {text}"),
+            Concern::Projection(name) => format!("the projection `{kind}/{name}` stands still: {text}"),
             _ => text.to_owned(),
         }
     }
 }
 
 pub(super) const LASTS: Duration = Duration::from_secs(10);
-/// Until the timer has been tried again.
-const TIMER_LASTS: Duration = Duration::from_secs(70);
+/// Until the timer or the effect has been tried again.
+const RETRY_LASTS: Duration = Duration::from_secs(70);

@@ -2,19 +2,18 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use regatta::Pid;
 use regatta::attach::{
     DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage,
     OperateEntity,
 };
-use regatta::server::LocalOnly;
-use regatta::{Pid, ServerRef};
 use tokio::sync::oneshot;
 
 use super::blocked::Blockers;
 use super::concerns::Concern;
 use super::job::{Resident, Responder, Work};
-use super::shard::{Errand, Notice, Shard};
+use super::outbox::{self, Unpark};
+use super::shard::{Errand, Shard};
 use super::shared::Host;
 use super::usage::{KEYS_MAX, row_of};
 use crate::error::Cause;
@@ -42,6 +41,7 @@ impl EntityDesk for Host {
         Box::pin(async move {
             match request.view() {
                 EntityView::Keys => self.list(&request).await,
+                EntityView::Parked => outbox::list_parked(&self, &request).await,
                 _ => self.show(&request, payloads).await,
             }
         })
@@ -60,6 +60,10 @@ impl EntityDesk for Host {
             match request.action() {
                 _ if request.dry_run => {}
                 EntityAction::Delete => drop(self.work(&key, Work::Delete).await?),
+                action @ (EntityAction::Retry | EntityAction::Drop) => {
+                    let unpark = Unpark { sender: request.sender, is_drop: action == EntityAction::Drop };
+                    self.work(&key, Work::Unpark(Box::new(unpark))).await?;
+                }
                 _ => {
                     self.blockers.forget(self.kind, &key);
                     report.process.map(|pid| self.runtime.kill(pid.into()));
@@ -159,13 +163,13 @@ impl Host {
 
     async fn find(&self, key: &str) -> Result<Option<(Pid, Arc<Resident>)>, String> {
         let (found, finding) = oneshot::channel();
-        self.send(key, Errand::Find(key.to_owned(), found)).await?;
+        self.send(Errand::Find(key.to_owned(), found)).await?;
         finding.await.map_err(|_| MOVING.to_owned())
     }
 
     async fn work(&self, key: &str, work: Work) -> Result<Vec<u8>, String> {
         let (responder, answer) = Responder::channel();
-        self.send(key, Errand::Work(key.to_owned(), work, responder)).await?;
+        self.send(Errand::Work(key.to_owned(), work, responder)).await?;
         match answer.await {
             Ok(Answer::Reply(reply)) => Ok(reply),
             Ok(Answer::Failed(reason) | Answer::Store(reason)) => {
@@ -179,11 +183,8 @@ impl Host {
         }
     }
 
-    async fn send(&self, key: &str, errand: Errand) -> Result<(), String> {
-        let shard =
-            ServerRef::<Shard>::named(self.shard_name_of(key)).expect("a kind and a number make a name");
-        let notice = Notice::Errand(Arc::new(Mutex::new(Some(errand))));
-        self.runtime.cast(&shard, LocalOnly(notice)).await.map_err(|_| MOVING.to_owned())
+    async fn send(&self, errand: Errand) -> Result<(), String> {
+        if Shard::send(self, errand).await { Ok(()) } else { Err(MOVING.to_owned()) }
     }
 
     fn shard_name_of(&self, key: &str) -> String {

@@ -9,11 +9,12 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::cycles::Listed;
 use super::figures::Count;
+use super::outbox::{Delivery, Once, Unpark};
 use super::shard::Shard;
 use super::shared::Host;
 use crate::entity::Event;
 use crate::protocol::{Answer, Attempt};
-use crate::store::{Change, Epoch};
+use crate::store::{Change, Epoch, Write};
 
 /// The time in which a shard is open on this node under one epoch.
 pub(crate) struct Term {
@@ -22,6 +23,10 @@ pub(crate) struct Term {
     pub(super) epoch: Epoch,
     /// See [`encode_floor`](crate::record::encode_floor).
     pub(super) floor_us: AtomicU64,
+    /// The number of the next event. Only the committer changes it.
+    pub(super) head: AtomicU64,
+    /// The number of the next message.
+    pub(super) sent: AtomicU64,
     pub(super) outlets: Outlets,
     is_over: AtomicBool,
     ended: Notify,
@@ -34,10 +39,26 @@ pub(crate) struct Outlets {
     pub(super) announcer: mpsc::UnboundedSender<(Vec<Event>, Ticket)>,
 }
 
+/// What the store has of a shard when it is claimed.
+pub(super) struct Claimed {
+    pub(super) epoch: Epoch,
+    pub(super) floor_us: u64,
+    pub(super) head: u64,
+}
+
 impl Term {
-    pub(super) fn new(host: Arc<Host>, outlets: Outlets, shard: u32, epoch: Epoch, floor_us: u64) -> Self {
-        let floor_us = floor_us.into();
-        Self { host, shard, epoch, floor_us, outlets, is_over: false.into(), ended: Notify::new() }
+    pub(super) fn new(host: Arc<Host>, outlets: Outlets, shard: u32, claimed: Claimed) -> Self {
+        Self {
+            host,
+            shard,
+            epoch: claimed.epoch,
+            floor_us: claimed.floor_us.into(),
+            head: claimed.head.into(),
+            sent: 0.into(),
+            outlets,
+            is_over: false.into(),
+            ended: Notify::new(),
+        }
     }
 
     /// From now on, nothing of this term is sent to the store.
@@ -91,6 +112,20 @@ impl Resident {
             uncommitted: 0.into(),
             spoiled: OnceLock::new(),
         }
+    }
+
+    /// Commits these writes after all earlier outcomes of the entity. Returns whether the store has accepted all of that.
+    pub(super) async fn commit(self: &Arc<Self>, writes: Vec<Write>) -> bool {
+        let (responder, answer) = Responder::channel();
+        let outcome = Outcome {
+            ticket: Ticket::new(self, bytes_of(&writes)),
+            responder,
+            answer: Answer::Reply(Vec::new()),
+            change: None,
+            events: Vec::new(),
+            writes,
+        };
+        self.term.outlets.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
     }
 
     pub(super) fn spoil(&self, reason: String, at: Instant) {
@@ -234,6 +269,21 @@ pub(crate) enum Work {
     Show,
     /// Delete the record, for an operator.
     Delete,
+    /// A call with an id of its caller.
+    Once(Box<Once>),
+    /// Handle these stored messages.
+    Deliver(Delivery),
+    /// Retry or drop a parked message, for an operator.
+    Unpark(Box<Unpark>),
+    /// Store the state in this version, or in a later one.
+    Migrate(u32),
+}
+
+impl Work {
+    /// Whether it runs code of the program.
+    pub(super) const fn has_handler(&self) -> bool {
+        !matches!(self, Self::Show | Self::Delete | Self::Unpark(_))
+    }
 }
 
 /// What an entity has made of a job. It counts once the store has accepted the term's epoch.
@@ -243,6 +293,8 @@ pub(crate) struct Outcome {
     pub(super) answer: Answer,
     pub(super) change: Option<Change>,
     pub(super) events: Vec<Event>,
+    /// Those to the outbox. The committer gives events their keys.
+    pub(super) writes: Vec<Write>,
 }
 
 impl Outcome {
@@ -256,6 +308,14 @@ impl Outcome {
         }
         responder.answer(answer);
     }
+}
+
+/// About what these writes take in memory.
+pub(super) fn bytes_of(writes: &[Write]) -> usize {
+    let bytes = |write: &Write| {
+        size_of::<Write>() + write.key.len() + write.value.as_ref().map_or(0, |value| value.len())
+    };
+    writes.iter().map(bytes).sum()
 }
 
 /// About what a job takes besides its request and its reply.

@@ -12,6 +12,7 @@ use regatta::{ClusterNode, Context, ExitReason, Pid, Received, ServerRef};
 use tokio::sync::mpsc;
 
 use super::activation::Activate;
+use super::clerk::Clerk;
 use super::concerns::Concern;
 use super::job::Outlets;
 use super::opener::Opener;
@@ -19,7 +20,7 @@ use super::reach::{self, BackOff};
 use super::shard::{Notice, Shard};
 use super::shared::{Host, Settings};
 use super::steward::Steward;
-use super::{alarm, committer};
+use super::{alarm, committer, outbox};
 use crate::error::HostError;
 use crate::placement::{Candidate, Layout, Plan, keeper_name, mix, shard_name};
 use crate::time::sleep;
@@ -128,6 +129,11 @@ impl Keeper {
         let steward = runtime.spawn_server::<Steward>(options, host.clone()).pid();
         ctx.link(steward);
         host.steward.get_or_init(|| steward);
+
+        if host.store().is_some() {
+            ctx.link(Clerk::spawn(&host));
+        }
+        outbox::spawn_helpers(&ctx, &host);
 
         let now = runtime.clock().now();
         let watch = |shard| Watched {

@@ -1,22 +1,21 @@
-//! An entity in memory, and one step of its state. Nothing here waits for the store.
+//! An entity in memory, and one step of its state. Nothing here waits for a commit.
 
-use std::any::Any;
-use std::cmp::Ordering;
-use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, atomic};
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use regatta::server::Codec;
-use regatta::{always, sometimes};
+use regatta::sometimes;
 
 use super::concerns::Concern;
+use super::failure::{Undone, guarded};
 use super::job::Resident;
+use super::outbox;
 use super::stuck::watched;
-use crate::entity::{Entity, EntityContext, Event, StoredState, Timers};
+use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
+use crate::outbox::{Address, Body};
 use crate::protocol::{Answer, Attempt};
-use crate::record::{Recall, Record, Requests};
-use crate::store::Change;
+use crate::record::{Recall, Record, Requests, TimerData, Timers};
+use crate::store::{Change, Write};
 use crate::time::unix_us_in;
 
 pub(super) struct Live<E> {
@@ -32,6 +31,30 @@ pub(super) struct Step {
     pub(super) reply: Vec<u8>,
     pub(super) change: Option<Change>,
     pub(super) events: Vec<Event>,
+    pub(super) writes: Vec<Write>,
+}
+
+/// What one handler has led to.
+pub(super) struct Handled {
+    pub(super) reply: Vec<u8>,
+    /// Whether the record differs.
+    pub(super) has_changed: bool,
+    events: Vec<Event>,
+    writes: Vec<Write>,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy)]
+pub(super) enum Origin<'a> {
+    Caller,
+    Message { sender: Address<'a>, wants_reply: bool },
+}
+
+impl Step {
+    pub(super) fn add(&mut self, handled: Handled) {
+        self.events.extend(handled.events);
+        self.writes.extend(handled.writes);
+    }
 }
 
 impl<E: Entity> Live<E> {
@@ -48,6 +71,7 @@ impl<E: Entity> Live<E> {
             timers: Timers::new(),
             expires_us: None,
             requests,
+            timer_data: TimerData::new(),
         })
     }
 
@@ -65,32 +89,98 @@ impl<E: Entity> Live<E> {
             }
         }
 
-        let handled = guarded(resident, async {
-            let request = Codec::Cbor
-                .decode(&attempt.body)
-                .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
-                .map_err(|error| format!("cannot read the request: {error}"))?;
-            let mut state = self.take_state(resident)?;
-            let mut ctx = context(resident, &self.record.timers);
-            let reply = watched(resident, state.call(request, &mut ctx)).await?;
-            let reply = match encode_within(resident, "reply", &reply) {
-                // Without a store there is no earlier state to return to, so this one stays.
-                Err(reason) if host.store().is_some() => return Err(reason),
-                reply => reply,
-            };
-
-            let has_changed = self.adopt(resident, state, &mut ctx)?;
-            Ok((reply?, has_changed, ctx.events))
-        });
-        let (reply, has_changed, events) = handled.await.map_err(Answer::Failed)?;
+        let Handled { reply, has_changed, events, writes } =
+            guarded(resident, self.request(resident, &attempt.body, Origin::Caller)).await?;
 
         // A retry is stored even if it has changed nothing, because the attempt before it may still arrive, and would.
-        let is_stored = host.store().is_some() && (has_changed || attempt.is_retry || !events.is_empty());
+        let is_stored = host.store().is_some()
+            && (has_changed || attempt.is_retry || !events.is_empty() || !writes.is_empty());
         let change = is_stored.then(|| {
             self.record.requests.remember(attempt.id, attempt.is_retry, &reply);
             self.change(resident)
         });
-        Ok(Step { reply, change, events })
+        Ok(Step { reply, change, events, writes })
+    }
+
+    /// Runs [`Entity::call`].
+    pub(super) async fn request(
+        &mut self,
+        resident: &Arc<Resident>,
+        body: &[u8],
+        origin: Origin<'_>,
+    ) -> Result<Handled, Undone> {
+        let host = &resident.term.host;
+        let request = Codec::Cbor
+            .decode(body)
+            .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
+            .map_err(|error| format!("cannot read the request: {error}"))?;
+        let mut state = self.take_state(resident)?;
+        let mut ctx = context(resident, &self.record);
+        if let Origin::Message { sender, .. } = origin {
+            ctx.sender = Some(sender);
+        }
+
+        let reply = watched(resident, state.call(request, &mut ctx)).await?;
+        let reply = match origin {
+            Origin::Message { wants_reply: false, .. } => Ok(Vec::new()),
+            _ => encode_within(resident, "reply", &reply),
+        };
+        let reply = match reply {
+            Ok(reply) => reply,
+            Err(reason) => {
+                // Without a store there is no earlier state to return to, so this one stays.
+                if host.store().is_none() {
+                    self.adopt(resident, state, &mut ctx)?;
+                }
+                return Err(reason.into());
+            }
+        };
+
+        match origin {
+            Origin::Caller => outbox::check_room(host, &ctx.outputs)?,
+            Origin::Message { sender, wants_reply: true } => {
+                let body = Body::Reply { request: body.to_vec(), reply: Ok(reply.clone().into()) };
+                ctx.outputs.push(Output::Message {
+                    kind: sender.kind.to_owned().into(),
+                    key: sender.key.to_owned(),
+                    body,
+                });
+            }
+            Origin::Message { .. } => {}
+        }
+        Ok(Handled { reply, ..self.finish(resident, state, &mut ctx).await? })
+    }
+
+    /// Runs [`Entity::reply`].
+    pub(super) async fn reply(
+        &mut self,
+        resident: &Arc<Resident>,
+        sender: Address<'_>,
+        reply: StoredReply,
+    ) -> Result<Handled, Undone> {
+        let mut state = self.take_state(resident)?;
+        let mut ctx = context(resident, &self.record);
+        ctx.sender = reply.effect().is_none().then_some(sender);
+        watched(resident, state.reply(&reply, &mut ctx)).await?;
+
+        reply.check_read()?;
+        self.finish(resident, state, &mut ctx).await
+    }
+
+    /// Has the state stored in the version of this build, which must be at least the given one.
+    pub(super) async fn migrate(&mut self, resident: &Resident, version: u32) -> Result<Step, Answer> {
+        let read = async {
+            if E::VERSION < version {
+                return Err(format!(
+                    "is on a node whose build has version {}; upgrade all hosts first",
+                    E::VERSION
+                )
+                .into());
+            }
+            Ok(self.take_state(resident)?)
+        };
+        self.state = Some(guarded(resident, read).await?);
+        Ok(Step { change: Some(self.change(resident)), ..Step::default() })
     }
 
     pub(super) fn due_us(&self) -> Option<u64> {
@@ -117,8 +207,11 @@ impl<E: Entity> Live<E> {
                 continue;
             }
             match guarded(resident, self.timer(resident, name)).await {
-                Ok(events) => step.events.extend(events),
-                Err(reason) => {
+                Ok(handled) => step.add(handled),
+                Err(Undone::Store(_) | Undone::Backlog) => {
+                    self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_WAIT));
+                }
+                Err(Undone::Failed(reason)) => {
                     resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
                     self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_RETRY));
                 }
@@ -128,14 +221,31 @@ impl<E: Entity> Live<E> {
         step
     }
 
-    async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Vec<Event>, String> {
+    async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Handled, Undone> {
         let mut state = self.take_state(resident)?;
-        let mut ctx = context(resident, &self.record.timers);
+        let mut ctx = context(resident, &self.record);
+        ctx.due_data = ctx.timer_data.remove(name);
         ctx.cancel_timer(name);
         watched(resident, state.timer(name, &mut ctx)).await?;
 
-        self.adopt(resident, state, &mut ctx)?;
-        Ok(ctx.events)
+        outbox::check_room(&resident.term.host, &ctx.outputs)?;
+        self.finish(resident, state, &mut ctx).await
+    }
+
+    /// Keeps all that a handler has done, or nothing of it.
+    async fn finish(
+        &mut self,
+        resident: &Resident,
+        state: E,
+        ctx: &mut EntityContext<'_>,
+    ) -> Result<Handled, Undone> {
+        let mut writes = Vec::new();
+        if !ctx.outputs.is_empty() {
+            writes = Box::pin(outbox::stage(resident, std::mem::take(&mut ctx.outputs))).await?;
+        }
+
+        let has_changed = self.adopt(resident, state, ctx)?;
+        Ok(Handled { reply: Vec::new(), has_changed, events: std::mem::take(&mut ctx.events), writes })
     }
 
     fn take_state(&mut self, resident: &Resident) -> Result<E, String> {
@@ -146,21 +256,10 @@ impl<E: Entity> Live<E> {
     }
 
     fn read_state(&mut self) -> Result<E, String> {
-        let stored = StoredState { version: self.record.version, bytes: &self.record.state };
-        let state = match stored.version.cmp(&E::VERSION) {
-            Ordering::Greater => {
-                let reads = E::VERSION;
-                return Err(format!(
-                    "has state of version {}, and this build reads up to {reads}",
-                    stored.version
-                ));
-            }
-            _ if stored.bytes.is_empty() => return Ok(E::default()),
-            Ordering::Less => E::migrate(stored),
-            Ordering::Equal => stored.decode(),
-        };
-        let state =
-            state.map_err(|error| format!("cannot read its state of version {}: {error}", stored.version))?;
+        let state = StoredState { version: self.record.version, bytes: &self.record.state }.read()?;
+        if self.record.state.is_empty() {
+            return Ok(state);
+        }
 
         // A migration, or the order of a hash map, is no change that a read should store.
         let encoded =
@@ -183,6 +282,10 @@ impl<E: Entity> Live<E> {
         if ctx.is_deleted {
             state = E::default();
             ctx.timers.iter_mut().for_each(Timers::clear);
+            ctx.timer_data.clear();
+        }
+        if ctx.timer_data.iter().any(|(name, data)| self.record.timer_data.get(name) != Some(data)) {
+            outbox::check_timer_data(&resident.term.host, &ctx.timer_data)?;
         }
 
         let mut has_changed = false;
@@ -199,19 +302,22 @@ impl<E: Entity> Live<E> {
                 check_readable::<E>(&encoded)?;
             }
 
-            has_changed = self.record.state != encoded || self.record.timers != timers;
+            has_changed = self.record.state != encoded
+                || self.record.timers != timers
+                || self.record.timer_data != ctx.timer_data;
             if has_changed {
                 encoded.shrink_to_fit();
                 self.record.state = encoded;
                 self.record.version = E::VERSION;
                 self.record.timers = timers;
+                self.record.timer_data = std::mem::take(&mut ctx.timer_data);
             }
         }
         self.state = Some(state);
         Ok(has_changed)
     }
 
-    fn change(&mut self, resident: &Resident) -> Change {
+    pub(super) fn change(&mut self, resident: &Resident) -> Change {
         let is_blank = self.record.state.is_empty() && self.record.timers.is_empty();
         self.record.expires_us = is_blank.then(|| unix_us_in(&resident.term.host.runtime, BLANK_KEPT));
         Change {
@@ -237,13 +343,17 @@ impl<E: Entity> Live<E> {
     }
 }
 
-fn context<'a>(resident: &'a Resident, timers: &Timers) -> EntityContext<'a> {
+fn context<'a>(resident: &'a Resident, record: &Record) -> EntityContext<'a> {
     let host = &resident.term.host;
     EntityContext {
         key: &resident.key,
         runtime: &host.runtime,
         extensions: &host.settings.extensions,
-        timers: host.store().map(|_| timers.clone()),
+        timers: host.store().map(|_| record.timers.clone()),
+        timer_data: record.timer_data.clone(),
+        due_data: None,
+        sender: None,
+        outputs: Vec::new(),
         events: Vec::new(),
         is_deleted: false,
     }
@@ -264,31 +374,9 @@ fn check_readable<E: Entity>(state: &[u8]) -> Result<(), String> {
     decoded.map(drop).map_err(|error| format!("has left a state that could not be read again: {error}"))
 }
 
-/// Runs code of the program. An error or a panic becomes a sentence about the entity, and is counted.
-async fn guarded<T>(resident: &Resident, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let result = AssertUnwindSafe(work).catch_unwind().await.unwrap_or_else(|panic| {
-        always!(false, "no entity panics", "{}", message(&*panic));
-        Err(format!("has panicked: {}", message(&*panic)))
-    });
-    result.map_err(|reason| failure(resident, &reason))
-}
-
-/// Counts a failure, and returns the sentence for its caller.
-pub(super) fn failure(resident: &Resident, reason: &str) -> String {
-    let host = &resident.term.host;
-    let reason = &reason[..reason.floor_char_boundary(REASON_BYTES_MAX)];
-    let text = format!("the {} `{}` {reason}", host.kind, resident.key);
-    host.failed(&text);
-    text
-}
-
-fn message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref().copied()).unwrap_or("without a message")
-}
-
 /// How long a timer is put off if the entity cannot handle it.
 pub(super) const TIMER_RETRY: Duration = Duration::from_secs(60);
+/// The same, if the outbox cannot take what it sends.
+const TIMER_WAIT: Duration = Duration::from_secs(2);
 /// How long a record with the default state is kept, for the retries of its last requests.
 const BLANK_KEPT: Duration = Duration::from_secs(600);
-const REASON_BYTES_MAX: usize = 1_024;

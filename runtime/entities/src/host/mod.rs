@@ -12,10 +12,12 @@
 //! | `keeper` | which shards this node asks for, and gives up |
 //! | `alarm` | wakes the entities whose timers are due |
 //! | `shard`, `opener` | holds a confirmed name, and starts and stops entities; gets the name and the epoch |
-//! | `activation`, `live` | the process of one entity; one step of its state |
+//! | `activation`, `live`, `failure` | the process of one entity; one step of its state; why one is undone |
 //! | `stuck`, `cycles` | reports and ends handlers that take too long; finds handlers that wait for each other |
 //! | `committer`, `backlog` | commits the outcomes of all shards in batches, and then replies and publishes; which come next |
 //! | `steward` | answers other hosts |
+//! | `clerk`, `scan` | takes hints and answers queries; a page of states |
+//! | `outbox` | messages, effects, the feed and projections |
 //! | `reach`, `blocked` | gives shards up when the node alone lacks the store; and when its workers are blocked |
 //! | `desk`, `usage` | answers operators; the hot and the slow keys |
 //! | `job` | a request on its way, and the entity and the term that it belongs to |
@@ -33,16 +35,20 @@ mod activation;
 mod alarm;
 mod backlog;
 mod blocked;
+mod clerk;
 mod committer;
 mod concerns;
 pub(crate) mod cycles;
 mod desk;
+mod failure;
 mod figures;
 mod job;
 mod keeper;
 mod live;
 mod opener;
+mod outbox;
 mod reach;
+mod scan;
 mod shard;
 mod shared;
 mod steward;
@@ -50,7 +56,9 @@ mod stuck;
 mod usage;
 
 pub(crate) use activation::activate;
+pub(crate) use clerk::Clerk;
 pub(crate) use keeper::start;
-pub(crate) use reach::open_store;
+pub(crate) use outbox::{OutboxSettings, enable_outbox};
+pub(crate) use reach::wait_for_store;
 pub(crate) use shard::Shard;
 pub(crate) use shared::Settings;

@@ -7,7 +7,7 @@ use regatta::Pid;
 use regatta::cluster::ConfirmName;
 
 use super::concerns::{Concern, LASTS};
-use super::job::{Outlets, Term};
+use super::job::{Claimed, Outlets, Term};
 use super::shared::Host;
 use crate::placement::{mix, shard_name};
 use crate::record::decode_floor;
@@ -43,16 +43,10 @@ impl Opener {
         let mut pause = PAUSE_MIN;
         loop {
             claims.explained = claims.explained.map(|epoch| epoch.saturating_add(1));
-            if let Ok((epoch, floor_us)) = self.host.noted(Concern::Writes, self.try_claim().await) {
+            if let Ok(claimed) = self.host.noted(Concern::Writes, self.try_claim().await) {
                 self.host.figures.claims.add(1);
-                self.look_for_rival(claims, epoch);
-                return Arc::new(Term::new(
-                    self.host.clone(),
-                    self.outlets.clone(),
-                    self.shard,
-                    epoch,
-                    floor_us,
-                ));
+                self.look_for_rival(claims, claimed.epoch);
+                return Arc::new(Term::new(self.host.clone(), self.outlets.clone(), self.shard, claimed));
             }
             self.pause(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -82,14 +76,18 @@ impl Opener {
         }
     }
 
-    async fn try_claim(&self) -> Result<(Epoch, u64), StoreError> {
-        let Some(store) = self.host.store() else { return Ok((Epoch(0), 0)) };
+    async fn try_claim(&self) -> Result<Claimed, StoreError> {
+        let Some(store) = self.host.store() else {
+            return Ok(Claimed { epoch: Epoch(0), floor_us: 0, head: 0 });
+        };
         let epoch = store.claim(self.host.kind, self.shard).await?;
 
         let floor = store.load(self.host.kind, self.shard, "").await?;
         let unreadable =
             |why| StoreError::new(format!("the record of shard {} cannot be read: {why}", self.shard));
-        Ok((epoch, floor.map_or(Ok(0), |bytes| decode_floor(&bytes)).map_err(unreadable)?))
+        let floor_us = floor.map_or(Ok(0), |bytes| decode_floor(&bytes)).map_err(unreadable)?;
+        let head = if self.host.outbox.is_some() { self.host.stored_head(self.shard).await? } else { 0 };
+        Ok(Claimed { epoch, floor_us, head })
     }
 }
 

@@ -14,25 +14,24 @@ use super::concerns::Concern;
 use super::shared::{Host, Settings};
 use super::steward::{self, Question, Reply};
 use crate::error::HostError;
-use crate::store::erased::AnyStore;
-use crate::store::{Opened, Scope, StoreError};
+use crate::store::{Scope, StoreError, StoreFuture};
 use crate::time::sleep;
 
-/// Opens the store, and waits for one that is not up yet.
-pub(crate) async fn open_store(
+/// Repeats a step of the start while the store is not up yet.
+pub(crate) async fn wait_for_store<'a, T>(
     node: &ClusterNode,
-    store: &dyn AnyStore,
     kind: &'static str,
     settings: &Settings,
-) -> Result<Opened, HostError> {
+    step: impl Fn() -> StoreFuture<'a, T>,
+) -> Result<T, HostError> {
     let runtime = node.runtime();
     let until = runtime.clock().now() + settings.start_timeout;
     let waiting = Arc::new(Starting::default());
     node.add_reporter(&waiting);
 
     loop {
-        match store.open(kind, settings.shards).await {
-            Ok(opened) => return Ok(opened),
+        match step().await {
+            Ok(done) => return Ok(done),
             Err(error) if error.scope == Scope::Lasting || runtime.clock().now() >= until => {
                 return Err(error.into());
             }

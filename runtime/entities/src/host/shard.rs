@@ -17,8 +17,9 @@ use super::concerns::Concern;
 use super::cycles::Listed;
 use super::job::{Job, Resident, Responder, Term, Ticket, Work};
 use super::opener::{Claims, Opener, PAUSE_MIN};
+use super::outbox::Once;
 use super::shared::Host;
-use crate::placement::shard_of;
+use crate::placement::{shard_name, shard_of};
 use crate::protocol::{Answer, Ask, Place, is_key};
 
 pub(crate) struct Shard {
@@ -56,7 +57,7 @@ pub(crate) enum Notice {
     Close,
 }
 
-/// What an operator wants of a key.
+/// What an operator or the courier wants of a key.
 pub(crate) enum Errand {
     /// Its process, if it is in memory.
     Find(String, oneshot::Sender<Option<(Pid, Arc<Resident>)>>),
@@ -90,12 +91,14 @@ impl Server for Shard {
     }
 
     async fn call(&mut self, ask: Ask, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
-        let (key, attempt, from) = match ask {
-            Ask::Call { key, attempt } => (key, attempt, None),
-            Ask::Nested { key, attempt, from } => (key, attempt, Some(from)),
+        let (key, work, from) = match ask {
+            Ask::Call { key, attempt } => (key, Work::Call(attempt), None),
+            Ask::Nested { key, attempt, from } => (key, Work::Call(attempt), Some(from)),
+            Ask::Once { key, id, body } => (key, Work::Once(Box::new(Once { id, body })), None),
+            Ask::Migrate { key, version } => (key, Work::Migrate(version), None),
         };
         self.host.figures.calls.add(1);
-        self.dispatch(&key, Work::Call(attempt), from, Responder::new(caller), ctx).await;
+        self.dispatch(&key, work, from, Responder::new(caller), ctx).await;
         Next::Continue
     }
 
@@ -109,6 +112,7 @@ impl Server for Shard {
                 self.end_term();
                 self.host.open.lock().insert(self.number, Arc::downgrade(&term));
                 self.term = Some(term);
+                self.host.outbox.iter().for_each(|outbox| outbox.sweep.notify_one());
             }
             Notice::Ended => self.end_term(),
             Notice::Wake(key) => self.dispatch(&key, Work::Wake, None, Responder::none(), ctx).await,
@@ -131,6 +135,19 @@ impl Server for Shard {
 }
 
 impl Shard {
+    /// That of this node.
+    pub(super) fn named(host: &Host, number: u32) -> ServerRef<Self> {
+        ServerRef::named(shard_name(host.kind, number)).expect("a kind and a number make a name")
+    }
+
+    /// Returns whether this node has the shard of the errand's key.
+    pub(super) async fn send(host: &Host, errand: Errand) -> bool {
+        let (Errand::Find(key, _) | Errand::Work(key, ..)) = &errand;
+        let shard = Self::named(host, shard_of(key, host.layout.shards));
+        let notice = Notice::Errand(Arc::new(Mutex::new(Some(errand))));
+        host.runtime.cast(&shard, LocalOnly(notice)).await.is_ok()
+    }
+
     async fn run(&mut self, errand: Option<Errand>, ctx: &mut Context) {
         match errand {
             Some(Errand::Find(key, found)) => {
@@ -151,14 +168,13 @@ impl Shard {
         responder: Responder,
         ctx: &mut Context,
     ) {
-        // An operator's work runs no handler.
-        if matches!(work, Work::Call(_) | Work::Wake)
+        if work.has_handler()
             && let Some(reason) = Blockers::refusal(&self.host, key)
         {
             self.host.figures.failures.add(1);
             return responder.answer(Answer::Failed(reason));
         }
-        let index = match self.admit(key) {
+        let index = match self.admit(key, &work) {
             Ok(index) => index,
             Err(answer) => return responder.answer(answer),
         };
@@ -167,7 +183,9 @@ impl Shard {
         slot.idle_sweeps = 0;
         let was_queued = slot.resident.jobs() > 0;
         let ticket = match &work {
-            Work::Call(_) if slot.resident.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE => {
+            Work::Call(_) | Work::Once(_)
+                if slot.resident.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE =>
+            {
                 let text = format!(
                     "{} has {} calls under way, and takes no more",
                     self.host.the(key),
@@ -181,7 +199,11 @@ impl Shard {
                 Some(Ticket::new(&slot.resident, attempt.body.len() + from_bytes))
             }
             Work::Wake => Ticket::of_wake(&slot.resident),
-            Work::Show | Work::Delete => Some(Ticket::new(&slot.resident, 0)),
+            Work::Once(once) => Some(Ticket::new(&slot.resident, once.id.len() + once.body.len())),
+            Work::Deliver(delivery) => Some(Ticket::new(&slot.resident, delivery.bytes())),
+            Work::Show | Work::Delete | Work::Unpark(_) | Work::Migrate(_) => {
+                Some(Ticket::new(&slot.resident, 0))
+            }
         };
         let Some(ticket) = ticket else { return };
 
@@ -201,12 +223,14 @@ impl Shard {
     }
 
     /// The index of the entity with this key, which is started if need be.
-    fn admit(&mut self, key: &str) -> Result<usize, Answer> {
+    fn admit(&mut self, key: &str, work: &Work) -> Result<usize, Answer> {
         let is_open = self.closes_by.is_none() && self.term.as_ref().is_some_and(|term| !term.is_over());
         if !is_open {
             return Err(self.host.concerns.text(Concern::Writes).map_or(Answer::Moving, Answer::Store));
         }
-        if self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max {
+        // The courier has a separate bound, so a flood of calls does not keep messages out.
+        let is_full = self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max;
+        if is_full && !matches!(work, Work::Deliver(_)) {
             return Err(self.overloaded());
         }
         if let Some((index, _, slot)) = self.entities.get_full(key) {

@@ -16,6 +16,7 @@ use super::concerns::{Concern, Concerns, LASTS};
 use super::cycles::Waiters;
 use super::figures::Figures;
 use super::job::Term;
+use super::outbox::{Outbox, OutboxSettings};
 use super::stuck::Waiting;
 use super::usage::Busiest;
 use crate::entity::Extensions;
@@ -36,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) state_bytes_max: usize,
     pub(crate) reads_on_lease: bool,
     pub(crate) extensions: Extensions,
+    pub(crate) outbox: OutboxSettings,
     pub(crate) call_with_json: CallWithJson,
 }
 
@@ -48,6 +50,7 @@ pub(crate) struct Host {
     pub(super) node: ClusterNode,
     pub(super) runtime: Runtime,
     pub(super) steward: OnceLock<Pid>,
+    pub(super) clerk: OnceLock<Pid>,
     pub(super) figures: Figures,
     pub(super) concerns: Concerns,
     /// The terms of the shards that take calls.
@@ -58,6 +61,7 @@ pub(crate) struct Host {
     pub(super) waiters: Waiters,
     pub(super) blockers: Blockers,
     pub(super) busiest: Busiest,
+    pub(super) outbox: Option<Outbox>,
     store_recovered_at: Mutex<Option<Instant>>,
     failure_logged_at: Mutex<Option<Instant>>,
 }
@@ -68,11 +72,13 @@ impl Host {
         Self {
             kind,
             layout,
+            outbox: settings.outbox.is_enabled.then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
             settings,
             node: node.clone(),
             busiest: Busiest::new(runtime.clock().now()),
             runtime,
             steward: OnceLock::new(),
+            clerk: OnceLock::new(),
             figures: Figures::default(),
             concerns: Concerns::new(kind),
             open: Mutex::default(),
@@ -95,6 +101,11 @@ impl Host {
 
     pub(super) fn terms(&self) -> Vec<Arc<Term>> {
         self.open.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// The term of a shard, if it is open here.
+    pub(super) fn term(&self, shard: u32) -> Option<Arc<Term>> {
+        self.open.lock().get(&shard)?.upgrade().filter(|term| !term.is_over())
     }
 
     /// An entity in a sentence.
@@ -144,6 +155,7 @@ impl Host {
 impl Reporter for Host {
     fn report(&self, report: &mut Report) {
         self.figures.report(report, self.kind, self.open.lock().len());
+        self.outbox.iter().for_each(|outbox| outbox.figures.report(report, self.kind));
         let of_store = self.store().map(AnyStore::concerns).unwrap_or_default();
         let of_store = of_store.into_iter().map(|text| format!("the store of `{}`: {text}", self.kind));
         for text in self.concerns.sentences().into_iter().chain(of_store) {

@@ -6,6 +6,8 @@
 //! | `entities/cart/17` | the confirmed name of a shard |
 //! | `entities/cart/hosts/256/<store id>` | the group of the keepers that are ready, with this number of shards and this store |
 //! | `entities/cart/stewards` | the group of the stewards, which answer the questions of other hosts |
+//! | `entities/cart/clerks` | the group of the clerks, which take hints and answer queries |
+//! | `entities/cart/readers` | the group of those clerks that read the feed |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
 
@@ -44,6 +46,12 @@ impl Layout {
         ))
     }
 
+    /// The kind and the layout of a group of keepers.
+    pub(crate) fn of_group(group: &str) -> Option<(&str, Self)> {
+        let (kind, layout) = group.strip_prefix("entities/")?.split_once("/hosts/")?;
+        Some((kind, Self::parse(layout)?))
+    }
+
     pub(crate) fn group(self, kind: &str) -> String {
         let store = self.store.map_or_else(|| NO_STORE.to_owned(), |id| id.to_string());
         format!("{}{}/{store}", hosts_prefix(kind), self.shards)
@@ -77,6 +85,14 @@ pub(crate) fn shard_name(kind: &str, shard: u32) -> String {
 
 pub(crate) fn stewards_group(kind: &str) -> String {
     format!("entities/{kind}/stewards")
+}
+
+pub(crate) fn clerks_group(kind: &str) -> String {
+    format!("entities/{kind}/clerks")
+}
+
+pub(crate) fn readers_group(kind: &str) -> String {
+    format!("entities/{kind}/readers")
 }
 
 fn hosts_prefix(kind: &str) -> String {

@@ -11,5 +11,7 @@ mod layout;
 mod plan;
 
 pub(crate) use hash::{bytes as bytes_hash, mix, shard_of};
-pub(crate) use layout::{Layout, SHARDS_MAX, is_kind, keeper_name, shard_name, stewards_group};
+pub(crate) use layout::{
+    Layout, SHARDS_MAX, clerks_group, is_kind, keeper_name, readers_group, shard_name, stewards_group,
+};
 pub(crate) use plan::{Candidate, Plan};

@@ -1,16 +1,24 @@
 //! What is stored of one entity: one value, so that its state, timers and requests change together.
 //!
-//! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. `requests`
+//! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. Format 2 is
+//! only for a record with the data of timers, which follow those. `requests`
 //! has the recent requests. A shard has one more record, under the empty key: its [floor](encode_floor).
 
 mod requests;
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 pub(crate) use requests::{Recall, Requests};
 
-use crate::entity::Timers;
+/// The timers of an entity: when each is due, in microseconds since 1970.
+pub(crate) type Timers = BTreeMap<String, u64>;
+
+/// The data of those timers that have any, in CBOR.
+pub(crate) type TimerData = BTreeMap<String, ByteBuf>;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -23,17 +31,24 @@ pub(crate) struct Record {
     /// When the record is deleted. Set while the state is the default, and there is no timer.
     pub(crate) expires_us: Option<u64>,
     pub(crate) requests: Requests,
+    #[serde(skip)]
+    pub(crate) timer_data: TimerData,
 }
 
 impl Record {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        encode(self, self.state.len() + self.requests.bytes())
+        let bytes_expected = self.state.len() + self.requests.bytes();
+        if self.timer_data.is_empty() {
+            return encode_as(FORMAT, self, bytes_expected);
+        }
+        encode_as(WITH_TIMER_DATA, &(self, &self.timer_data), bytes_expected)
     }
 
     /// # Errors
     /// Why these bytes are no record that this release reads.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        decode(bytes)
+        let [WITH_TIMER_DATA, fields @ ..] = bytes else { return decode(bytes) };
+        decode_fields(fields).map(|(record, timer_data)| Self { timer_data, ..record })
     }
 
     /// When the entity must be woken next.
@@ -44,32 +59,40 @@ impl Record {
 
 /// The latest stamp of a request in any deleted record of a shard. An entity without a record has forgotten those up to it.
 pub(crate) fn encode_floor(floor_us: u64) -> Vec<u8> {
-    encode(&floor_us, 0)
+    encode(&floor_us)
 }
 
 pub(crate) fn decode_floor(bytes: &[u8]) -> Result<u64, String> {
     decode(bytes)
 }
 
-fn encode(value: &impl Serialize, bytes_expected: usize) -> Vec<u8> {
+/// Any value in format 1.
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
+    encode_as(FORMAT, value, 0)
+}
+
+fn encode_as(format: u8, value: &impl Serialize, bytes_expected: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(bytes_expected + 64);
-    bytes.push(FORMAT);
+    bytes.push(format);
     postcard::to_extend(value, bytes).expect("numbers, texts and bytes can be encoded")
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     match bytes {
-        [FORMAT, fields @ ..] => {
-            postcard::from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
-        }
+        [FORMAT, fields @ ..] => decode_fields(fields),
         [] | [0, ..] => Err("it is damaged: it has no format".to_owned()),
         [later, ..] => {
-            Err(format!("it has format {later}, and this release reads {FORMAT}; upgrade Regatta"))
+            Err(format!("it has format {later}, which this release does not read; upgrade Regatta"))
         }
     }
 }
 
+fn decode_fields<T: DeserializeOwned>(fields: &[u8]) -> Result<T, String> {
+    postcard::from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
+}
+
 const FORMAT: u8 = 1;
+const WITH_TIMER_DATA: u8 = 2;
 
 #[cfg(test)]
 mod tests {
@@ -81,7 +104,14 @@ mod tests {
         let mut requests = Requests::after(5);
         requests.remember(RequestId { stamp_us: 6, runtime: 7, number: 8 }, true, &[0xf5]);
         let timers = [("t".to_owned(), 9)].into();
-        let record = Record { version: 2, state: vec![0x03], timers, expires_us: None, requests };
+        let record = Record {
+            version: 2,
+            state: vec![0x03],
+            timers,
+            expires_us: None,
+            requests,
+            timer_data: TimerData::new(),
+        };
 
         let stored = [1, 2, 1, 0x03, 1, 1, b't', 9, 0, 5, 5, 1, 6, 6, 7, 8, 1, 1, 0xf5];
         assert_eq!(record.encode(), stored);
@@ -90,10 +120,18 @@ mod tests {
     }
 
     #[test]
+    fn format_2_adds_the_data_of_timers() {
+        let stored = [2, 1, 0, 1, 1, b't', 9, 0, 0, 0, 0, 0, 1, 1, b't', 1, 0xf5];
+        let record = Record::decode(&stored).expect("a record");
+        assert_eq!(record.timer_data, [("t".to_owned(), vec![0xf5].into())].into());
+        assert_eq!(record.encode(), stored);
+    }
+
+    #[test]
     fn a_later_format_and_a_damaged_record_are_refused() {
         assert_eq!(
-            Record::decode(&[2, 0]),
-            Err("it has format 2, and this release reads 1; upgrade Regatta".to_owned())
+            Record::decode(&[3, 0]),
+            Err("it has format 3, which this release does not read; upgrade Regatta".to_owned())
         );
         for damaged in [&[][..], &[0], &[1], &[1, 2, 200]] {
             assert!(Record::decode(damaged).is_err_and(|error| error.contains("damaged")));

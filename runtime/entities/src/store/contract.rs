@@ -8,6 +8,9 @@ use std::sync::Arc;
 use regatta::Bytes;
 use thiserror::Error;
 
+use super::outbox::OutboxStore;
+use super::sql::SqlStore;
+
 /// Keeps records by kind, shard and key, for all nodes of a cluster.
 ///
 /// Each operation must take effect at one instant, be durable when it returns, and end within a few seconds. One that fails
@@ -48,7 +51,7 @@ pub trait Store: Send + Sync + 'static {
         max: u32,
     ) -> impl Future<Output = Result<Vec<String>, StoreError>> + Send;
 
-    /// The first `max` keys of these shards from `first` on, in the order of their bytes. Operators and exports need this;
+    /// The first `max` keys of these shards from `first` on, in the order of their bytes. Operators, scans and exports need this;
     /// the default refuses it.
     fn keys(
         &self,
@@ -69,6 +72,16 @@ pub trait Store: Send + Sync + 'static {
     /// What is wrong with the store although it works, for `check`. This must not wait.
     fn concerns(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The store itself, if it can keep an [outbox](crate::EntitiesBuilder::outbox). By default it cannot.
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        None
+    }
+
+    /// The store itself, if it can run the SQL of [projections](crate::Projection). By default it cannot.
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        None
     }
 }
 
@@ -169,13 +182,22 @@ impl StoreError {
         Self::new(text.replace('\n', "; "))
     }
 
-    /// Refuses tables of another format than the one that this release has.
+    pub(crate) fn no_outbox() -> Self {
+        Self::new("an outbox needs a store that implements `Store::outbox`").lasting()
+    }
+
+    pub(crate) fn no_sql() -> Self {
+        Self::new("this store runs no SQL; implement `Store::sql`, or give `Simulated` the feature `sqlite`")
+            .lasting()
+    }
+
+    /// Refuses tables of a later release.
     #[cfg(any(feature = "postgres", feature = "sqlite"))]
-    pub(super) fn unless_format_1(format: i32) -> Result<(), Self> {
+    pub(super) fn unless_known_format(format: i32) -> Result<(), Self> {
         match format {
-            1 => Ok(()),
+            1 | 2 => Ok(()),
             _ => Err(Self::new(format!(
-                "its tables have format {format}, and this release reads 1; upgrade Regatta"
+                "its tables have format {format}, and this release reads 1 and 2; upgrade Regatta"
             ))
             .lasting()),
         }
@@ -226,5 +248,13 @@ impl<S: Store> Store for Arc<S> {
 
     fn concerns(&self) -> Vec<String> {
         S::concerns(self)
+    }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        S::outbox(self)
+    }
+
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        S::sql(self)
     }
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use futures_util::future::BoxFuture;
 
 use super::contract::{Commit, Epoch, Opened, Store, StoreError};
+use super::{OutboxStore, SqlStore};
 
 type Outcome<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
@@ -22,6 +23,8 @@ pub(crate) trait AnyStore: Send + Sync {
         max: u32,
     ) -> Outcome<'a, Vec<String>>;
     fn concerns(&self) -> Vec<String>;
+    fn outbox(&self) -> Option<&dyn OutboxStore>;
+    fn sql(&self) -> Option<&dyn SqlStore>;
 }
 
 impl<S: Store> AnyStore for S {
@@ -57,5 +60,13 @@ impl<S: Store> AnyStore for S {
 
     fn concerns(&self) -> Vec<String> {
         Store::concerns(self)
+    }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        Store::outbox(self)
+    }
+
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        Store::sql(self)
     }
 }

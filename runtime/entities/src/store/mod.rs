@@ -8,22 +8,28 @@
 //!
 //! Leases choose the owner of a shard, and the [`Store`] makes that safe: each new owner raises the shard's [`Epoch`], and
 //! the store refuses commits under an earlier one.
+//!
+//! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. The three stores are both.
 
 mod contract;
 pub(crate) mod erased;
+mod outbox;
 #[cfg(feature = "postgres")]
 mod postgres;
 #[cfg(feature = "simulated")]
 mod simulated;
+mod sql;
 #[cfg(feature = "sqlite")]
 mod sqlite;
 
 pub(crate) use contract::Scope;
 pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+pub use outbox::{OutboxStore, Row, Span, StoreFuture, Table, Write};
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;
 #[cfg(feature = "simulated")]
 pub use simulated::Simulated;
+pub use sql::{Sql, SqlRow, SqlStore, SqlValue};
 #[cfg(feature = "sqlite")]
 pub use sqlite::Sqlite;
 /// The client of [`Postgres`], for its configuration.

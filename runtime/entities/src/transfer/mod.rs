@@ -4,9 +4,10 @@
 //!
 //! | Line | Fields |
 //! |---|---|
-//! | the first | `format`, which is `regatta.entities/1`; `kind`; `shards` |
+//! | the first | `format`, which is `regatta.entities/1`, or `/2` for a kind with an outbox; `kind`; `shards` |
 //! | each entity | `key`; `record`, all that is stored of it, in Base64; `state`, for readers, if JSON can show it |
-//! | the last | `count`; `floor_us`, the latest request of a deleted entity |
+//! | in `/2`, each message to the kind, effect, event and request id | `table`; `shard`; `row`, its key, and `value`, both in Base64 |
+//! | the last | `count`, of the entities; in `/2`, `rows`; `floor_us`, the latest request of a deleted entity |
 //!
 //! ```
 //! use regatta_entities::store::{Simulated, Store};
@@ -23,20 +24,20 @@
 //! # Ok(()) }
 //! ```
 
+mod lines;
+mod rows;
+
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Seek, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures_util::future::try_join_all;
-use regatta::server::Codec;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use thiserror::Error;
 
-use crate::placement::{SHARDS_MAX, is_kind, shard_of};
-use crate::protocol::is_key;
+use self::lines::{Batch, Head, Line, Reader, read_head, view, write_line};
+use crate::placement::{SHARDS_MAX, shard_of};
 use crate::record::{Record, decode_floor, encode_floor};
-use crate::store::{Change, Commit, Epoch, Store, StoreError};
+use crate::store::{self, Change, Commit, Epoch, Store, StoreError};
 
 /// Why an export or an import has failed.
 #[derive(Debug, Error)]
@@ -53,29 +54,7 @@ pub enum TransferError {
     Refused(String),
 }
 
-#[derive(Serialize, Deserialize)]
-struct Head {
-    format: String,
-    kind: String,
-    shards: u32,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(untagged)]
-enum Line {
-    Entity {
-        key: String,
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        state: Option<Value>,
-        record: String,
-    },
-    End {
-        count: u64,
-        floor_us: u64,
-    },
-}
-
-/// Writes all entities of a kind, and returns their number. This blocks while it writes.
+/// Writes all entities of a kind with their outbox, and returns their number. This blocks while it writes.
 ///
 /// # Errors
 /// [`TransferError`]. The lines then lack their last one, so an import refuses them.
@@ -90,7 +69,8 @@ pub async fn export(
         let kind = kind.escape_debug();
         return refuse(format!("the store has no `{kind}`, only [{}]", known.join(", ")));
     };
-    write_line(&mut lines, &Head { format: FORMAT.to_owned(), kind: kind.to_owned(), shards })?;
+    let outbox = rows::outbox_of(store, kind).await?;
+    write_line(&mut lines, &Head::new(kind, shards, outbox.is_some()))?;
 
     let mut count = 0;
     let mut floor_us = 0;
@@ -111,7 +91,11 @@ pub async fn export(
         }
     }
 
-    write_line(&mut lines, &Line::End { count, floor_us })?;
+    let rows = match outbox {
+        Some(outbox) => Some(rows::for_each(outbox, kind, shards, |row| write_line(&mut lines, &row)).await?),
+        None => None,
+    };
+    write_line(&mut lines, &Line::End { count, floor_us, rows })?;
     lines.flush()?;
     Ok(count)
 }
@@ -124,7 +108,8 @@ pub fn kind_of(mut lines: impl BufRead) -> Result<String, TransferError> {
     Ok(read_head(&mut lines)?.kind)
 }
 
-/// Reads an export into a store, and returns the number of its entities. Without `shards`, it keeps their number.
+/// Reads an export into a store, and returns the number of its entities. Without `shards`, it keeps their number. With
+/// another, it leaves the events out, and all cursors of the feed expire.
 ///
 /// It first checks the whole file, and that the store has no entities of the kind but those of the file. This blocks while it reads.
 ///
@@ -147,12 +132,18 @@ pub async fn import(
     if let Some(stored) = shards_of(&store.kinds().await?, kind).filter(|stored| *stored != shards) {
         return refuse(format!("the store has `{kind}` in {stored} shards, not {shards}"));
     }
+    if head.has_outbox() && store.outbox().is_none() {
+        return refuse(StoreError::no_outbox().to_string());
+    }
 
     let start = lines.stream_position()?;
-    let floor_us = check(store, kind, shards, Reader::new(&mut lines)).await?;
+    let floor_us = check(store, kind, shards, Reader::new(&mut lines, &head, shards)).await?;
     lines.seek(io::SeekFrom::Start(start))?;
 
     store.open(kind, shards).await?;
+    if let Some(outbox) = store.outbox().filter(|_| head.has_outbox()) {
+        outbox.enable(kind).await?;
+    }
     let mut epochs = Vec::new();
     for shard in 0..shards {
         epochs.push(store.claim(kind, shard).await?);
@@ -160,16 +151,16 @@ pub async fn import(
 
     // Keys change their shards, so each gets the latest floor of all.
     let floor = || Change { key: "".into(), record: Some(encode_floor(floor_us).into()), due_us: None };
-    commit(store, kind, &epochs, (0..shards).map(|shard| (shard, floor())).collect()).await?;
+    commit(store, kind, &epochs, (0..shards).map(|shard| (shard, floor())).collect(), Vec::new()).await?;
 
-    let mut reader = Reader::new(&mut lines);
-    while let Some(batch) = reader.batch()? {
-        let changes = batch.into_iter().map(|(key, record)| {
+    let mut reader = Reader::new(&mut lines, &head, shards);
+    while let Some(Batch { records, writes }) = reader.batch()? {
+        let changes = records.into_iter().map(|(key, record)| {
             // One that cannot be read is copied as it is.
             let due_us = Record::decode(&record).ok().and_then(|record| record.due_us());
             (shard_of(&key, shards), Change { key: key.into(), record: Some(record.into()), due_us })
         });
-        commit(store, kind, &epochs, changes.collect()).await?;
+        commit(store, kind, &epochs, changes.collect(), writes).await?;
     }
     Ok(reader.count)
 }
@@ -189,8 +180,16 @@ async fn check(
         }
     }
 
-    while let Some(batch) = reader.batch()? {
-        for (key, record) in batch {
+    let outbox = rows::outbox_of(store, kind).await?;
+    if let Some(outbox) = outbox {
+        others += rows::for_each(outbox, kind, shards, |_| Ok(())).await?;
+    }
+
+    while let Some(Batch { records, writes }) = reader.batch()? {
+        if let Some(outbox) = outbox.filter(|_| others > 0) {
+            others = others.saturating_sub(rows::count_applied(outbox, kind, &writes).await?);
+        }
+        for (key, record) in records {
             if others > 0 && store.load(kind, shard_of(&key, shards), &key).await? == Some(record) {
                 others -= 1;
             }
@@ -209,15 +208,22 @@ async fn commit(
     kind: &'static str,
     epochs: &[Epoch],
     changes: Vec<(u32, Change)>,
+    writes: Vec<store::Write>,
 ) -> Result<(), TransferError> {
     let mut commits = BTreeMap::new();
-    for (shard, change) in changes {
+    let fences = writes.iter().map(|write| (write.fence, None));
+    for (shard, change) in changes.into_iter().map(|(shard, change)| (shard, Some(change))).chain(fences) {
         let new = || Commit { shard, epoch: epochs[shard as usize], changes: Vec::new() };
-        commits.entry(shard).or_insert_with(new).changes.push(change);
+        commits.entry(shard).or_insert_with(new).changes.extend(change);
     }
 
     let asked = commits.len();
-    if store.commit(kind, commits.into_values().collect()).await?.len() < asked {
+    let commits = commits.into_values().collect();
+    let accepted = match store.outbox() {
+        Some(outbox) if !writes.is_empty() => outbox.commit_with(kind, commits, writes).await?,
+        _ => store.commit(kind, commits).await?,
+    };
+    if accepted.len() < asked {
         return Err(StoreError::new("a node has claimed a shard, and must be stopped").into());
     }
     Ok(())
@@ -240,85 +246,6 @@ async fn page(
     Ok(Some(keys.into_iter().zip(records).filter_map(|(key, record)| Some((key, record?))).collect()))
 }
 
-/// Reads the lines after the first.
-struct Reader<R> {
-    lines: io::Lines<R>,
-    count: u64,
-    /// Known from the last line on.
-    floor_us: Option<u64>,
-}
-
-impl<R: BufRead> Reader<R> {
-    fn new(lines: R) -> Self {
-        Self { lines: lines.lines(), count: 0, floor_us: None }
-    }
-
-    /// The next records, or `None` after the last.
-    fn batch(&mut self) -> Result<Option<BTreeMap<String, Vec<u8>>>, TransferError> {
-        let mut batch = BTreeMap::new();
-        let mut bytes = 0;
-        while self.floor_us.is_none() && batch.len() < PAGE as usize && bytes < BATCH_BYTES_MAX {
-            let Some(line) = self.lines.next().transpose()? else {
-                return refuse("the file lacks its last line, so the export is not complete".to_owned());
-            };
-            bytes += line.len();
-
-            let number = self.count + 2;
-            let entity =
-                self.read(&line).map_err(|why| TransferError::Refused(format!("line {number} {why}")))?;
-            batch.extend(entity);
-        }
-        Ok(Some(batch).filter(|batch| !batch.is_empty()))
-    }
-
-    fn read(&mut self, line: &str) -> Result<Option<(String, Vec<u8>)>, &'static str> {
-        match serde_json::from_str(line).map_err(|_| "is neither an entity nor the end")? {
-            Line::End { count, .. } if count != self.count => Err("counts other entities than the file has"),
-            Line::End { .. } if self.lines.any(|line| line.map_or(true, |line| !line.trim().is_empty())) => {
-                Err("is the end, and more follows")
-            }
-            Line::End { floor_us, .. } => {
-                self.floor_us = Some(floor_us);
-                Ok(None)
-            }
-            Line::Entity { key, .. } if !is_key(&key) => Err("has a key that is empty or too long"),
-            Line::Entity { key, state, record } => {
-                let record = BASE64_STANDARD.decode(record).map_err(|_| "has a record that is not Base64")?;
-                // Through text, as the line's own state has come.
-                let expected = || view(&record).and_then(|view| serde_json::from_str(&view.to_string()).ok());
-                if state.is_some() && state != expected() {
-                    return Err("has a `state` that differs from its `record`, and edits are not imported");
-                }
-                self.count += 1;
-                Ok(Some((key, record)))
-            }
-        }
-    }
-}
-
-fn read_head(lines: &mut impl BufRead) -> Result<Head, TransferError> {
-    let mut line = String::new();
-    lines.read_line(&mut line)?;
-    match serde_json::from_str::<Head>(line.trim_start_matches('\u{feff}')) {
-        Ok(head) if head.format == FORMAT && is_kind(&head.kind) => Ok(head),
-        Ok(head) if head.format != FORMAT => {
-            refuse(format!("the file has the format {:?}, and this release reads {FORMAT}", head.format))
-        }
-        _ => refuse("the file is no export of entities".to_owned()),
-    }
-}
-
-/// The state of a record as JSON. One that is nested deeply is left out, because its line could not be read again.
-fn view(record: &[u8]) -> Option<Value> {
-    let state: Value = Codec::Cbor.decode(&Record::decode(record).ok()?.state).ok()?;
-    serde_json::from_str::<Value>(&format!("[{state}]")).is_ok().then_some(state)
-}
-
-fn write_line(lines: &mut impl Write, line: &impl Serialize) -> io::Result<()> {
-    serde_json::to_writer(&mut *lines, line)?;
-    lines.write_all(b"\n")
-}
-
 fn shards_of(kinds: &[(String, u32)], kind: &str) -> Option<u32> {
     kinds.iter().find(|(known, _)| known == kind).map(|(_, shards)| *shards)
 }
@@ -327,6 +254,4 @@ const fn refuse<T>(why: String) -> Result<T, TransferError> {
     Err(TransferError::Refused(why))
 }
 
-const FORMAT: &str = "regatta.entities/1";
 const PAGE: u32 = 128;
-const BATCH_BYTES_MAX: usize = 4 << 20;

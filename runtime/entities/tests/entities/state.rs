@@ -180,7 +180,7 @@ fn a_record_of_a_later_format_fails_its_calls_and_stays_as_it_is() {
     run(async {
         let store = Arc::<Simulated>::default();
         let epoch = store.claim("tally", 0).await.expect("a claim");
-        let change = Change { key: "k".into(), record: Some(vec![2, 7].into()), due_us: Some(1) };
+        let change = Change { key: "k".into(), record: Some(vec![3, 7].into()), due_us: Some(1) };
         store
             .commit("tally", vec![Commit { shard: 0, epoch, changes: vec![change] }])
             .await
@@ -188,10 +188,10 @@ fn a_record_of_a_later_format_fails_its_calls_and_stays_as_it_is() {
 
         let tallies = host(builder(&store).shards(1), &alone()).await;
         let error = tallies.call("k", Do::Add).await.expect_err("it cannot be read");
-        assert!(error.to_string().contains("it has format 2, and this release reads 1"), "{error}");
+        assert!(error.to_string().contains("it has format 3, which this release does not read"), "{error}");
 
         until(async || store.due("tally", vec![0], 1, 1).await == Ok(Vec::new())).await;
-        assert_eq!(store.load("tally", 0, "k").await, Ok(Some(vec![2, 7])));
+        assert_eq!(store.load("tally", 0, "k").await, Ok(Some(vec![3, 7])));
     });
 }
 

@@ -163,10 +163,11 @@ fn sqlite_refuses_a_file_of_a_later_release_or_of_another_program_and_leaves_it(
 
     drop(Sqlite::open(&path).expect("it opens"));
     rusqlite::Connection::open(&path)
-        .and_then(|db| db.execute("UPDATE regatta_store SET format = 2", []))
+        .and_then(|db| db.execute("UPDATE regatta_store SET format = 3", []))
         .expect("SQL");
     assert!(
-        refusal().ends_with("store.db: its tables have format 2, and this release reads 1; upgrade Regatta")
+        refusal()
+            .ends_with("store.db: its tables have format 3, and this release reads 1 and 2; upgrade Regatta")
     );
 
     assert!(Sqlite::open(":memory:").is_err_and(|error| error.to_string().contains("must be a file")));
@@ -258,10 +259,13 @@ fn postgres_fails_while_the_server_is_away_and_refuses_tables_of_a_later_release
         server.resume();
         until(async || store.open("cart", 8).await == Ok(opened)).await;
 
-        session(&server).await.batch_execute("UPDATE regatta_store SET format = 2").await.expect("SQL");
+        session(&server).await.batch_execute("UPDATE regatta_store SET format = 3").await.expect("SQL");
         let error =
             Postgres::new(&server.url()).expect("settings").open("cart", 8).await.expect_err("it is refused");
-        assert_eq!(error.to_string(), "its tables have format 2, and this release reads 1; upgrade Regatta");
+        assert_eq!(
+            error.to_string(),
+            "its tables have format 3, and this release reads 1 and 2; upgrade Regatta"
+        );
     });
 }
 

@@ -48,7 +48,7 @@ fn an_import_has_all_of_an_export_and_takes_nothing_from_a_file_that_does_not_fi
         for (damaged, reason) in [
             (lines[..lines.rfind("{\"count\":303").expect("the end")].to_owned(), "lacks its last line"),
             (lines.replacen("\"count\":1", "\"count\":9", 1), "line 2 has a `state` that differs"),
-            (lines.replace("entities/1", "entities/2"), "this release reads regatta.entities/1"),
+            (lines.replace("entities/1", "entities/3"), "this release reads regatta.entities/1"),
             (lines.repeat(2), "more follows"),
             (String::new(), "no export"),
         ] {

@@ -8,6 +8,8 @@
 //! | `database`, `hosts` | how connections are made, and where they lead |
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
+//! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
+//! | `statements` | runs the SQL of a program |
 //! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
 
 mod database;
@@ -16,8 +18,11 @@ mod hosts;
 #[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
+mod outbox;
+mod outbox_sql;
 mod session;
 mod sql;
+mod statements;
 #[cfg(feature = "postgres-tls")]
 mod tls;
 
@@ -37,12 +42,15 @@ use self::database::Database;
 use self::history::{History, Mark};
 use self::line::Line;
 use self::sql::{Query, Settings};
+use self::statements::Pool;
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
+use super::{OutboxStore, SqlStore};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. They may lead through PgBouncer, in either mode.
+/// connections, which clones share. The outbox adds one, projections up to two, and queries up to two.
+/// They may lead through PgBouncer, in either mode.
 ///
 /// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
 /// `connect_timeout` of up to 4 s.
@@ -59,6 +67,8 @@ pub struct Postgres {
     claims: Arc<Line>,
     commits: Arc<Line>,
     reads: Arc<Line>,
+    /// For the feed and the count of the backlog, which no call waits for.
+    surveys: Arc<Line>,
     shared: Arc<Shared>,
 }
 
@@ -69,6 +79,8 @@ struct Shared {
     locked: Mutex<BTreeSet<Arc<str>>>,
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
+    projections: Pool,
+    queries: Pool,
 }
 
 impl Postgres {
@@ -92,9 +104,16 @@ impl Postgres {
         let claims = line("1s");
         let commits = line("100ms");
         let reads = line("1s");
-        let shared =
-            Shared { database, history: History::default(), locked: Mutex::default(), is_lax: false.into() };
-        Self { claims, commits, reads, shared: Arc::new(shared) }
+        let surveys = line("1s");
+        let shared = Shared {
+            database,
+            history: History::default(),
+            locked: Mutex::default(),
+            is_lax: false.into(),
+            projections: Pool::new(),
+            queries: Pool::new(),
+        };
+        Self { claims, commits, reads, surveys, shared: Arc::new(shared) }
     }
 
     /// Asks for the password before each connection, for tokens that expire. This applies to all clones.
@@ -113,6 +132,54 @@ impl Postgres {
     {
         *self.shared.database.password.lock() = Some(Arc::new(move || Box::pin(password())));
         self
+    }
+
+    /// Commits with a statement that may have further parameters, for `writes` to the outbox.
+    async fn commit_by(
+        &self,
+        query: Query,
+        kind: &'static str,
+        mut commits: Vec<Commit>,
+        writes: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<u32>, StoreError> {
+        let history = &self.shared.history;
+        let mark = history.mark(kind);
+        commits.retain(|commit| !history.is_void(kind, commit.shard));
+        let shards: Vec<i32> = commits.iter().map(|commit| commit.shard.cast_signed()).collect();
+        let epochs: Vec<i64> = commits.iter().map(|commit| commit.epoch.0.cast_signed()).collect();
+
+        let mut columns = Columns::default();
+        for commit in &commits {
+            columns.add(commit);
+        }
+        let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
+        let is_check = columns.keys.is_empty() && writes.is_empty();
+        let rows = if is_check {
+            self.commits.query(Query::Check, &fence).await?
+        } else {
+            let values =
+                [&fence[..], &[&columns.homes, &columns.keys, &columns.records, &columns.dues], writes]
+                    .concat();
+            self.write(query, kind, &values, &columns).await?
+        };
+
+        let mut accepted: Vec<i32> = only(&rows, 0)?;
+        if !only::<bool>(&rows, 1)? {
+            history.lost();
+            accepted.clear();
+        }
+        if !self.shared.is_lax.swap(!only::<bool>(&rows, 2)?, Relaxed) && self.shared.is_lax.load(Relaxed) {
+            tracing::warn!("{LAX}");
+        }
+        if !is_check && !accepted.is_empty() {
+            history.committed(kind, Mark { row: only(&rows, 3)?, count: only(&rows, 4)? });
+        }
+
+        // The refusal may be that of a server which is no longer the primary.
+        if accepted.len() < shards.len() {
+            self.commits.reset().await;
+        }
+        Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
 
     /// Fails with the keys whose rows another session has locked, if there are any.
@@ -136,8 +203,9 @@ impl Postgres {
     /// Waits only briefly for a lock, and then looks whether it is that of a key. One of a claim is waited for again.
     async fn write(
         &self,
+        query: Query,
         kind: &'static str,
-        fence: &[&(dyn ToSql + Sync)],
+        values: &[&(dyn ToSql + Sync)],
         columns: &Columns<'_>,
     ) -> Result<Vec<Row>, StoreError> {
         let was_locked = self.shared.locked.lock().iter().any(|key| columns.keys.contains(&key.as_bytes()));
@@ -145,14 +213,13 @@ impl Postgres {
             self.refuse_locked(kind, columns).await?;
         }
 
-        let values = [fence, &[&columns.homes, &columns.keys, &columns.records, &columns.dues]].concat();
         for _ in 1..LOCK_WAITS {
-            match self.commits.query(Query::Commit, &values).await {
+            match self.commits.query(query, values).await {
                 Err(trouble) if trouble.is_lock_timeout() => self.refuse_locked(kind, columns).await?,
                 result => return Ok(result?),
             }
         }
-        Ok(self.commits.query(Query::Commit, &values).await?)
+        Ok(self.commits.query(query, values).await?)
     }
 }
 
@@ -200,41 +267,8 @@ impl Store for Postgres {
         only(&rows, 0)
     }
 
-    async fn commit(&self, kind: &'static str, mut commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        let history = &self.shared.history;
-        let mark = history.mark(kind);
-        commits.retain(|commit| !history.is_void(kind, commit.shard));
-        let shards: Vec<i32> = commits.iter().map(|commit| commit.shard.cast_signed()).collect();
-        let epochs: Vec<i64> = commits.iter().map(|commit| commit.epoch.0.cast_signed()).collect();
-
-        let mut columns = Columns::default();
-        for commit in &commits {
-            columns.add(commit);
-        }
-        let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
-        let rows = if columns.keys.is_empty() {
-            self.commits.query(Query::Check, &fence).await?
-        } else {
-            self.write(kind, &fence, &columns).await?
-        };
-
-        let mut accepted: Vec<i32> = only(&rows, 0)?;
-        if !only::<bool>(&rows, 1)? {
-            history.lost();
-            accepted.clear();
-        }
-        if !self.shared.is_lax.swap(!only::<bool>(&rows, 2)?, Relaxed) && self.shared.is_lax.load(Relaxed) {
-            tracing::warn!("{LAX}");
-        }
-        if !columns.keys.is_empty() && !accepted.is_empty() {
-            history.committed(kind, Mark { row: only(&rows, 3)?, count: only(&rows, 4)? });
-        }
-
-        // The refusal may be that of a server which is no longer the primary.
-        if accepted.len() < shards.len() {
-            self.commits.reset().await;
-        }
-        Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
+    async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
+        self.commit_by(Query::Commit, kind, commits, &[]).await
     }
 
     async fn due(
@@ -275,6 +309,14 @@ impl Store for Postgres {
     fn concerns(&self) -> Vec<String> {
         let lax = self.shared.is_lax.load(Relaxed).then(|| LAX.to_owned());
         self.shared.history.concern().into_iter().chain(lax).collect()
+    }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        Some(self)
+    }
+
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        Some(self)
     }
 }
 

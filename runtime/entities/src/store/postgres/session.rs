@@ -3,6 +3,7 @@
 //! A session of our own gets its settings when it starts, and prepares its statements. Behind a pooler, each statement may meet
 //! another session of the server, which others use too. So it is sent as a transaction with local settings, and without a name.
 
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
@@ -16,7 +17,7 @@ use super::sql::{self, Query, Settings};
 use crate::store::contract::StoreError;
 
 pub(super) struct Session {
-    client: Client,
+    pub(super) client: Client,
     mode: Mode,
     /// The number of its host.
     pub(super) host: usize,
@@ -28,8 +29,8 @@ pub(super) struct Session {
 }
 
 enum Mode {
-    /// The statements, in the order of [`Query::ALL`].
-    Own(Vec<Statement>),
+    /// The statements that are prepared. Those of the outbox are added when they are first used.
+    Own(Mutex<BTreeMap<Query, Statement>>),
     /// What begins a transaction. The lock keeps the three parts of each together.
     Pooled(String, Mutex<()>),
 }
@@ -61,14 +62,14 @@ impl Session {
         let begin = settings.as_transaction();
         client.batch_execute(&format!("{begin}; {}; COMMIT", sql::TABLES)).await?;
         let facts = client.query_typed_one(sql::FACTS, &[]).await?;
-        StoreError::unless_format_1(facts.try_get(0)?).map_err(Trouble::Other)?;
+        StoreError::unless_known_format(facts.try_get(0)?).map_err(Trouble::Other)?;
 
         let mode = if may_be_own && facts.try_get(1)? {
-            let mut statements = Vec::new();
-            for query in Query::ALL {
-                statements.push(client.prepare_typed(query.text(), query.types()).await?);
+            let mut statements = BTreeMap::new();
+            for query in Query::OF_FORMAT_1 {
+                statements.insert(query, client.prepare_typed(&query.text(), &query.types()).await?);
             }
-            Mode::Own(statements)
+            Mode::Own(statements.into())
         } else {
             Mode::Pooled(begin, Mutex::default())
         };
@@ -81,15 +82,18 @@ impl Session {
 
     pub(super) async fn run(&self, query: Query, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, Error> {
         let (begin, turn) = match &self.mode {
-            Mode::Own(statements) => return self.client.query(&statements[query as usize], values).await,
+            Mode::Own(statements) => {
+                return self.client.query(&self.prepared(statements, query).await?, values).await;
+            }
             Mode::Pooled(begin, turn) => (begin, turn),
         };
 
         // The first poll sends all three, so the server finishes the transaction without its client.
         let typed: Vec<_> = values.iter().copied().zip(query.types().iter().cloned()).collect();
+        let text = query.text();
         let mut all = pin!(futures_util::future::join3(
             self.client.batch_execute(begin),
-            self.client.query_typed(query.text(), &typed),
+            self.client.query_typed(&text, &typed),
             self.client.batch_execute("COMMIT"),
         ));
         let (begun, rows, committed) = poll_fn(|poller| {
@@ -100,6 +104,19 @@ impl Session {
 
         let rows = begun.and(rows)?;
         committed.map(|()| rows)
+    }
+
+    async fn prepared(
+        &self,
+        statements: &Mutex<BTreeMap<Query, Statement>>,
+        query: Query,
+    ) -> Result<Statement, Error> {
+        if let Some(statement) = statements.lock().get(&query) {
+            return Ok(statement.clone());
+        }
+        let statement = self.client.prepare_typed(&query.text(), &query.types()).await?;
+        statements.lock().insert(query, statement.clone());
+        Ok(statement)
     }
 }
 

@@ -1,9 +1,13 @@
 //! The tables and the statements.
 
+use std::borrow::Cow;
+
 use tokio_postgres::types::Type;
 
+use super::outbox_sql::OutboxQuery;
+
 /// A statement of the store.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Query {
     Open,
     Claim,
@@ -15,10 +19,12 @@ pub(super) enum Query {
     Due,
     Keys,
     Kinds,
+    Outbox(OutboxQuery),
 }
 
 impl Query {
-    pub(super) const ALL: [Self; 10] = [
+    /// Those that a session prepares when it begins.
+    pub(super) const OF_FORMAT_1: [Self; 10] = [
         Self::Open,
         Self::Claim,
         Self::EndStalled,
@@ -32,8 +38,9 @@ impl Query {
     ];
 
     /// Those of its parameters.
-    pub(super) const fn types(self) -> &'static [Type] {
-        match self {
+    pub(super) fn types(self) -> Cow<'static, [Type]> {
+        Cow::Borrowed(match self {
+            Self::Outbox(query) => return query.types().into(),
             Self::EndStalled | Self::Kinds => &[],
             Self::Open | Self::Claim => const { &[Type::TEXT, Type::INT4] },
             Self::Load => const { &[Type::TEXT, Type::INT4, Type::BYTEA] },
@@ -58,11 +65,11 @@ impl Query {
             Self::Locked => const { &[Type::TEXT, Type::INT4_ARRAY, Type::BYTEA_ARRAY] },
             Self::Due => const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8, Type::INT8] },
             Self::Keys => const { &[Type::TEXT, Type::INT4, Type::INT4, Type::BYTEA, Type::INT8] },
-        }
+        })
     }
 
-    pub(super) const fn text(self) -> &'static str {
-        match self {
+    pub(super) fn text(self) -> Cow<'static, str> {
+        Cow::Borrowed(match self {
             // The update changes nothing, but returns the row that a concurrent insert has made.
             Self::Open => {
                 "INSERT INTO regatta_kinds VALUES ($1, $2) ON CONFLICT (kind) DO UPDATE SET kind = excluded.kind
@@ -90,33 +97,8 @@ impl Query {
                  ), $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0),
                  current_setting('synchronous_commit') <> 'off'"
             }
-            // The lock keeps a claim from passing between the check and the end of the transaction. The shards and the rows to
-            // delete are looked up one by one: a join that is planned while the table is small reads all rows of the kind.
-            Self::Commit => {
-                "WITH history AS (
-                     SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0) AS is_whole
-                 ), owned AS (
-                     SELECT shard FROM unnest($2, $3) AS claimed (shard, epoch), LATERAL (
-                         SELECT FROM regatta_shards WHERE kind = $1 AND shard = claimed.shard AND epoch = claimed.epoch FOR SHARE
-                     ) AS locked WHERE (SELECT is_whole FROM history)
-                 ), mark AS (
-                     INSERT INTO regatta_shards SELECT $1, -1 - shard, 1 FROM owned LIMIT 1
-                     ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING shard, epoch
-                 ), changes AS (
-                     SELECT * FROM unnest($6, $7, $8, $9) AS change (shard, key, record, due_us)
-                     WHERE shard IN (SELECT shard FROM owned)
-                 ), put AS (
-                     INSERT INTO regatta_entities SELECT $1, shard, key, record, due_us FROM changes WHERE record IS NOT NULL
-                     ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us
-                 ), deleted AS (
-                     DELETE FROM regatta_entities WHERE ctid = ANY (ARRAY(
-                         SELECT (SELECT ctid FROM regatta_entities WHERE kind = $1 AND shard = changes.shard AND key = changes.key)
-                         FROM changes WHERE record IS NULL
-                     ))
-                 )
-                 SELECT ARRAY(SELECT shard FROM owned), (SELECT is_whole FROM history),
-                     current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark)"
-            }
+            Self::Commit => return commit("").into(),
+            Self::Outbox(query) => return query.text().into(),
             Self::Locked => {
                 "SELECT key FROM unnest($2, $3) AS wanted (shard, key)
                  WHERE (SELECT true FROM regatta_entities WHERE kind = $1 AND shard = wanted.shard AND key = wanted.key)
@@ -133,8 +115,40 @@ impl Query {
                  ) AS page ORDER BY key LIMIT $5"
             }
             Self::Kinds => "SELECT kind, shards FROM regatta_kinds ORDER BY kind",
-        }
+        })
     }
+}
+
+/// The statement of a commit. `writes` are further parts of its `WITH`.
+///
+/// The lock keeps a claim from passing between the check and the end of the transaction. The shards and the rows to delete
+/// are looked up one by one: a join that is planned while the table is small reads all rows of the kind.
+pub(super) fn commit(writes: &str) -> String {
+    format!(
+        "WITH history AS (
+             SELECT $5 <= coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $4), 0) AS is_whole
+         ), owned AS (
+             SELECT shard FROM unnest($2, $3) AS claimed (shard, epoch), LATERAL (
+                 SELECT FROM regatta_shards WHERE kind = $1 AND shard = claimed.shard AND epoch = claimed.epoch FOR SHARE
+             ) AS locked WHERE (SELECT is_whole FROM history)
+         ), mark AS (
+             INSERT INTO regatta_shards SELECT $1, -1 - shard, 1 FROM owned LIMIT 1
+             ON CONFLICT (kind, shard) DO UPDATE SET epoch = regatta_shards.epoch + 1 RETURNING shard, epoch
+         ), changes AS (
+             SELECT * FROM unnest($6, $7, $8, $9) AS change (shard, key, record, due_us)
+             WHERE shard IN (SELECT shard FROM owned)
+         ), put AS (
+             INSERT INTO regatta_entities SELECT $1, shard, key, record, due_us FROM changes WHERE record IS NOT NULL
+             ON CONFLICT (kind, shard, key) DO UPDATE SET record = excluded.record, due_us = excluded.due_us
+         ), deleted AS (
+             DELETE FROM regatta_entities WHERE ctid = ANY (ARRAY(
+                 SELECT (SELECT ctid FROM regatta_entities WHERE kind = $1 AND shard = changes.shard AND key = changes.key)
+                 FROM changes WHERE record IS NULL
+             ))
+         ){writes}
+         SELECT ARRAY(SELECT shard FROM owned), (SELECT is_whole FROM history),
+             current_setting('synchronous_commit') <> 'off', (SELECT shard FROM mark), (SELECT epoch FROM mark)"
+    )
 }
 
 /// What the statements of one line run with.
@@ -146,12 +160,13 @@ pub(super) struct Settings {
 impl Settings {
     /// Unless it waits for a replica, the server gives a statement up before its client does. Plans are made once, while the
     /// tables may still be small, so they must not depend on that.
-    const fn all(self) -> [(&'static str, &'static str); 6] {
+    const fn all(self) -> [(&'static str, &'static str); 7] {
         [
             ("statement_timeout", "4s"),
             ("lock_timeout", self.lock_timeout),
             ("idle_in_transaction_session_timeout", "4s"),
             ("enable_seqscan", "off"),
+            ("enable_bitmapscan", "off"),
             ("plan_cache_mode", "force_generic_plan"),
             ("jit", "off"),
         ]

@@ -1,6 +1,10 @@
 //! A store in memory, with the faults of a database behind a network.
 
-use std::collections::BTreeMap;
+mod outbox;
+#[cfg(feature = "sqlite")]
+mod statements;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,12 +15,15 @@ use regatta::{Bytes, fault_point, sometimes};
 use tokio::time::sleep;
 
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+use super::{OutboxStore, Write};
 use crate::placement::mix;
 
 /// A store in memory for tests whose nodes run in one process. In a scenario, get it from `Setup::shared`.
 ///
 /// Each operation takes 2 ms of tokio's time. With `fault_points`, which `regatta explore` sets, operations are also refused,
 /// take effect although they fail, or take effect long after they have failed.
+///
+/// With the feature `sqlite`, it runs the SQL of projections, in a database in memory.
 ///
 /// ```
 /// use regatta_entities::store::{Simulated, Store};
@@ -39,6 +46,10 @@ pub struct Simulated {
 struct Tables {
     shard_counts: BTreeMap<&'static str, u32>,
     shards: BTreeMap<(&'static str, u32), Shard>,
+    outboxes: BTreeSet<&'static str>,
+    rows: outbox::Rows,
+    #[cfg(feature = "sqlite")]
+    database: Option<rusqlite::Connection>,
     /// The number of operations so far.
     now: u64,
     /// Operations that have failed, each with the number of the one before which it takes effect.
@@ -56,7 +67,7 @@ struct Shard {
 #[derive(Debug)]
 enum Late {
     Claim(&'static str, u32),
-    Commit(&'static str, Vec<Commit>),
+    Commit(&'static str, Vec<Commit>, Vec<Write>),
 }
 
 impl Simulated {
@@ -105,8 +116,8 @@ impl Simulated {
                 Late::Claim(kind, shard) => {
                     tables.claim(kind, shard);
                 }
-                Late::Commit(kind, commits) => {
-                    let applied = tables.commit(kind, commits);
+                Late::Commit(kind, commits, writes) => {
+                    let applied = tables.commit(kind, commits, writes);
                     sometimes!(!applied.is_empty(), "a commit takes effect after it has failed");
                 }
             }
@@ -122,7 +133,7 @@ impl Tables {
         Epoch(shard.epoch)
     }
 
-    fn commit(&mut self, kind: &'static str, commits: Vec<Commit>) -> Vec<u32> {
+    fn commit(&mut self, kind: &'static str, commits: Vec<Commit>, writes: Vec<Write>) -> Vec<u32> {
         let mut applied = Vec::new();
         for commit in commits {
             let Some(shard) = self.shards.get_mut(&(kind, commit.shard)) else { continue };
@@ -137,6 +148,10 @@ impl Tables {
                 };
             }
             applied.push(commit.shard);
+        }
+
+        for write in writes.into_iter().filter(|write| applied.contains(&write.fence)) {
+            self.apply(write);
         }
         applied
     }
@@ -174,13 +189,7 @@ impl Store for Simulated {
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        let commit = |tables: &mut Tables| {
-            if fault_point!("a commit reaches the store late") {
-                return Err(tables.delay(Late::Commit(kind, commits)));
-            }
-            Ok(tables.commit(kind, commits))
-        };
-        self.exchange(commit).await
+        self.commit_with(kind, commits, Vec::new()).await
     }
 
     async fn due(
@@ -226,6 +235,15 @@ impl Store for Simulated {
             Ok(tables.shard_counts.iter().map(|(kind, shards)| ((*kind).to_owned(), *shards)).collect())
         })
         .await
+    }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        Some(self)
+    }
+
+    #[cfg(feature = "sqlite")]
+    fn sql(&self) -> Option<&dyn super::SqlStore> {
+        Some(self)
     }
 }
 

@@ -1,4 +1,7 @@
-//! A store in one SQLite file.
+//! A store in one SQLite file. `outbox` has the tables of format 2, and `statements` runs those of a program.
+
+mod outbox;
+pub(super) mod statements;
 
 use std::ops::Range;
 use std::path::Path;
@@ -9,6 +12,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, pa
 use tokio::sync::Mutex;
 
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+use super::{OutboxStore, SqlStore};
 
 /// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
 ///
@@ -17,13 +21,15 @@ use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId}
 /// Each commit is synced to the disk. The file has one writer at a time: a process that is suspended within a commit keeps
 /// all others from writing, and from taking over its shards, until it goes on or is killed.
 ///
-/// Clones share their two connections. See the [crate](crate) for an example.
+/// Clones share their connections. See the [crate](crate) for an example.
 #[derive(Debug, Clone)]
 pub struct Sqlite {
     id: StoreId,
     writer: Arc<Mutex<Connection>>,
     /// Reads do not wait for a sync.
     reader: Arc<Mutex<Connection>>,
+    /// Nor do they wait for the queries of the program.
+    queries: Arc<Mutex<Connection>>,
 }
 
 impl Sqlite {
@@ -47,7 +53,8 @@ impl Sqlite {
             if !reader.table_exists(None, "regatta_store")? {
                 return Err(StoreError::new("the store must be a file, which all nodes share"));
             }
-            Ok(Self { id, writer: Arc::new(writer.into()), reader: Arc::new(reader.into()) })
+            let queries = Arc::new(connect(path)?.into());
+            Ok(Self { id, writer: Arc::new(writer.into()), reader: Arc::new(reader.into()), queries })
         };
         open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
     }
@@ -90,12 +97,7 @@ impl Store for Sqlite {
 
         let commit = move |db: &mut Connection| {
             let transaction = db.transaction_with_behavior(behavior)?;
-            let mut applied = Vec::new();
-            for commit in &commits {
-                if apply(&transaction, kind, commit)? {
-                    applied.push(commit.shard);
-                }
-            }
+            let applied = apply_all(&transaction, kind, &commits)?;
             transaction.commit().map(|()| applied)
         };
         run(connection, commit).await
@@ -153,6 +155,25 @@ impl Store for Sqlite {
         };
         run(&self.reader, list).await
     }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        Some(self)
+    }
+
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        Some(self)
+    }
+}
+
+/// Applies the commits that have the epochs of their shards, and returns those shards.
+fn apply_all(db: &Connection, kind: &str, commits: &[Commit]) -> rusqlite::Result<Vec<u32>> {
+    let mut applied = Vec::new();
+    for commit in commits {
+        if apply(db, kind, commit)? {
+            applied.push(commit.shard);
+        }
+    }
+    Ok(applied)
 }
 
 /// Applies a commit if it has the epoch of its shard.
@@ -227,9 +248,11 @@ fn prepare(db: &mut Connection) -> Result<StoreId, StoreError> {
         transaction.execute_batch(TABLES)?;
     }
 
-    StoreError::unless_format_1(
-        transaction.query_row("SELECT format FROM regatta_store", [], |row| row.get(0))?,
-    )?;
+    StoreError::unless_known_format(transaction.query_row(
+        "SELECT format FROM regatta_store",
+        [],
+        |row| row.get(0),
+    )?)?;
     let id: i64 = transaction.query_row("SELECT id FROM regatta_store", [], |row| row.get(0))?;
     transaction.commit()?;
     Ok(StoreId(id.cast_unsigned()))

@@ -1,0 +1,177 @@
+//! Stored messages to one entity: which of them are due, and how the entity handles them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta::sometimes;
+
+use super::parked::read_message;
+use super::shared::{BACK_OFF_MAX, Page, READ_BYTES};
+use crate::entity::{Entity, StoredReply};
+use crate::host::concerns::Concern;
+use crate::host::failure::{Undone, guarded};
+use crate::host::job::{Resident, Term, bytes_of};
+use crate::host::live::{Handled, Live, Origin, Step};
+use crate::host::shared::Host;
+use crate::outbox::{Address, Body, Failure, Pair, StoredMessage, key_after};
+use crate::protocol::Answer;
+use crate::record::encode;
+use crate::store::{Row, Table};
+use crate::time::unix_us_in;
+
+pub(crate) struct Delivery {
+    /// The term in which they were read.
+    term: Arc<Term>,
+    /// In the order of the keys of their rows.
+    messages: Vec<(Vec<u8>, StoredMessage)>,
+    bytes: usize,
+}
+
+impl Delivery {
+    /// The messages of a page that no earlier one holds back, and where the rows begin that were not looked at.
+    pub(super) fn of(term: &Arc<Term>, page: Page, bytes_max: usize) -> (Self, Option<Vec<u8>>) {
+        let mut delivery = Self { term: term.clone(), messages: Vec::new(), bytes: DELIVERY_BYTES };
+        let mut rest = Vec::new();
+        for row in page.rows {
+            if row.key < rest {
+                continue;
+            }
+            if delivery.bytes > bytes_max && !delivery.messages.is_empty() {
+                return (delivery, Some(rest));
+            }
+
+            if let Some(message) = due(&term.host, &row) {
+                rest = key_after(&row.key);
+                delivery.bytes += row.bytes() + size_of::<(Vec<u8>, StoredMessage)>();
+                delivery.messages.push((row.key, message));
+            } else {
+                rest = Pair::end_of(&row.key);
+            }
+        }
+        (delivery, (!page.is_whole).then_some(rest))
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.messages.len()
+    }
+
+    pub(super) fn last_key(&self) -> Option<Vec<u8>> {
+        self.messages.last().map(|(key, _)| key.clone())
+    }
+
+    pub(in crate::host) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Handles the messages, or as many as fit into one turn. The reply is the key from which reading goes on.
+    pub(in crate::host) async fn handle<E: Entity>(
+        self,
+        live: &mut Live<E>,
+        resident: &Arc<Resident>,
+    ) -> Result<Step, Answer> {
+        let term = &resident.term;
+        let host = &term.host;
+        if !Arc::ptr_eq(term, &self.term) {
+            return Err(Answer::Moving);
+        }
+
+        let until = host.now() + TURN;
+        let mut step = Step::default();
+        let mut has_changed = false;
+        let mut bytes = 0;
+        for (key, message) in self.messages {
+            let Some(pair) = Pair::of(&key).filter(|_| key >= step.reply) else { continue };
+            let writes_before = step.writes.len();
+
+            match guarded(resident, handle(live, resident, pair.sender, &message.body)).await {
+                Ok(handled) => {
+                    has_changed |= handled.has_changed;
+                    step.add(handled);
+                    step.reply = key_after(&key);
+                    step.writes.push(term.write(Table::Messages, key, None));
+                }
+                Err(Undone::Failed(reason)) => {
+                    step.reply = pair.keys().end;
+                    step.writes.push(term.write(
+                        Table::Messages,
+                        key,
+                        Some(encode(&failed(host, message, reason))),
+                    ));
+                }
+                Err(undone) if writes_before == 0 => return Err(undone.into()),
+                Err(_) => break,
+            }
+
+            bytes += bytes_of(&step.writes[writes_before..]);
+            if bytes >= READ_BYTES || host.now() >= until {
+                break;
+            }
+        }
+
+        step.change = has_changed.then(|| live.change(resident));
+        Ok(step)
+    }
+}
+
+async fn handle<E: Entity>(
+    live: &mut Live<E>,
+    resident: &Arc<Resident>,
+    sender: Address<'_>,
+    body: &Body,
+) -> Result<Handled, Undone> {
+    match body {
+        Body::Request { request, wants_reply } => {
+            live.request(resident, request, Origin::Message { sender, wants_reply: *wants_reply }).await
+        }
+        Body::Reply { request, reply } => {
+            live.reply(resident, sender, StoredReply::new(sender.kind, request.clone(), reply.clone())).await
+        }
+    }
+}
+
+/// The message of a row, unless it waits for its retry or for an operator. That is reported.
+fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
+    let pair = Pair::of(&row.key)?;
+    let message = match read_message(row) {
+        Ok(message) => message,
+        Err(Failure { reason, .. }) => {
+            let text = format!(
+                "a message from {} is parked: {reason}; see `entity parked {}`",
+                pair.sender, host.kind
+            );
+            host.occurred(Concern::Parked, text.escape_debug().collect());
+            return None;
+        }
+    };
+
+    // A time beyond the longest pause was set by a clock that is ahead.
+    let is_ahead =
+        |at: u64| (host.runtime.clock().unix_us()..=unix_us_in(&host.runtime, BACK_OFF_MAX)).contains(&at);
+    match &message.failure {
+        Some(failure) if failure.retry_us.is_some_and(is_ahead) => {
+            host.occurred(Concern::Message, failure.reason.escape_debug().collect());
+            None
+        }
+        failure => {
+            sometimes!(failure.is_some(), "a message is tried again");
+            Some(message)
+        }
+    }
+}
+
+/// The message after one more failure.
+fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage {
+    let attempts = message.failure.map_or(0, |failure| failure.attempts).saturating_add(1);
+    let is_retried = attempts < host.settings.outbox.message_attempts;
+    if !is_retried {
+        host.outbox().figures.parked.add(1);
+    }
+
+    let retry_us = is_retried.then(|| unix_us_in(&host.runtime, host.back_off(attempts)));
+    StoredMessage { body: message.body, failure: Some(Failure { attempts, reason, retry_us }) }
+}
+
+/// After this long, what was handled is committed, and calls get their turn.
+const TURN: Duration = Duration::from_millis(20);
+/// About what a delivery takes besides its messages.
+const DELIVERY_BYTES: usize = 512;

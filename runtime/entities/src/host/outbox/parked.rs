@@ -1,0 +1,130 @@
+//! Messages that wait for an operator.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use regatta::attach::{EntityReport, InspectEntities, ParkedMessage};
+
+use super::shared::{READ_BYTES, READ_ROWS};
+use crate::error::Cause;
+use crate::host::job::Resident;
+use crate::host::live::Step;
+use crate::host::shared::Host;
+use crate::outbox::{Address, Failure, Pair, StoredMessage, keys_under};
+use crate::placement::shard_of;
+use crate::protocol::{Answer, is_key};
+use crate::record::{decode, encode};
+use crate::store::{Row, Span, Table};
+
+/// The message of a row, or why it is parked. One that cannot be decoded counts as parked.
+pub(super) fn read_message(row: &Row) -> Result<StoredMessage, Failure> {
+    let unreadable =
+        |why| Failure { attempts: 0, reason: format!("its row cannot be read: {why}"), retry_us: None };
+    match decode(&row.value).map_err(unreadable)? {
+        StoredMessage { failure: Some(failure @ Failure { retry_us: None, .. }), .. } => Err(failure),
+        message => Ok(message),
+    }
+}
+
+/// What an operator has decided. It is a job of the receiver, so that two decisions on one message follow each other.
+pub(crate) struct Unpark {
+    pub(in crate::host) sender: String,
+    pub(in crate::host) is_drop: bool,
+}
+
+impl Unpark {
+    pub(in crate::host) async fn run(self, resident: &Arc<Resident>) -> Result<Step, Answer> {
+        let term = &resident.term;
+        let host = &term.host;
+        let about = format!(
+            "message from {:.600} to {}",
+            self.sender.escape_debug().to_string(),
+            host.the(&resident.key)
+        );
+        let missing = || Answer::Failed(format!("no {about} is parked"));
+
+        let sender = self.sender.split_once('/').filter(|(kind, key)| is_key(kind) && is_key(key));
+        let (kind, key) = sender.filter(|_| host.outbox.is_some()).ok_or_else(missing)?;
+        if !resident.commit(Vec::new()).await {
+            return Err(Answer::Moving);
+        }
+
+        let pair = Pair { receiver: &resident.key, sender: Address { kind, key } };
+        let pages = host.read(vec![Span::new(Table::Messages, term.shard, pair.keys(), 1)], READ_BYTES).await;
+        let first = pages.map_err(|error| Answer::Store(error.to_string()))?[0].rows.pop();
+        let row = first.filter(|row| read_message(row).is_err()).ok_or_else(missing)?;
+
+        let value = if self.is_drop {
+            tracing::warn!(kind = host.kind, "an operator drops the parked {about}");
+            None
+        } else {
+            let message = decode(&row.value)
+                .map_err(|why| Answer::Failed(format!("the {about} cannot be read: {why}")))?;
+            Some(encode(&StoredMessage { failure: None, ..message }))
+        };
+        Ok(Step { writes: vec![term.write(Table::Messages, row.key, value)], ..Step::default() })
+    }
+}
+
+/// Searches the first message of each pair, for a second or until the report is full. Any host can do this.
+pub(in crate::host) async fn list_parked(
+    host: &Host,
+    request: &InspectEntities,
+) -> Result<EntityReport, String> {
+    host.check_outbox("messages").map_err(|why| format!("`{}` {why}", host.kind))?;
+    let (shards, keys) = match (request.key.as_str(), shard_of(&request.key, host.layout.shards)) {
+        ("", _) => (0..host.layout.shards, keys_under(&[])),
+        (key, shard) if is_key(key) => (shard..shard + 1, Pair::inbox(key)),
+        (key, _) => return Err(Cause::BadKey(key.len()).to_string()),
+    };
+    let (mut shard, mut first) = match request.after.as_str() {
+        "" => (shards.start, keys.start.clone()),
+        after => read_place(after)
+            .filter(|(_, first)| keys.contains(first))
+            .ok_or("that is no place in this list")?,
+    };
+
+    let until = host.now() + SEARCH_TIME;
+    let mut report = EntityReport::default();
+    while shards.contains(&shard) && report.parked.len() < PAGE_MAX && host.now() < until {
+        let span = Span::new(Table::Messages, shard, first.clone()..keys.end.clone(), READ_ROWS as u32);
+        let pages = host.read(vec![span], READ_BYTES).await;
+        let page = pages.map_err(|error| Cause::Store(error.to_string()).to_string())?.remove(0);
+
+        for row in &page.rows {
+            if row.key >= first && report.parked.len() < PAGE_MAX {
+                first = Pair::end_of(&row.key);
+                report.parked.extend(describe(row));
+            }
+        }
+        if page.is_whole && report.parked.len() < PAGE_MAX {
+            shard += 1;
+            first.clone_from(&keys.start);
+        }
+    }
+
+    report.more = shards.contains(&shard);
+    report.next = BASE64_STANDARD.encode(encode(&(shard, first)));
+    Ok(report)
+}
+
+fn read_place(text: &str) -> Option<(u32, Vec<u8>)> {
+    decode(&BASE64_STANDARD.decode(text).ok()?).ok()
+}
+
+fn describe(row: &Row) -> Option<ParkedMessage> {
+    let pair = Pair::of(&row.key)?;
+    let failure = read_message(row).err()?;
+
+    let mut parked = ParkedMessage::default();
+    parked.key = pair.receiver.to_owned();
+    parked.sender = pair.sender.to_string();
+    parked.attempts = failure.attempts;
+    parked.reason = failure.reason;
+    Some(parked)
+}
+
+const SEARCH_TIME: Duration = Duration::from_secs(1);
+/// With the longest keys and reasons, these fill an answer to an operator.
+const PAGE_MAX: usize = 8;

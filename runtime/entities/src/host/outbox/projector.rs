@@ -1,0 +1,205 @@
+//! Runs a projection, on the host that owns the shard of its name.
+//!
+//! Each step replaces the stored checkpoint only if that is still the one which it began with. So a step counts once, also if
+//! a former owner is still at work, or the outcome of a transaction is unknown.
+
+use std::sync::Arc;
+
+use regatta::sometimes;
+use serde::{Deserialize, Serialize};
+
+use super::feed;
+use super::shared::{POLL_EVERY, READ_BYTES, READ_ROWS};
+use crate::entity::{AnyProjection, StoredState};
+use crate::error::QueryError;
+use crate::host::concerns::Concern;
+use crate::host::failure::{caught, shortened};
+use crate::host::scan::state_of;
+use crate::host::shared::Host;
+use crate::outbox::{Cursor, StoredEvent, key_after, keys_from};
+use crate::placement::shard_of;
+use crate::protocol::{Refusal, State};
+use crate::record::{decode, encode};
+use crate::store::{Row, Span, Sql, SqlStore, SqlValue, Table};
+use crate::time::sleep;
+
+pub(super) async fn run(host: Arc<Host>, projection: AnyProjection) {
+    let store = host.store().and_then(|store| store.sql()).expect("the builder has checked the store");
+    let projector =
+        Projector { host: &host, store, projection, name: format!("{}/{}", host.kind, projection.name) };
+    let concern = Concern::Projection(projection.name);
+    let mut known = None;
+
+    loop {
+        if host.term(shard_of(projection.name, host.layout.shards)).is_none() {
+            host.concerns.set(concern, None);
+            sleep(&host.runtime, POLL_EVERY / 10).await;
+            continue;
+        }
+
+        let reason = match caught(projector.step(known.take())).await {
+            Ok(Ok(committed)) => {
+                known = committed;
+                host.concerns.set(concern, None);
+                continue;
+            }
+            Ok(Err(refusal)) => QueryError::from(refusal).to_string(),
+            Err(why) => format!("it {why}"),
+        };
+        host.concerns.set(concern, Some(shortened(&reason).replace(char::is_control, " ")));
+        sleep(&host.runtime, POLL_EVERY).await;
+    }
+}
+
+struct Projector<'a> {
+    host: &'a Host,
+    store: &'a dyn SqlStore,
+    projection: AnyProjection,
+    name: String,
+}
+
+/// How far the tables are. It is stored.
+#[derive(Serialize, Deserialize)]
+struct Checkpoint {
+    version: u32,
+    cursor: Cursor,
+    /// In a rebuild, the shard and the key from which the tables lack all entities.
+    missing: Option<(u32, Vec<u8>)>,
+}
+
+/// The statements that bring the tables to a checkpoint.
+struct Advance {
+    checkpoint: Checkpoint,
+    statements: Vec<Sql>,
+    events: usize,
+}
+
+impl Projector<'_> {
+    /// Returns the checkpoint that it has committed, if any. The next step need not load that.
+    async fn step(&self, known: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, Refusal> {
+        let before = if known.is_some() { known } else { self.load().await? };
+        let Advance { checkpoint, statements, events } = match self.advance(before.as_deref()).await {
+            Err(Refusal::Expired) => self.reset("its cursor has expired").await?,
+            advance => advance?,
+        };
+
+        let after = encode(&checkpoint);
+        let guard = match before {
+            Some(before) if before == after && statements.is_empty() => return Ok(None),
+            Some(before) => Sql::new(REPLACE).bind(&self.name).bind(&after[..]).bind(before),
+            None => Sql::new(INSERT).bind(&self.name).bind(&after[..]),
+        };
+        let is_applied = self.store.transact(guard, statements).await?;
+        sometimes!(!is_applied, "another node has advanced a projection");
+        if is_applied {
+            self.host.outbox().figures.projected.add(events);
+        }
+        Ok(is_applied.then_some(after))
+    }
+
+    async fn load(&self) -> Result<Option<Vec<u8>>, Refusal> {
+        let row = self.store.query(Sql::new(LOAD).bind(&self.name), 1).await?.pop();
+        Ok(row.map(|mut row| match row.remove("checkpoint") {
+            Some(SqlValue::Bytes(bytes)) => bytes,
+            _ => Vec::new(),
+        }))
+    }
+
+    async fn advance(&self, stored: Option<&[u8]>) -> Result<Advance, Refusal> {
+        let Some(stored) = stored else { return self.reset("it has no checkpoint").await };
+        let unreadable =
+            |why| Refusal::Unavailable(format!("its row in `regatta_projections` cannot be read: {why}"));
+        let Checkpoint { version, cursor, missing } = decode(stored).map_err(unreadable)?;
+
+        let own = self.projection.version;
+        match missing {
+            _ if version > own => Err(Refusal::Unavailable(format!(
+                "its tables have version {version}, and this build has {own}; \
+                 upgrade this node, or delete its row in `regatta_projections`"
+            ))),
+            _ if version < own => self.reset("its version was raised").await,
+            _ if cursor.shard_count != self.host.layout.shards => Err(Refusal::Expired),
+            Some((shard, first)) => self.rebuild(cursor, shard, first).await,
+            None => self.follow(cursor).await,
+        }
+    }
+
+    async fn reset(&self, why: &str) -> Result<Advance, Refusal> {
+        tracing::info!(projection = self.name, "rebuilds a projection, because {why}");
+        let cursor = feed::now(self.host, None).await?;
+        let checkpoint =
+            Checkpoint { version: self.projection.version, cursor, missing: Some((0, key_after(&[]))) };
+        Ok(Advance { checkpoint, statements: (self.projection.reset)(), events: 0 })
+    }
+
+    /// Adds a page of states. One read has them and the shard's events at the same instant: the events of keys that the tables
+    /// have are applied, and those of the others are a part of their states.
+    async fn rebuild(&self, mut cursor: Cursor, shard: u32, first: Vec<u8>) -> Result<Advance, Refusal> {
+        let spans = vec![
+            feed::span(shard, cursor.next(shard), READ_ROWS),
+            Span::new(Table::Entities, shard, keys_from(first.clone()), STATES_MAX),
+        ];
+        let mut pages = self.host.read(spans, READ_BYTES).await?;
+        let states = pages.remove(1);
+        let events = pages.remove(0);
+
+        let mut statements = Vec::new();
+        for row in &events.rows {
+            let (_, event) = feed::pass(&mut cursor, shard, row)?;
+            if event.entity.as_bytes() < &first[..] {
+                statements.extend(self.event(&event)?);
+            }
+        }
+
+        let mut missing = Some((shard, first));
+        if events.is_whole {
+            for row in &states.rows {
+                statements.extend(self.state(row)?);
+                missing = Some((shard, key_after(&row.key)));
+            }
+            if states.is_whole {
+                missing = (shard + 1 < cursor.shard_count).then(|| (shard + 1, key_after(&[])));
+            }
+        }
+        Ok(Advance {
+            checkpoint: Checkpoint { version: self.projection.version, cursor, missing },
+            statements,
+            events: 0,
+        })
+    }
+
+    async fn follow(&self, cursor: Cursor) -> Result<Advance, Refusal> {
+        let page = feed::read(self.host, None, cursor, true).await?;
+        let mut statements = Vec::new();
+        for (_, event) in &page.events {
+            statements.extend(self.event(event)?);
+        }
+
+        let checkpoint = Checkpoint { version: self.projection.version, cursor: page.end, missing: None };
+        Ok(Advance { checkpoint, statements, events: page.events.len() })
+    }
+
+    fn event(&self, event: &StoredEvent) -> Result<Vec<Sql>, Refusal> {
+        (self.projection.event)(&event.entity, &event.body).map_err(|why| self.blame(&event.entity, &why))
+    }
+
+    fn state(&self, row: &Row) -> Result<Vec<Sql>, Refusal> {
+        let key = String::from_utf8_lossy(&row.key);
+        let statements = state_of(&row.value).and_then(|state| match state {
+            Some(State { version, bytes }) => {
+                (self.projection.state)(&key, StoredState { version, bytes: &bytes })
+            }
+            None => Ok(Vec::new()),
+        });
+        statements.map_err(|why| self.blame(&key, &why))
+    }
+
+    fn blame(&self, key: &str, why: &str) -> Refusal {
+        Refusal::Unavailable(format!("{} {why}", self.host.the(key)))
+    }
+}
+
+const STATES_MAX: u32 = 256;
+const LOAD: &str = "SELECT checkpoint FROM regatta_projections WHERE name = $1";
+const INSERT: &str = "INSERT INTO regatta_projections VALUES ($1, $2) ON CONFLICT DO NOTHING";
+const REPLACE: &str = "UPDATE regatta_projections SET checkpoint = $2 WHERE name = $1 AND checkpoint = $3";

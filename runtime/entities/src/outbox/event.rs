@@ -1,0 +1,33 @@
+//! An event of the feed. Those of a shard have the numbers 0, 1, 2 and so on, so a reader sees any gap.
+//!
+//! The last event that has expired stays as a row with an empty value, so that the numbers go on.
+
+use serde::{Deserialize, Serialize};
+
+use crate::store::StoreError;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StoredEvent {
+    pub(crate) at_us: u64,
+    /// The key of the entity that has emitted it.
+    pub(crate) entity: String,
+    /// In CBOR.
+    #[serde(with = "serde_bytes")]
+    pub(crate) body: Vec<u8>,
+}
+
+impl StoredEvent {
+    pub(crate) fn key(number: u64) -> Vec<u8> {
+        number.to_be_bytes().to_vec()
+    }
+
+    pub(crate) fn number(key: &[u8]) -> Result<u64, StoreError> {
+        let number = key.try_into().ok().map(u64::from_be_bytes).filter(|number| *number < 1 << 63);
+        number.ok_or_else(|| StoreError::new("the key of an event is damaged"))
+    }
+
+    /// The *head* of a shard, from its last key: the number of its next event.
+    pub(crate) fn head(last: Option<Vec<u8>>) -> Result<u64, StoreError> {
+        last.map_or(Ok(0), |key| Ok(Self::number(&key)? + 1))
+    }
+}

@@ -1,0 +1,106 @@
+//! A durable message. The rows of a receiver lie together, and among them those of each sender, in the order of sending.
+
+use std::fmt;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+use super::{key_after, keys_under, push_text, take_text};
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredMessage {
+    pub(crate) body: Body,
+    pub(crate) failure: Option<Failure>,
+}
+
+/// Requests and replies are in CBOR.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Body {
+    Request {
+        #[serde(with = "serde_bytes")]
+        request: Vec<u8>,
+        wants_reply: bool,
+    },
+    Reply {
+        #[serde(with = "serde_bytes")]
+        request: Vec<u8>,
+        /// Only an effect can have an error.
+        reply: Result<ByteBuf, String>,
+    },
+}
+
+/// The receiver could not handle a message.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) attempts: u32,
+    pub(crate) reason: String,
+    /// When it is tried again. `None` if it is parked.
+    pub(crate) retry_us: Option<u64>,
+}
+
+/// An entity, or an effect with its id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Address<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) key: &'a str,
+}
+
+impl Address<'_> {
+    /// Before the name of an effect, in the place of a kind.
+    pub(crate) const EFFECT: &'static str = "effect:";
+}
+
+impl fmt::Display for Address<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.kind, self.key)
+    }
+}
+
+/// Two entities, between which messages keep their order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Pair<'a> {
+    pub(crate) receiver: &'a str,
+    pub(crate) sender: Address<'a>,
+}
+
+impl<'a> Pair<'a> {
+    /// That of a row, unless its key is damaged.
+    pub(crate) fn of(mut key: &'a [u8]) -> Option<Self> {
+        let receiver = take_text(&mut key)?;
+        let sender = Address { kind: take_text(&mut key)?, key: take_text(&mut key)? };
+        Some(Self { receiver, sender })
+    }
+
+    /// The keys of all messages to an entity.
+    pub(crate) fn inbox(receiver: &str) -> Range<Vec<u8>> {
+        let mut prefix = Vec::new();
+        push_text(&mut prefix, receiver);
+        keys_under(&prefix)
+    }
+
+    /// Where the rows of the next pair begin.
+    pub(crate) fn end_of(key: &'a [u8]) -> Vec<u8> {
+        Self::of(key).map_or_else(|| key_after(key), |pair| pair.keys().end)
+    }
+
+    /// The key of a message. `number` grows within an epoch of the sender's shard.
+    pub(crate) fn key(self, epoch: u64, number: u64) -> Vec<u8> {
+        let mut key = self.prefix();
+        key.extend(epoch.to_be_bytes());
+        key.extend(number.to_be_bytes());
+        key
+    }
+
+    pub(crate) fn keys(self) -> Range<Vec<u8>> {
+        keys_under(&self.prefix())
+    }
+
+    fn prefix(self) -> Vec<u8> {
+        let mut prefix = Vec::with_capacity(64);
+        for text in [self.receiver, self.sender.kind, self.sender.key] {
+            push_text(&mut prefix, text);
+        }
+        prefix
+    }
+}

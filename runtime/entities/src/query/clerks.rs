@@ -1,0 +1,82 @@
+//! Finds a host that answers a query.
+
+use std::time::Duration;
+
+use regatta::{Pid, Runtime, ServerRef};
+
+use crate::caller::Entities;
+use crate::entity::Entity;
+use crate::error::{Cause, QueryError};
+use crate::host::Clerk;
+use crate::placement::{Layout, clerks_group, mix};
+use crate::protocol::{Found, Query, Refusal};
+use crate::time::sleep;
+
+pub(super) struct Clerks {
+    runtime: Runtime,
+    kind: &'static str,
+    timeout: Duration,
+    /// The one that has answered the last query.
+    last: Option<Pid>,
+}
+
+impl Clerks {
+    pub(super) fn of<E: Entity>(entities: &Entities<E>) -> Self {
+        Self { runtime: entities.runtime().clone(), kind: E::KIND, timeout: entities.timeout, last: None }
+    }
+
+    /// Asks one clerk after the other, until one answers or the time is over.
+    pub(super) async fn ask(&mut self, query: &Query) -> Result<Found, QueryError> {
+        let clock = self.runtime.clock();
+        let deadline = clock.now() + self.timeout;
+        let mut untried = Vec::from_iter(self.last);
+
+        loop {
+            if untried.is_empty() {
+                untried = self.ready();
+            }
+            self.last = untried.pop();
+
+            match self.attempt(query).await {
+                Err(Refusal::Unavailable(_)) if clock.now() + PAUSE < deadline => {
+                    sleep(&self.runtime, PAUSE).await
+                }
+                Err(refusal) => {
+                    self.last = None;
+                    return Err(refusal.into());
+                }
+                Ok(found) => return Ok(found),
+            }
+        }
+    }
+
+    async fn attempt(&self, query: &Query) -> Result<Found, Refusal> {
+        let clerk = self.last.ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
+        let clerk = ServerRef::<Clerk>::from_pid(clerk);
+        let answer = self.runtime.call_timeout(&clerk, query.clone(), ANSWER_WITHIN).await;
+        answer.map_err(|error| {
+            Refusal::Unavailable(format!("a host of `{}` has not answered: {error}", self.kind))
+        })?
+    }
+
+    /// Those of the ready hosts, in another order on each node. That of this node is the last.
+    fn ready(&self) -> Vec<Pid> {
+        let Some(layout) = Layout::prevailing(&self.runtime, self.kind) else { return Vec::new() };
+        let keepers = self.runtime.group_members(layout.group(self.kind));
+        let here = self.runtime.incarnation();
+
+        let mut clerks = self.runtime.group_members(clerks_group(self.kind));
+        clerks.retain(|clerk| keepers.iter().any(|keeper| keeper.incarnation() == clerk.incarnation()));
+        clerks
+            .sort_by_key(|clerk| (clerk.incarnation() == here, mix(clerk.incarnation().raw() ^ here.raw())));
+        clerks
+    }
+}
+
+pub(super) fn wrong_answer() -> QueryError {
+    QueryError::Unavailable("a host has answered another query".to_owned())
+}
+
+/// A clerk waits for events for a second.
+const ANSWER_WITHIN: Duration = Duration::from_secs(4);
+const PAUSE: Duration = Duration::from_millis(50);

@@ -1,0 +1,177 @@
+//! A reader of the feed.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::marker::PhantomData;
+use std::str::FromStr;
+use std::time::{Duration, SystemTime};
+
+use futures_util::{Stream, stream};
+use regatta::server::Codec;
+
+use super::clerks::{Clerks, wrong_answer};
+use crate::caller::Entities;
+use crate::entity::Emits;
+use crate::error::QueryError;
+use crate::outbox::{Cursor, StoredEvent, Witness};
+use crate::protocol::{EventPage, Found, Query, is_key};
+
+/// Reads the events that entities have [emitted](crate::EntityContext::emit): each once, without a gap, and those of one key
+/// in order. Events of different keys have no order.
+///
+/// A slow reader holds nothing up. It keeps one page of events, of about 256 KiB.
+///
+/// ```
+/// # use regatta_entities::{Emits, Entities, QueryError, Start};
+/// /// Shows ten events, and returns where to go on.
+/// async fn show<E: Emits<Event = String>>(rooms: &Entities<E>, saved: Option<&str>) -> Result<String, QueryError> {
+///     let start = match saved {
+///         Some(cursor) => Start::After(cursor.parse()?),
+///         None => Start::Oldest,
+///     };
+///
+///     let mut feed = rooms.feed(start).await?;
+///     for _ in 0..10 {
+///         let said = feed.next().await?;
+///         println!("{}: {}", said.key, said.event);
+///     }
+///     Ok(feed.cursor().to_string())
+/// }
+/// ```
+pub struct Feed<E> {
+    clerks: Clerks,
+    key: Option<String>,
+    cursor: Cursor,
+    /// The rest of the last page, and the cursor behind it.
+    events: VecDeque<(Witness, StoredEvent)>,
+    end: Cursor,
+    entity: PhantomData<fn() -> E>,
+}
+
+/// Where a [`Feed`] starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Start {
+    /// With the next event that is committed.
+    Now,
+    /// With the oldest events that have not expired.
+    Oldest,
+    /// Where an earlier reader of the same feed has stopped.
+    After(Cursor),
+}
+
+/// An event of a [`Feed`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FeedEvent<T> {
+    /// The key of the entity.
+    pub key: String,
+    /// What it has emitted.
+    pub event: T,
+    /// When, by the clock of its node.
+    pub time: SystemTime,
+}
+
+impl<E: Emits> Entities<E> {
+    /// Starts to read the events of all these entities.
+    ///
+    /// # Errors
+    /// [`QueryError`]: the cursor has expired or is of another feed, or no host has answered.
+    pub async fn feed(&self, start: Start) -> Result<Feed<E>, QueryError> {
+        Feed::open(Clerks::of(self), None, start).await
+    }
+
+    /// Starts to read the events of one entity. A host finds them by reading all events of its shard.
+    ///
+    /// # Errors
+    /// As [`feed`](Self::feed), or the key is not valid.
+    pub async fn feed_of(&self, key: &str, start: Start) -> Result<Feed<E>, QueryError> {
+        if !is_key(key) {
+            return Err(QueryError::BadKey(key.len()));
+        }
+        Feed::open(Clerks::of(self), Some(key.to_owned()), start).await
+    }
+}
+
+impl<E: Emits> Feed<E> {
+    /// Waits for the next event, for any time. Cancel safe.
+    ///
+    /// # Errors
+    /// [`QueryError`]. The feed stays where it is, so this can be called again.
+    pub async fn next(&mut self) -> Result<FeedEvent<E::Event>, QueryError> {
+        while self.events.is_empty() {
+            self.cursor.clone_from(&self.end);
+            let query = Query::Events { key: self.key.clone(), cursor: self.end.clone(), waits: true };
+            let page = page(&mut self.clerks, &query).await?;
+            self.events = page.events.into();
+            self.end = page.end;
+        }
+
+        let (_, stored) = &mut self.events[0];
+        let event = Codec::Cbor.decode(&stored.body).map_err(|error| {
+            let key = stored.entity.escape_debug();
+            QueryError::Entity(format!("the {} `{key}` has an event that cannot be read: {error}", E::KIND))
+        })?;
+        let key = std::mem::take(&mut stored.entity);
+        let time = SystemTime::UNIX_EPOCH + Duration::from_micros(stored.at_us);
+
+        self.skip();
+        Ok(FeedEvent { key, event, time })
+    }
+
+    /// Passes over the event for which [`next`](Self::next) has just returned [`QueryError::Entity`].
+    pub fn skip(&mut self) {
+        if let Some((place, _)) = self.events.pop_front() {
+            self.cursor.pass(place);
+        }
+    }
+
+    /// The place behind the last event that [`next`](Self::next) has returned.
+    #[must_use]
+    pub fn cursor(&self) -> Cursor {
+        self.cursor.clone()
+    }
+
+    /// The events, each with the cursor behind it. The stream ends after the first error.
+    pub fn into_stream(
+        self,
+    ) -> impl Stream<Item = Result<(FeedEvent<E::Event>, Cursor), QueryError>> + Send + Unpin {
+        Box::pin(stream::try_unfold(self, |mut feed| async {
+            let event = feed.next().await?;
+            Ok(Some(((event, feed.cursor()), feed)))
+        }))
+    }
+
+    async fn open(mut clerks: Clerks, key: Option<String>, start: Start) -> Result<Self, QueryError> {
+        let query = match start {
+            Start::Now => Query::Now { key: key.clone() },
+            Start::Oldest => Query::Oldest { key: key.clone() },
+            Start::After(cursor) => Query::Events { key: key.clone(), cursor, waits: false },
+        };
+        let EventPage { events, end } = page(&mut clerks, &query).await?;
+
+        let cursor = if let Query::Events { cursor, .. } = query { cursor } else { end.clone() };
+        Ok(Self { clerks, key, cursor, events: events.into(), end, entity: PhantomData })
+    }
+}
+
+impl<E: Emits> fmt::Debug for Feed<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Feed").field("kind", &E::KIND).field("key", &self.key).finish_non_exhaustive()
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = QueryError;
+
+    fn from_str(text: &str) -> Result<Self, QueryError> {
+        Self::from_text(text).ok_or(QueryError::BadCursor)
+    }
+}
+
+async fn page(clerks: &mut Clerks, query: &Query) -> Result<EventPage, QueryError> {
+    match clerks.ask(query).await? {
+        Found::Events(page) => Ok(page),
+        Found::States(_) => Err(wrong_answer()),
+    }
+}

@@ -1,0 +1,8 @@
+//! Reading from the store on any node or client: `feed` has the events, and `scan` the states. Both ask through `clerks`.
+
+mod clerks;
+mod feed;
+mod scan;
+
+pub use feed::{Feed, FeedEvent, Start};
+pub use scan::ScanPage;

@@ -1,0 +1,161 @@
+//! The tables and the statements of the outbox.
+
+use tokio_postgres::types::Type;
+
+use super::sql::{self, Query};
+use crate::store::Table;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum OutboxQuery {
+    Format,
+    Migrate,
+    Enable,
+    Enabled,
+    Commit { puts: Tables, deletes: Tables },
+    Read(Tables),
+    LastEvents,
+    Backlog,
+}
+
+/// A set of tables. Each table in a statement costs time even without a row, so there is a statement for each set.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Tables(u8);
+
+impl Tables {
+    pub(super) fn of(tables: impl Iterator<Item = Table>) -> Self {
+        Self(tables.fold(0, |set, table| set | 1 << table as u8))
+    }
+
+    fn iter(self) -> impl Iterator<Item = Table> {
+        let all = Table::OF_OUTBOX.iter().copied().chain([Table::Entities]);
+        all.filter(move |table| self.0 & 1 << *table as u8 != 0)
+    }
+}
+
+impl OutboxQuery {
+    pub(super) fn types(self) -> Vec<Type> {
+        const NUMBERS: Type = Type::INT4_ARRAY;
+        const BYTES: Type = Type::BYTEA_ARRAY;
+        match self {
+            Self::Format | Self::Migrate | Self::Enabled => Vec::new(),
+            Self::Enable => vec![Type::TEXT],
+            Self::Commit { .. } => {
+                [&*Query::Commit.types(), &[NUMBERS, NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES, BYTES]]
+                    .concat()
+            }
+            Self::Read(_) => {
+                vec![
+                    Type::TEXT,
+                    NUMBERS,
+                    NUMBERS,
+                    BYTES,
+                    BYTES,
+                    Type::INT8_ARRAY,
+                    Type::INT8,
+                    Type::INT4,
+                    Type::INT8,
+                ]
+            }
+            Self::LastEvents => vec![Type::TEXT, Type::INT4, Type::INT4],
+            Self::Backlog => vec![Type::INT8],
+        }
+    }
+
+    pub(super) fn text(self) -> String {
+        match self {
+            Self::Format => "SELECT format FROM regatta_store".to_owned(),
+            Self::Migrate => migrate(),
+            Self::Enable => "INSERT INTO regatta_outboxes VALUES ($1) ON CONFLICT DO NOTHING".to_owned(),
+            Self::Enabled => ENABLED.to_owned(),
+            Self::Commit { puts, deletes } => {
+                let parts: String = puts.iter().map(put).chain(deletes.iter().map(delete)).collect();
+                sql::commit(&format!("{WRITES}{parts}"))
+            }
+            Self::Read(tables) => read(tables),
+            Self::LastEvents => LAST_EVENTS.to_owned(),
+            Self::Backlog => BACKLOG.to_owned(),
+        }
+    }
+}
+
+/// The lock on the row is for nodes that start at the same time. A vacuum that truncates a queue would lock it.
+fn migrate() -> String {
+    let create = |table: &Table| {
+        let name = table.name();
+        format!(
+            r#"CREATE TABLE {name} (
+                kind text COLLATE "C", shard int, key bytea, value bytea NOT NULL, PRIMARY KEY (kind, shard, key)
+            ) WITH (vacuum_truncate = off);"#
+        )
+    };
+    let tables: String = Table::OF_OUTBOX.iter().map(create).collect();
+    format!(
+        r#"DO $$ BEGIN
+            UPDATE regatta_store SET format = 2 WHERE format = 1;
+            IF FOUND THEN
+                {tables}
+                CREATE TABLE regatta_outboxes (kind text COLLATE "C" PRIMARY KEY);
+                CREATE TABLE regatta_projections (name text PRIMARY KEY, checkpoint bytea NOT NULL);
+            END IF;
+        END $$"#
+    )
+}
+
+fn put(table: Table) -> String {
+    let name = table.name();
+    let number = table as i32;
+    format!(
+        ", put_{number} AS (
+            INSERT INTO {name} SELECT kind, shard, key, value FROM writes WHERE target = {number} AND value IS NOT NULL
+            ON CONFLICT (kind, shard, key) DO UPDATE SET value = excluded.value
+        )"
+    )
+}
+
+fn delete(table: Table) -> String {
+    let name = table.name();
+    let number = table as i32;
+    format!(
+        ", delete_{number} AS (
+            DELETE FROM {name} WHERE ctid = ANY (ARRAY(
+                SELECT (SELECT ctid FROM {name} WHERE kind = writes.kind AND shard = writes.shard AND key = writes.key)
+                FROM writes WHERE target = {number} AND value IS NULL
+            ))
+        )"
+    )
+}
+
+/// Returns each row with the place of its span, from 1. A row with the place 0 says that the server lacks the mark.
+fn read(tables: Tables) -> String {
+    let select = |table: Table| {
+        let name = table.name();
+        let value = table.value_column();
+        let number = table as i32;
+        format!(
+            "(SELECT key, {value} AS value FROM {name}
+              WHERE source = {number} AND kind = $1 AND shard = home AND key >= low AND key < high ORDER BY key LIMIT most)"
+        )
+    };
+    let selects = tables.iter().map(select).collect::<Vec<_>>().join(" UNION ALL ");
+    format!(
+        "SELECT place, key, value FROM (
+             SELECT place, key, value,
+                 sum(length(key) + length(value)) OVER (ORDER BY place, key ROWS UNBOUNDED PRECEDING) AS total
+             FROM unnest($2, $3, $4, $5, $6) WITH ORDINALITY AS span (source, home, low, high, most, place),
+                 LATERAL ({selects}) AS found
+         ) AS summed WHERE total - length(key) - length(value) < $7
+         UNION ALL
+         SELECT 0, NULL, NULL WHERE $9 > coalesce((SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $8), 0)"
+    )
+}
+
+const WRITES: &str = ", writes AS (
+    SELECT * FROM unnest($10, $11, $12, $13, $14, $15) AS asked (fence, target, kind, shard, key, value)
+    WHERE fence IN (SELECT shard FROM owned)
+)";
+const ENABLED: &str =
+    "SELECT kind, shards FROM regatta_outboxes JOIN regatta_kinds USING (kind) ORDER BY kind";
+const LAST_EVENTS: &str = "
+    SELECT (SELECT key FROM regatta_events WHERE kind = $1 AND shard = wanted ORDER BY key DESC LIMIT 1)
+    FROM generate_series($2, $3 - 1) AS wanted ORDER BY wanted";
+const BACKLOG: &str = "SELECT count(*) FROM (SELECT FROM regatta_messages UNION ALL SELECT FROM regatta_effects LIMIT $1) AS waiting";

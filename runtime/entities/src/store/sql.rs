@@ -1,0 +1,123 @@
+//! Statements for a program's own tables, in the database of a store.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use regatta::server::Codec;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::contract::{Store, StoreError};
+use super::outbox::StoreFuture;
+
+/// One SQL statement with its parameters, which are `$1`, `$2` and so on in every store.
+///
+/// ```
+/// use regatta_entities::store::{Simulated, Sql};
+///
+/// #[derive(serde::Deserialize)]
+/// struct Line {
+///     item: String,
+///     cents: u64,
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")] async fn main() -> Result<(), regatta_entities::store::StoreError> {
+/// # let store = Simulated::default();
+/// let query = Sql::new("SELECT $1 AS item, 100 * $2 AS cents").bind("tea").bind(3);
+/// let lines: Vec<Line> = query.fetch(&store).await?;
+/// assert_eq!((lines[0].item.as_str(), lines[0].cents), ("tea", 300));
+/// # Ok(()) }
+/// ```
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+#[must_use = "a statement does nothing by itself"]
+pub struct Sql {
+    /// The statement.
+    pub text: Cow<'static, str>,
+    /// Its parameters.
+    pub values: Vec<SqlValue>,
+}
+
+impl Sql {
+    /// A statement. Never put a user's text into it: [`bind`](Self::bind) that.
+    pub fn new(text: impl Into<Cow<'static, str>>) -> Self {
+        Self { text: text.into(), values: Vec::new() }
+    }
+
+    /// Adds the next parameter. For other types than those of [`SqlValue`], cast it: `CAST($1 AS uuid)`.
+    pub fn bind(mut self, value: impl Into<SqlValue>) -> Self {
+        self.values.push(value.into());
+        self
+    }
+
+    /// Runs a query that only reads, and returns its rows. The names of its columns are those of the fields of `T`.
+    ///
+    /// # Errors
+    /// The store or the query has failed, it has more than 10,000 rows, or a row is no `T`. Nothing was changed.
+    pub async fn fetch<T: DeserializeOwned>(self, store: &impl Store) -> Result<Vec<T>, StoreError> {
+        let rows = store.sql().ok_or_else(StoreError::no_sql)?.query(self, ROWS_MAX + 1).await?;
+        if rows.len() > ROWS_MAX {
+            return Err(StoreError::new(format!("the query has more than {ROWS_MAX} rows; give it a LIMIT")));
+        }
+
+        let decoded = rows.iter().map(|row| Codec::Cbor.decode(&Codec::Cbor.encode(row)?));
+        decoded.collect::<Result<_, _>>().map_err(|error| {
+            StoreError::new(format!("a row is no `{}`: {error}", std::any::type_name::<T>()))
+        })
+    }
+}
+
+/// A parameter, or the value of a column.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(untagged)]
+#[non_exhaustive]
+pub enum SqlValue {
+    /// `NULL`.
+    Null,
+    /// A truth value. SQLite returns it as an integer.
+    Bool(bool),
+    /// An integer.
+    Integer(i64),
+    /// A floating-point number.
+    Real(f64),
+    /// A text. PostgreSQL cannot store a zero byte in one, so it gets U+FFFD instead.
+    Text(String),
+    /// Bytes.
+    Bytes(#[serde(with = "serde_bytes")] Vec<u8>),
+}
+
+macro_rules! values_from {
+    ($($source:ty => $variant:ident),*) => {$(
+        impl From<$source> for SqlValue {
+            fn from(value: $source) -> Self {
+                Self::$variant(value.into())
+            }
+        }
+    )*};
+}
+
+values_from!(bool => Bool, i32 => Integer, u32 => Integer, i64 => Integer, f64 => Real);
+values_from!(&str => Text, &String => Text, String => Text, &[u8] => Bytes, Vec<u8> => Bytes);
+
+impl<T: Into<Self>> From<Option<T>> for SqlValue {
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Null, Into::into)
+    }
+}
+
+/// The values of a row, by the names of its columns.
+pub type SqlRow = BTreeMap<String, SqlValue>;
+
+/// Runs the statements of [projections](crate::Projection). A [`Store`] returns it from [`sql`](Store::sql).
+///
+/// Once its outbox is enabled, it has the table `regatta_projections`, with the text `name` as the primary key and the bytes
+/// `checkpoint`.
+pub trait SqlStore: Send + Sync {
+    /// In one transaction, runs `guard`, and the statements in order if that has changed a row. Returns whether it has.
+    fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool>;
+
+    /// The first `max` rows of a query. It refuses one that writes.
+    fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>>;
+}
+
+const ROWS_MAX: usize = 10_000;

@@ -1,0 +1,87 @@
+//! The statements of a program, in SQLite.
+
+use rusqlite::types::ValueRef;
+use rusqlite::{CachedStatement, Connection, TransactionBehavior};
+
+use super::{Sqlite, run};
+use crate::store::{Sql, SqlRow, SqlStore, SqlValue, StoreError, StoreFuture};
+
+impl SqlStore for Sqlite {
+    fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
+        Box::pin(async { run(&self.writer, move |db| Ok(transact(db, &guard, &statements))).await? })
+    }
+
+    fn query(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
+        Box::pin(async move { run(&self.queries, move |db| Ok(query(db, &sql, max))).await? })
+    }
+}
+
+pub(in crate::store) fn transact(
+    db: &mut Connection,
+    guard: &Sql,
+    statements: &[Sql],
+) -> Result<bool, StoreError> {
+    let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    if prepare(&transaction, guard)?.raw_execute()? == 0 {
+        return Ok(false);
+    }
+
+    for sql in statements {
+        prepare(&transaction, sql)?.raw_execute()?;
+    }
+    transaction.commit()?;
+    Ok(true)
+}
+
+pub(in crate::store) fn query(db: &Connection, sql: &Sql, max: usize) -> Result<Vec<SqlRow>, StoreError> {
+    let mut statement = prepare(db, sql)?;
+    // SQLite calls `BEGIN` and `ATTACH` read-only too.
+    if !statement.readonly() || statement.column_count() == 0 {
+        return Err(StoreError::new("a query must be read-only"));
+    }
+
+    let rows = statement.raw_query().mapped(|row| {
+        let names = row.as_ref().column_names().into_iter().enumerate();
+        names.map(|(column, name)| Ok((name.to_owned(), from_sqlite(row.get_ref(column)?)))).collect()
+    });
+    Ok(rows.take(max).collect::<Result<_, _>>()?)
+}
+
+fn prepare<'a>(db: &'a Connection, sql: &Sql) -> Result<CachedStatement<'a>, StoreError> {
+    let mut statement = db.prepare_cached(&sql.text)?;
+    if statement.parameter_count() != sql.values.len() {
+        return Err(
+            rusqlite::Error::InvalidParameterCount(sql.values.len(), statement.parameter_count()).into()
+        );
+    }
+
+    // For SQLite, `$2` is a name, and is the first parameter if it comes first.
+    for (number, value) in (1..).zip(&sql.values) {
+        statement.raw_bind_parameter(format!("${number}").as_str(), to_sqlite(value))?;
+    }
+    Ok(statement)
+}
+
+fn to_sqlite(value: &SqlValue) -> ValueRef<'_> {
+    match value {
+        SqlValue::Null => ValueRef::Null,
+        SqlValue::Bool(truth) => ValueRef::Integer((*truth).into()),
+        SqlValue::Integer(number) => ValueRef::Integer(*number),
+        SqlValue::Real(number) => ValueRef::Real(*number),
+        SqlValue::Text(text) => ValueRef::Text(text.as_bytes()),
+        SqlValue::Bytes(bytes) => ValueRef::Blob(bytes),
+    }
+}
+
+fn from_sqlite(value: ValueRef<'_>) -> SqlValue {
+    match value {
+        ValueRef::Null => SqlValue::Null,
+        ValueRef::Integer(number) => number.into(),
+        ValueRef::Real(number) => number.into(),
+        ValueRef::Text(text) => String::from_utf8_lossy(text).into_owned().into(),
+        ValueRef::Blob(bytes) => bytes.into(),
+    }
+}
+
+pub(in crate::store) const PROJECTIONS: &str =
+    "CREATE TABLE regatta_projections (name TEXT PRIMARY KEY, checkpoint BLOB NOT NULL)";

@@ -28,6 +28,25 @@ impl EntityError {
     pub const fn may_have_happened(&self) -> bool {
         self.may_have_happened
     }
+
+    /// The status with which an HTTP front can answer: 504 if the call may have happened, 400 for a bad key or id, 422 for an
+    /// id that was reused, 503 if a later call may succeed, and 500 otherwise.
+    #[must_use]
+    pub const fn http_status(&self) -> u16 {
+        match self.cause {
+            _ if self.may_have_happened => 504,
+            Cause::BadKey(_) | Cause::BadId(_) => 400,
+            Cause::IdReused => 422,
+            Cause::NoHost(_) | Cause::NoOwner(_) | Cause::Overloaded | Cause::Store(_) | Cause::Forgotten => {
+                503
+            }
+            Cause::BadRequest(_)
+            | Cause::BadReply(_)
+            | Cause::Failed(_)
+            | Cause::Cycle(_)
+            | Cause::Call(_) => 500,
+        }
+    }
 }
 
 /// What ended an attempt to call an entity.
@@ -95,6 +114,20 @@ pub enum QueryError {
     /// The state or an event of one entity cannot be read or migrated. The text names it.
     #[error("{0}")]
     Entity(String),
+}
+
+impl QueryError {
+    /// The status with which an HTTP front can answer: 410 for a cursor that has expired, 400 for a bad one or a bad key, 503
+    /// if a later query may succeed, and 500 otherwise.
+    #[must_use]
+    pub const fn http_status(&self) -> u16 {
+        match self {
+            Self::Expired => 410,
+            Self::BadCursor | Self::BadKey(_) => 400,
+            Self::Unavailable(_) => 503,
+            Self::Entity(_) => 500,
+        }
+    }
 }
 
 impl From<Refusal> for QueryError {

@@ -16,42 +16,45 @@ pub(super) struct Clerks {
     runtime: Runtime,
     kind: &'static str,
     timeout: Duration,
-    /// The one that has answered the last query.
-    last: Option<Pid>,
+    /// Those that have not failed yet. The last one is asked, for as long as it answers.
+    left: Vec<Pid>,
 }
 
 impl Clerks {
     pub(super) fn of<E: Entity>(entities: &Entities<E>) -> Self {
-        Self { runtime: entities.runtime().clone(), kind: E::KIND, timeout: entities.timeout, last: None }
+        Self {
+            runtime: entities.runtime().clone(),
+            kind: E::KIND,
+            timeout: entities.timeout,
+            left: Vec::new(),
+        }
     }
 
     /// Asks one clerk after the other, until one answers or the time is over.
     pub(super) async fn ask(&mut self, query: &Query) -> Result<Found, QueryError> {
         let clock = self.runtime.clock();
         let deadline = clock.now() + self.timeout;
-        let mut untried = Vec::from_iter(self.last);
 
         loop {
-            if untried.is_empty() {
-                untried = self.ready();
+            if self.left.is_empty() {
+                self.left = self.ready();
             }
-            self.last = untried.pop();
+            let reason = match self.attempt(query).await {
+                Err(Refusal::Unavailable(reason)) => reason,
+                result => return Ok(result?),
+            };
 
-            match self.attempt(query).await {
-                Err(Refusal::Unavailable(_)) if clock.now() + PAUSE < deadline => {
-                    sleep(&self.runtime, PAUSE).await
-                }
-                Err(refusal) => {
-                    self.last = None;
-                    return Err(refusal.into());
-                }
-                Ok(found) => return Ok(found),
+            self.left.pop();
+            if clock.now() + PAUSE >= deadline {
+                return Err(QueryError::Unavailable(reason));
             }
+            sleep(&self.runtime, PAUSE).await;
         }
     }
 
     async fn attempt(&self, query: &Query) -> Result<Found, Refusal> {
-        let clerk = self.last.ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
+        let clerk =
+            *self.left.last().ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
         let clerk = ServerRef::<Clerk>::from_pid(clerk);
         let answer = self.runtime.call_timeout(&clerk, query.clone(), ANSWER_WITHIN).await;
         answer.map_err(|error| {

@@ -60,6 +60,22 @@ pub enum Start {
     After(Cursor),
 }
 
+impl Start {
+    /// After the cursor in a text such as HTTP's `Last-Event-ID`, or [`Now`](Self::Now) without one.
+    ///
+    /// ```
+    /// # use regatta_entities::Start;
+    /// assert_eq!(Start::resume(None), Ok(Start::Now));
+    /// assert_eq!(Start::resume(Some("42")).map_err(|error| error.http_status()), Err(400));
+    /// ```
+    ///
+    /// # Errors
+    /// [`QueryError::BadCursor`].
+    pub fn resume(cursor: Option<&str>) -> Result<Self, QueryError> {
+        cursor.map_or(Ok(Self::Now), |text| text.parse().map(Self::After))
+    }
+}
+
 /// An event of a [`Feed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

@@ -22,6 +22,7 @@ pub(crate) trait AnyStore: Send + Sync {
         first: &'a str,
         max: u32,
     ) -> Outcome<'a, Vec<String>>;
+    fn kinds(&self) -> Outcome<'_, Vec<(String, u32)>>;
     fn concerns(&self) -> Vec<String>;
     fn outbox(&self) -> Option<&dyn OutboxStore>;
     fn sql(&self) -> Option<&dyn SqlStore>;
@@ -56,6 +57,10 @@ impl<S: Store> AnyStore for S {
         max: u32,
     ) -> Outcome<'a, Vec<String>> {
         Box::pin(Store::keys(self, kind, shards, first, max))
+    }
+
+    fn kinds(&self) -> Outcome<'_, Vec<(String, u32)>> {
+        Box::pin(Store::kinds(self))
     }
 
     fn concerns(&self) -> Vec<String> {

@@ -16,6 +16,7 @@ pub(crate) mod erased;
 mod outbox;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod shared;
 #[cfg(feature = "simulated")]
 mod simulated;
 mod sql;
@@ -27,6 +28,7 @@ pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 pub use outbox::{OutboxStore, Row, Span, StoreFuture, Table, Write};
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;
+pub use shared::SharedStore;
 #[cfg(feature = "simulated")]
 pub use simulated::Simulated;
 pub use sql::{Sql, SqlRow, SqlStore, SqlValue};

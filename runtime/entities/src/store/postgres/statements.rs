@@ -25,7 +25,7 @@ impl SqlStore for Postgres {
                 let all: FuturesOrdered<_> = statements.into_iter().map(|sql| execute(client, sql)).collect();
                 all.try_collect::<Vec<_>>().await?;
             }
-            Ok((session, is_due))
+            Ok((Some(session), is_due))
         };
         Box::pin(self.shared.projections.transact(&self.shared.database, "READ WRITE", work))
     }
@@ -33,7 +33,8 @@ impl SqlStore for Postgres {
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
         let work = move |session: Session| async move {
             let rows: Vec<Row> = start(&session.client, query).await?.take(max).try_collect().await?;
-            Ok((session, rows))
+            // The server may have any number of further rows.
+            Ok(((rows.len() < max).then_some(session), rows))
         };
         Box::pin(async {
             let rows = self.shared.queries.transact(&self.shared.database, "READ ONLY", work).await?;
@@ -53,7 +54,7 @@ impl Pool {
         Self { turns: Semaphore::new(CONNECTIONS), idle: Mutex::default() }
     }
 
-    /// After an error, or if the future is dropped, the connection is closed, which rolls the transaction back.
+    /// Commits if `work` gives the session back. Otherwise the connection is closed, which rolls the transaction back.
     async fn transact<T, F>(
         &self,
         database: &Database,
@@ -61,7 +62,7 @@ impl Pool {
         work: impl FnOnce(Session) -> F,
     ) -> Result<T, StoreError>
     where
-        F: Future<Output = Result<(Session, T), Error>>,
+        F: Future<Output = Result<(Option<Session>, T), Error>>,
     {
         let transaction = async {
             let _turn = self.turns.acquire().await;
@@ -78,9 +79,10 @@ impl Pool {
             let begin = SETTINGS.as_transaction();
             session.client.batch_execute(&format!("{begin}; SET TRANSACTION {mode}; {USUAL_PLANS}")).await?;
             let (session, result) = work(session).await?;
-            session.client.batch_execute("COMMIT").await?;
-
-            self.idle.lock().push(session);
+            if let Some(session) = session {
+                session.client.batch_execute("COMMIT").await?;
+                self.idle.lock().push(session);
+            }
             Ok::<_, Trouble>(result)
         };
 

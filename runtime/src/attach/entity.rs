@@ -155,6 +155,8 @@ pub enum EntityAction {
     Retry = 4,
     /// Deletes a parked message to it.
     Drop = 5,
+    /// Deletes a parked message to it, and all that this one holds back.
+    DropAll = 6,
 }
 
 /// The answer of an [`EntityDesk`], or the reason of a refusal. The node drops it after 4 s.

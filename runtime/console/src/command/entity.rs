@@ -68,7 +68,13 @@ pub enum EntityCommand {
     Retry(Unpark),
     /// Delete the parked messages of one sender for good. It gets no reply.
     #[command(mut_arg("from", |from| from.required(true)))]
-    Drop(Unpark),
+    Drop {
+        #[command(flatten)]
+        unpark: Unpark,
+        /// Also delete the later messages that they hold back.
+        #[arg(long)]
+        all: bool,
+    },
 }
 
 #[derive(Debug, Clone, Args)]
@@ -90,7 +96,7 @@ impl EntityCommand {
     pub(super) const fn changes_nodes(&self) -> bool {
         match self {
             Self::Call { on, .. } | Self::Stop(on) | Self::Delete(on) => !on.dry_run,
-            Self::Retry(unpark) | Self::Drop(unpark) => !unpark.dry_run,
+            Self::Retry(unpark) | Self::Drop { unpark, .. } => !unpark.dry_run,
             Self::Show { .. } | Self::List { .. } | Self::Top { .. } | Self::Parked { .. } => false,
         }
     }
@@ -105,7 +111,8 @@ impl EntityCommand {
             Self::Delete(on) => on.operate(inquiry, EntityAction::Delete, &[]).await,
             Self::Parked { receiver, limit } => parked::list(inquiry, receiver, limit.limit).await,
             Self::Retry(unpark) => unpark.run(inquiry, EntityAction::Retry).await,
-            Self::Drop(unpark) => unpark.run(inquiry, EntityAction::Drop).await,
+            Self::Drop { unpark, all: true } => unpark.run(inquiry, EntityAction::DropAll).await,
+            Self::Drop { unpark, .. } => unpark.run(inquiry, EntityAction::Drop).await,
         }
     }
 }

@@ -4,7 +4,6 @@ use clap::Args;
 use regatta::attach::{EntityAction, EntityView, OperateEntity, ParkedMessage};
 
 use super::entity::{Key, host_of};
-use super::processes::Limit;
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
 use crate::table::{Table, row};
@@ -16,8 +15,9 @@ pub struct Unpark {
     /// Only messages from this sender, as `entity parked` shows it.
     #[arg(long, value_name = "SENDER")]
     from: Option<String>,
-    #[command(flatten)]
-    limit: Limit,
+    /// Act on at most N parked messages.
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    limit: u32,
     /// Check the right and the arguments, but change nothing.
     #[arg(long)]
     pub(super) dry_run: bool,
@@ -26,30 +26,48 @@ pub struct Unpark {
 impl Unpark {
     pub(super) async fn run(&self, inquiry: &Inquiry, action: EntityAction) -> Result {
         let receivers = Key::or_kind(&self.receiver);
-        let (messages, more) = find(inquiry, &receivers, self.from.as_deref(), self.limit.limit).await?;
-        let verb = format!("{action:?}").to_lowercase();
+        let (messages, more) = find(inquiry, &receivers, self.from.as_deref(), self.limit).await?;
+        let verb = if action == EntityAction::Retry { "retry" } else { "drop" };
 
         let mut table = Table::default();
         for ParkedMessage { key, sender, .. } in messages {
-            let receiver = Key { kind: receivers.kind.clone(), key };
-            let (node, _) = receiver.locate(inquiry).await?;
-
-            let mut request = OperateEntity::default();
-            request.set_action(action);
-            request.dry_run = self.dry_run;
-            request.kind = receiver.kind;
-            request.key = receiver.key;
-            request.sender = sender;
-            inquiry.ask(&node, &request).await?;
-
-            let entity = format!("{}/{}", request.kind, request.key);
-            row!(table, action = verb.clone(), entity = entity, from = request.sender, node = node);
+            let entity = format!("{}/{key}", receivers.kind);
+            let node =
+                match self.operate(inquiry, action, Key { kind: receivers.kind.clone(), key }, &sender).await
+                {
+                    Ok(node) => node,
+                    Err(failure) if table.rows.is_empty() => return Err(failure),
+                    // The table tells what was done before.
+                    Err(failure) => {
+                        inquiry.fail(failure);
+                        break;
+                    }
+                };
+            row!(table, action = verb, entity = entity, from = sender, node = node);
         }
 
         let mut response = respond(table, more);
         response.summary.insert("dry_run", self.dry_run.into());
         response.lines.extend(self.dry_run.then(|| "dry run: nothing was changed".to_owned()));
         Ok(response)
+    }
+
+    /// Returns the node that has done it.
+    async fn operate(
+        &self,
+        inquiry: &Inquiry,
+        action: EntityAction,
+        receiver: Key,
+        sender: &str,
+    ) -> Result<String> {
+        let (node, _) = receiver.locate(inquiry).await?;
+        let mut request = OperateEntity::default();
+        request.set_action(action);
+        request.dry_run = self.dry_run;
+        request.kind = receiver.kind;
+        request.key = receiver.key;
+        request.sender = sender.to_owned();
+        inquiry.ask(&node, &request).await.map(|_| node)
     }
 }
 

@@ -45,7 +45,7 @@ pub trait Effect: Message {
     /// How long one attempt may take. It is dropped then.
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// If the next attempt would begin later than this after the request, the entity gets an [`EffectError`] instead.
+    /// No attempt begins later than this after the request, not even the first. The entity gets an [`EffectError`] instead.
     const DEADLINE: Duration = Duration::from_secs(24 * 3_600);
 
     /// How many attempts run at a time, for one kind on one node. At least 1.

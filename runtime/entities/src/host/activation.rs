@@ -78,6 +78,13 @@ impl<E: Entity> Handler for Activated<E> {
             let stepped = step(&mut self.live, resident, work).await;
             host.busiest.note(resident, &mut self.usage, begun, host.now());
 
+            // The writes of an entity are committed together, so they must not pile up.
+            if stepped.as_ref().is_ok_and(|step| !step.writes.is_empty())
+                && resident.bytes() > UNCOMMITTED_BYTES_MAX
+            {
+                Box::pin(resident.commit(Vec::new())).await;
+            }
+
             let responder = listed.map_or(responder, |listed| listed.end());
             match stepped {
                 Ok(Step { reply, change, events, writes }) => {
@@ -208,3 +215,5 @@ fn pass_on(mut outcome: Outcome) {
     // Fails only when the host ends. The outcome is dropped then, which tells the caller.
     let _ended = resident.term.outlets.committer.clone().send(outcome);
 }
+
+const UNCOMMITTED_BYTES_MAX: u64 = 8 << 20;

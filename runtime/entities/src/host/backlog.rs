@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
 
-use super::job::{Outcome, Resident, bytes_of};
+use super::job::{Outcome, Resident};
 use crate::store::Change;
 
 #[derive(Default)]
@@ -39,8 +39,11 @@ struct Rest {
 }
 
 impl Group {
+    /// Those of its record, and of what it puts into the outbox.
     fn bytes(&self) -> usize {
-        self.change.as_ref().and_then(|change| change.record.as_ref()).map_or(0, |record| record.len())
+        let record = self.change.iter().flat_map(|change| &change.record);
+        let values = self.outcomes.iter().flat_map(|outcome| &outcome.writes).flat_map(|write| &write.value);
+        record.chain(values).map(|bytes| bytes.len()).sum()
     }
 }
 
@@ -79,8 +82,7 @@ impl Backlog {
                 && !self.resting.get(&group.resident.key).is_some_and(|rest| rest.is_large);
             if is_next {
                 count += 1;
-                bytes += group.bytes()
-                    + group.outcomes.iter().map(|outcome| bytes_of(&outcome.writes)).sum::<usize>();
+                bytes += group.bytes();
             }
             is_next
         };

@@ -27,8 +27,8 @@ impl Clerk {
         let clerk = host.runtime.spawn_server::<Self>(options, host.clone()).pid();
         host.clerk.get_or_init(|| clerk);
 
-        // The name is for access control lists, which grant by name.
-        let _taken = host.runtime.register(format!("entities/{}/clerk", host.kind), clerk);
+        // The name is for access control lists, which grant by name. The right to call entities must not include their store.
+        let _taken = host.runtime.register(format!("entity-store/{}", host.kind), clerk);
         if let Err(error) = host.runtime.join_group(clerks_group(host.kind), clerk) {
             tracing::warn!(kind = host.kind, %error, "this host gets no hints and no queries");
         }
@@ -91,11 +91,12 @@ async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
         Query::Now { key } => at(feed::now(host, key.as_deref()).await?),
         Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),
         Query::Events { key, cursor, waits } => {
-            Found::Events(feed::read(host, key.as_deref(), cursor, waits).await?)
+            Found::Events(feed::read(host, key.as_deref(), cursor, waits, EVENTS_MAX).await?)
         }
     })
 }
 
 /// Each reader of the feed has one query under way.
 const QUERIES_MAX: usize = 10_000;
+const EVENTS_MAX: usize = 1_024;
 const SCANS_MAX: usize = 4;

@@ -33,6 +33,8 @@ pub(super) enum Concern {
     Parked,
     /// Too many messages and effects wait.
     Backlog,
+    /// Stored effects have no function.
+    Orphans,
     /// Each with its name.
     Effect(&'static str),
     Projection(&'static str),

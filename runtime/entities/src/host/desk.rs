@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::blocked::Blockers;
 use super::concerns::Concern;
 use super::job::{Resident, Responder, Work};
-use super::outbox::{self, Unpark};
+use super::outbox::{self, Decision, Unpark};
 use super::shard::{Errand, Shard};
 use super::shared::Host;
 use super::usage::{KEYS_MAX, row_of};
@@ -60,10 +60,9 @@ impl EntityDesk for Host {
             match request.action() {
                 _ if request.dry_run => {}
                 EntityAction::Delete => drop(self.work(&key, Work::Delete).await?),
-                action @ (EntityAction::Retry | EntityAction::Drop) => {
-                    let unpark = Unpark { sender: request.sender, is_drop: action == EntityAction::Drop };
-                    self.work(&key, Work::Unpark(Box::new(unpark))).await?;
-                }
+                EntityAction::Retry => self.unpark(request, Decision::Retry).await?,
+                EntityAction::Drop => self.unpark(request, Decision::Drop).await?,
+                EntityAction::DropAll => self.unpark(request, Decision::DropAll).await?,
                 _ => {
                     self.blockers.forget(self.kind, &key);
                     report.process.map(|pid| self.runtime.kill(pid.into()));
@@ -167,11 +166,21 @@ impl Host {
         finding.await.map_err(|_| MOVING.to_owned())
     }
 
+    async fn unpark(&self, request: OperateEntity, decision: Decision) -> Result<(), String> {
+        let unpark = Unpark { sender: request.sender, decision };
+        self.work(&request.key, Work::Unpark(Box::new(unpark))).await.map(drop)
+    }
+
     async fn work(&self, key: &str, work: Work) -> Result<Vec<u8>, String> {
+        let has_many_commits = matches!(&work, Work::Unpark(unpark) if unpark.decision == Decision::DropAll);
         let (responder, answer) = Responder::channel();
         self.send(Errand::Work(key.to_owned(), work, responder)).await?;
         match answer.await {
             Ok(Answer::Reply(reply)) => Ok(reply),
+            Ok(Answer::Store(_) | Answer::Moving) if has_many_commits => {
+                Err("the store has failed or the entity has moved; some messages may be gone, so try again"
+                    .to_owned())
+            }
             Ok(Answer::Failed(reason) | Answer::Store(reason)) => {
                 Err(format!("{reason}; nothing was changed"))
             }

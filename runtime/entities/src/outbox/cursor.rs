@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn its_text_stays_as_it_is_and_no_changed_or_cut_one_is_taken() {
         let text = cursor().to_string();
-        assert_eq!(text, "GOLDEN");
+        assert_eq!(text, "Acqohe4MBAAEAACtAgABAqwCB_qnKPg");
         assert_eq!(Cursor::from_text(&format!(" {text}\r\n")), Some(cursor()));
 
         for at in 0..text.len() {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::push_text;
+use super::{push_text, take_text};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredEffect {
@@ -23,6 +23,10 @@ impl StoredEffect {
         let mut key = Self::first_key(name, due_us);
         key.extend(self.id.to_be_bytes());
         key
+    }
+
+    pub(crate) fn name_of(mut key: &[u8]) -> Option<&str> {
+        take_text(&mut key)
     }
 
     /// Where the effects begin that are due at this time or later.

@@ -1,6 +1,6 @@
 //! An event of the feed. Those of a shard have the numbers 0, 1, 2 and so on, so a reader sees any gap.
 //!
-//! The last event that has expired stays as a row with an empty value, so that the numbers go on.
+//! The last event that has expired stays as a tombstone, a row with an empty value, so that the numbers go on.
 
 use serde::{Deserialize, Serialize};
 

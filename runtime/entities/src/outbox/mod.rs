@@ -25,7 +25,7 @@ pub(crate) use event::StoredEvent;
 pub(crate) use message::{Address, Body, Failure, Pair, StoredMessage};
 pub(crate) use request::StoredRequest;
 
-/// All keys that go on from these whole parts. No part starts with the byte 255.
+/// All keys that begin with these texts and numbers. No text or number begins with the byte 255.
 pub(crate) fn keys_under(parts: &[u8]) -> Range<Vec<u8>> {
     parts.to_vec()..[parts, &[u8::MAX]].concat()
 }

@@ -8,6 +8,8 @@
 //! | `entities/cart/stewards` | the group of the stewards, which answer the questions of other hosts |
 //! | `entities/cart/clerks` | the group of the clerks, which take hints and answer queries |
 //! | `entities/cart/readers` | the group of those clerks that read the feed |
+//! | `entities/cart/projections/orders/1` | the group of the hosts that have this version of a projection |
+//! | `entity-store/cart` | the local name of a node's clerk |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
 
@@ -93,6 +95,10 @@ pub(crate) fn clerks_group(kind: &str) -> String {
 
 pub(crate) fn readers_group(kind: &str) -> String {
     format!("entities/{kind}/readers")
+}
+
+pub(crate) fn projection_group(kind: &str, name: &str, version: u32) -> String {
+    format!("entities/{kind}/projections/{name}/{version}")
 }
 
 fn hosts_prefix(kind: &str) -> String {

@@ -12,6 +12,7 @@ mod plan;
 
 pub(crate) use hash::{bytes as bytes_hash, mix, shard_of};
 pub(crate) use layout::{
-    Layout, SHARDS_MAX, clerks_group, is_kind, keeper_name, readers_group, shard_name, stewards_group,
+    Layout, SHARDS_MAX, clerks_group, is_kind, keeper_name, projection_group, readers_group, shard_name,
+    stewards_group,
 };
 pub(crate) use plan::{Candidate, Plan};

@@ -39,7 +39,7 @@ impl Clerks {
             if self.left.is_empty() {
                 self.left = self.ready();
             }
-            let reason = match self.attempt(query).await {
+            let reason = match self.attempt(query, deadline.saturating_duration_since(clock.now())).await {
                 Err(Refusal::Unavailable(reason)) => reason,
                 result => return Ok(result?),
             };
@@ -52,11 +52,15 @@ impl Clerks {
         }
     }
 
-    async fn attempt(&self, query: &Query) -> Result<Found, Refusal> {
+    async fn attempt(&self, query: &Query, time_left: Duration) -> Result<Found, Refusal> {
         let clerk =
             *self.left.last().ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
         let clerk = ServerRef::<Clerk>::from_pid(clerk);
-        let answer = self.runtime.call_timeout(&clerk, query.clone(), ANSWER_WITHIN).await;
+
+        // That there are no events is no failure, however little time is left.
+        let waits = matches!(query, Query::Events { waits: true, .. });
+        let timeout = if waits { ANSWER_WITHIN } else { time_left.clamp(PAUSE, ANSWER_WITHIN) };
+        let answer = self.runtime.call_timeout(&clerk, query.clone(), timeout).await;
         answer.map_err(|error| {
             Refusal::Unavailable(format!("a host of `{}` has not answered: {error}", self.kind))
         })?

@@ -1,6 +1,6 @@
 //! Exports a kind of entities to JSON lines, and imports it: also into another store, and with another number of shards.
 //!
-//! No node may host the kind in the meantime. The command `regatta-store` calls these functions.
+//! No node may host the kind, or send to it, in the meantime. The command `regatta-store` calls these functions.
 //!
 //! | Line | Fields |
 //! |---|---|
@@ -132,8 +132,8 @@ pub async fn import(
     if let Some(stored) = shards_of(&store.kinds().await?, kind).filter(|stored| *stored != shards) {
         return refuse(format!("the store has `{kind}` in {stored} shards, not {shards}"));
     }
-    if head.has_outbox() && store.outbox().is_none() {
-        return refuse(StoreError::no_outbox().to_string());
+    if head.has_outbox() {
+        rows::check_store(store, kind).await?;
     }
 
     let start = lines.stream_position()?;

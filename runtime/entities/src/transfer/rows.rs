@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::{Deserialize, Serialize};
 
-use super::{PAGE, TransferError};
+use super::{PAGE, TransferError, refuse};
 use crate::outbox::{Pair, StoredEffect, StoredEvent, StoredRequest, key_after, keys_from};
 use crate::placement::shard_of;
 use crate::protocol::is_key;
@@ -28,6 +28,18 @@ pub(super) async fn outbox_of<'a>(
 ) -> Result<Option<&'a dyn OutboxStore>, StoreError> {
     let Some(outbox) = store.outbox() else { return Ok(None) };
     Ok(outbox.enabled().await?.iter().any(|(other, _)| other == kind).then_some(outbox))
+}
+
+/// Refuses a store that cannot have an outbox, and one of format 1 that nodes of an older release may be using.
+pub(super) async fn check_store(store: &impl Store, kind: &str) -> Result<(), TransferError> {
+    let Some(outbox) = store.outbox() else { return refuse(StoreError::no_outbox().to_string()) };
+    match store.kinds().await?.into_iter().find(|(other, _)| other != kind) {
+        Some((other, _)) if outbox.enabled().await?.is_empty() => refuse(format!(
+            "the file needs a store of format 2, which the hosts of `{other}` may not read; \
+             let one of them enable its outbox, or import this kind before the others"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// Goes through all rows of a kind in order, and returns their number.

@@ -69,6 +69,7 @@ impl Core {
             EntityAction::Stop => "stop",
             EntityAction::Delete => "delete",
             EntityAction::Retry => &format!("retry the message from {:.600} to", request.sender),
+            EntityAction::DropAll => &format!("drop all messages from {:.600} to", request.sender),
             EntityAction::Drop => &format!("drop the message from {:.600} to", request.sender),
         };
         let target = format!("{}/{}", request.kind, request.key);

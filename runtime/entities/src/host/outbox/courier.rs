@@ -1,9 +1,9 @@
 //! Reads the messages of the entities that have any, and hands them over.
 //!
 //! It works in rounds of one read. Hinted entities, swept ones and those with more messages each have a share of a round, so
-//! none of them can starve the others. Within an entity, it goes from pair to pair.
+//! none of them can starve the others.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,15 +13,16 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::unconstrained;
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, Progress};
 use super::shared::{ERROR_PAUSE, Page, READ_BYTES, READ_ROWS};
+use super::visit::Visit;
 use crate::host::concerns::Concern;
 use crate::host::job::{Responder, Term, Work};
 use crate::host::shard::{Errand, Shard};
 use crate::host::shared::Host;
-use crate::outbox::Pair;
 use crate::placement::shard_of;
 use crate::protocol::Answer;
+use crate::record::decode;
 use crate::store::{Span, Table};
 use crate::time::sleep;
 
@@ -52,9 +53,11 @@ pub(super) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
 
 struct Courier {
     host: Arc<Host>,
-    /// The entities that have a [`Visit`], and whether it must begin again when it has ended.
-    visited: BTreeMap<String, bool>,
-    waiting: VecDeque<Visit>,
+    /// The keys of the inboxes that wait, are being read, or have a delivery.
+    open: BTreeSet<String>,
+    /// Those of them that were named again since their visit began.
+    named_again: BTreeSet<String>,
+    waiting: VecDeque<Inbox>,
     deliveries: FuturesUnordered<BoxFuture<'static, Done>>,
     /// The bytes of all deliveries.
     bytes: usize,
@@ -63,20 +66,18 @@ struct Courier {
     window_at: Instant,
 }
 
-/// One pass through the messages of an entity.
-struct Visit {
+/// An entity that may have messages.
+struct Inbox {
     term: Arc<Term>,
     key: String,
-    /// Where the next read begins.
-    first: Vec<u8>,
-    deliveries: u32,
+    visit: Visit,
+    /// How many rows to read. A slow entity gets few, and so takes little of the window.
+    rows_max: usize,
 }
 
 /// A delivery that has ended.
 struct Done {
-    visit: Visit,
-    /// The key of its last message.
-    last: Vec<u8>,
+    inbox: Inbox,
     /// Where the rows begin that were not looked at, if there are any.
     rest: Option<Vec<u8>>,
     messages: usize,
@@ -90,7 +91,8 @@ impl Courier {
         Self {
             window_at: host.now(),
             host,
-            visited: BTreeMap::new(),
+            open: BTreeSet::new(),
+            named_again: BTreeSet::new(),
             waiting: VecDeque::new(),
             deliveries: FuturesUnordered::new(),
             bytes: 0,
@@ -111,58 +113,73 @@ impl Courier {
         (self.host.settings.queued_bytes_max / 4).try_into().unwrap_or(usize::MAX)
     }
 
-    /// The visits of the next round.
-    fn gather(&mut self, swept: &mut Receiver<String>) -> Vec<Visit> {
+    /// The inboxes of the next round. Those that have waited come first, because large messages may cut the read short.
+    fn gather(&mut self, swept: &mut Receiver<String>) -> Vec<Inbox> {
+        let mut round: Vec<_> = self.waiting.drain(..SHARE.min(self.waiting.len())).collect();
         let mut keys = self.host.outbox().hinted.take(SHARE);
         keys.extend(std::iter::from_fn(|| swept.try_recv().ok()).take(SHARE));
 
-        let mut round = Vec::new();
         for key in keys {
-            if let Some(again) = self.visited.get_mut(&key) {
-                *again = true;
+            if self.open.contains(&key) {
+                self.named_again.insert(key);
             } else if let Some(term) = self.host.term(shard_of(&key, self.host.layout.shards)) {
-                self.visited.insert(key.clone(), false);
-                round.push(Visit { term, first: Pair::inbox(&key).start, key, deliveries: 0 });
+                self.open.insert(key.clone());
+                round.push(Inbox { term, visit: Visit::new(&key), key, rows_max: DELIVERY_FIRST });
             }
         }
-
-        // First in the read, which large messages may cut short.
-        round.splice(..0, self.waiting.drain(..SHARE.min(self.waiting.len())));
         round
     }
 
-    async fn deliver(&mut self, round: Vec<Visit>) {
+    async fn deliver(&mut self, round: Vec<Inbox>) {
         let host = self.host.clone();
-        let Some(max) = READ_ROWS.checked_div(round.len()) else { return };
-        let max = max.clamp(2, DELIVERY_MAX) as u32;
-        let span = |visit: &Visit| {
+        let Some(share) = READ_ROWS.checked_div(round.len()) else { return };
+        let span = |inbox: &Inbox| {
             Span::new(
                 Table::Messages,
-                visit.term.shard,
-                visit.first.clone()..Pair::inbox(&visit.key).end,
-                max,
+                inbox.term.shard,
+                inbox.visit.keys(),
+                share.min(inbox.rows_max).max(2) as u32,
             )
         };
 
+        let begun = host.now();
         let pages = host.read(round.iter().map(span).collect(), READ_BYTES.min(self.bytes_max())).await;
         let Ok(pages) = host.noted(Concern::Reads, pages) else {
-            round.into_iter().for_each(|visit| self.wait(visit));
+            round.into_iter().for_each(|inbox| self.wait(inbox));
             return sleep(&host.runtime, ERROR_PAUSE).await;
         };
 
-        let (unread, read): (Vec<_>, Vec<_>) =
-            round.into_iter().zip(pages).partition(|(_, page)| page.rows.is_empty() && !page.is_whole);
-        unread.into_iter().for_each(|(visit, _)| self.wait(visit));
-        for (visit, page) in read {
-            self.hand_over(visit, page).await;
+        let rows: usize = pages.iter().map(|page| page.rows.len()).sum();
+        let deliveries_before = self.deliveries.len();
+        for (inbox, page) in round.into_iter().zip(pages) {
+            self.hand_over(inbox, page).await;
+        }
+
+        // Many parked messages must not keep the store busy.
+        if rows >= DELIVERY_MAX && self.deliveries.len() == deliveries_before {
+            tokio::select! {
+                biased;
+                Some(done) = self.deliveries.next() => self.finish(done),
+                () = host.outbox().hinted.added.notified() => {}
+                () = sleep(&host.runtime, ERROR_PAUSE.min(REST_FACTOR * (host.now() - begun))) => {}
+            }
         }
     }
 
-    async fn hand_over(&mut self, visit: Visit, page: Page) {
-        let (delivery, rest) = Delivery::of(&visit.term, page, self.bytes_max() / ENTITY_SHARE);
-        let Some(last) = delivery.last_key() else { return self.go_on(visit, rest) };
+    async fn hand_over(&mut self, mut inbox: Inbox, page: Page) {
+        if page.is_unread() {
+            return self.wait(inbox);
+        }
 
+        let (delivery, rest) = Delivery::of(&inbox.term, page, self.bytes_max() / ENTITY_SHARE);
         let messages = delivery.len();
+        if messages == 0 {
+            let Some(rest) = rest else { return self.end_visit(inbox) };
+            inbox.visit.skip_to(rest);
+            inbox.rows_max = DELIVERY_MAX;
+            return self.wait(inbox);
+        }
+
         let bytes = delivery.bytes();
         let window_at = self.window_at;
         self.window += messages;
@@ -170,77 +187,67 @@ impl Courier {
 
         // If the shard is gone, the responder says so.
         let (responder, answer) = Responder::channel();
-        Shard::send(&self.host, Errand::Work(visit.key.clone(), Work::Deliver(delivery), responder)).await;
-        let done = answer.map(move |answer| Done {
-            visit,
-            last,
-            rest,
-            messages,
-            bytes,
-            window_at,
-            answer: answer.ok(),
-        });
+        Shard::send(&self.host, Errand::Work(inbox.key.clone(), Work::Deliver(delivery), responder)).await;
+        let done =
+            answer.map(move |answer| Done { inbox, rest, messages, bytes, window_at, answer: answer.ok() });
         self.deliveries.push(Box::pin(done));
     }
 
-    fn finish(&mut self, Done { mut visit, last, rest, messages, bytes, window_at, answer }: Done) {
+    fn finish(&mut self, Done { mut inbox, rest, messages, bytes, window_at, answer }: Done) {
         self.bytes -= bytes;
         if window_at == self.window_at {
             self.window -= messages;
         }
 
-        let Some(Answer::Reply(reached)) = answer else {
+        let Some(Answer::Reply(progress)) = answer else {
             if let Some(Answer::Failed(reason)) = answer {
                 self.host.occurred(Concern::Message, reason.escape_debug().collect());
             }
-            // The sweep finds the entity again.
-            self.visited.remove(&visit.key);
-            return;
+            return self.close(&inbox);
         };
-        let mut next = if reached <= last { Some(reached) } else { rest.map(|rest| rest.max(reached)) };
+        let Progress { passed, next } = decode(&progress).expect("a delivery replies with its progress");
+        inbox.rows_max = DELIVERY_MAX.min(4 * passed);
 
-        // One sender with a flood must not keep the others out. It is not left at once, because a database may have to pass
-        // over all deleted rows of a pair to find its first.
-        visit.deliveries = visit.deliveries.wrapping_add(1);
-        if let Some(next) = next.as_mut().filter(|_| visit.deliveries.is_multiple_of(TURN_DELIVERIES)) {
-            *next = Pair::end_of(next);
-            self.visited.insert(visit.key.clone(), true);
+        match rest {
+            _ if passed < messages => inbox.visit.delivered_to(next),
+            // The entity is further if the last pair has failed, and the page is further if it ends with pairs that wait.
+            Some(rest) => inbox.visit.delivered_to(rest.max(next)),
+            None => return self.end_visit(inbox),
         }
-        self.go_on(visit, next);
+        self.wait(inbox);
     }
 
-    /// Has a visit continue at `next`, begin again, or end.
-    fn go_on(&mut self, mut visit: Visit, next: Option<Vec<u8>>) {
-        match next {
-            Some(next) => visit.first = next,
-            None if self.visited.get_mut(&visit.key).is_some_and(std::mem::take) => {
-                visit.first = Pair::inbox(&visit.key).start;
-            }
-            None => {
-                self.visited.remove(&visit.key);
-                return;
-            }
+    fn end_visit(&mut self, mut inbox: Inbox) {
+        let was_named_again = self.named_again.remove(&inbox.key);
+        if !was_named_again && !inbox.visit.has_left_some() {
+            return self.close(&inbox);
         }
-        self.wait(visit);
+        inbox.visit = Visit::new(&inbox.key);
+        self.wait(inbox);
     }
 
-    /// Queues a visit, or leaves it to the sweep.
-    fn wait(&mut self, visit: Visit) {
-        if visit.term.is_over() || self.waiting.len() >= WAITING_MAX {
-            self.visited.remove(&visit.key);
+    fn wait(&mut self, inbox: Inbox) {
+        if inbox.term.is_over() || self.waiting.len() >= WAITING_MAX {
             self.host.outbox().sweep.notify_one();
-        } else {
-            self.waiting.push_back(visit);
+            return self.close(&inbox);
         }
+        self.waiting.push_back(inbox);
+    }
+
+    /// If the entity still has messages, the sweep finds it again.
+    fn close(&mut self, inbox: &Inbox) {
+        self.open.remove(&inbox.key);
+        self.named_again.remove(&inbox.key);
     }
 }
 
 /// How many entities each source brings to a round.
 pub(super) const SHARE: usize = 256;
 const WAITING_MAX: usize = 16_384;
-/// Messages in one delivery.
+/// Messages in the first delivery to an entity, and in any.
+const DELIVERY_FIRST: usize = 16;
 const DELIVERY_MAX: usize = 256;
 /// One entity that is stuck may hold one of so many parts of the courier's bytes, and one message more.
 const ENTITY_SHARE: usize = 64;
-const TURN_DELIVERIES: u32 = 32;
+const REST_FACTOR: u32 = 4;
 const WINDOW_TIME: Duration = Duration::from_millis(500);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::sometimes;
+use serde::{Deserialize, Serialize};
 
 use super::parked::read_message;
 use super::shared::{BACK_OFF_MAX, Page, READ_BYTES};
@@ -25,6 +26,15 @@ pub(crate) struct Delivery {
     /// In the order of the keys of their rows.
     messages: Vec<(Vec<u8>, StoredMessage)>,
     bytes: usize,
+}
+
+/// How far an entity has come with a delivery.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// The messages that were handled, have failed, or are held back by one that has failed.
+    pub(super) passed: usize,
+    /// The key from which reading goes on.
+    pub(super) next: Vec<u8>,
 }
 
 impl Delivery {
@@ -55,15 +65,11 @@ impl Delivery {
         self.messages.len()
     }
 
-    pub(super) fn last_key(&self) -> Option<Vec<u8>> {
-        self.messages.last().map(|(key, _)| key.clone())
-    }
-
     pub(in crate::host) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Handles the messages, or as many as fit into one turn. The reply is the key from which reading goes on.
+    /// Handles the messages, or as many as fit into one slice of time. The reply is the [`Progress`].
     pub(in crate::host) async fn handle<E: Entity>(
         self,
         live: &mut Live<E>,
@@ -75,39 +81,45 @@ impl Delivery {
             return Err(Answer::Moving);
         }
 
-        let until = host.now() + TURN;
+        let until = host.now() + SLICE;
         let mut step = Step::default();
+        let mut progress = Progress::default();
         let mut has_changed = false;
         let mut bytes = 0;
         for (key, message) in self.messages {
-            let Some(pair) = Pair::of(&key).filter(|_| key >= step.reply) else { continue };
+            let Some(pair) = Pair::of(&key).filter(|_| key >= progress.next) else {
+                progress.passed += 1;
+                continue;
+            };
             let writes_before = step.writes.len();
 
             match guarded(resident, handle(live, resident, pair.sender, &message.body)).await {
                 Ok(handled) => {
                     has_changed |= handled.has_changed;
                     step.add(handled);
-                    step.reply = key_after(&key);
+                    progress.next = key_after(&key);
                     step.writes.push(term.write(Table::Messages, key, None));
                 }
                 Err(Undone::Failed(reason)) => {
-                    step.reply = pair.keys().end;
+                    progress.next = pair.keys().end;
                     step.writes.push(term.write(
                         Table::Messages,
                         key,
                         Some(encode(&failed(host, message, reason))),
                     ));
                 }
-                Err(undone) if writes_before == 0 => return Err(undone.into()),
+                Err(undone) if progress.passed == 0 => return Err(undone.into()),
                 Err(_) => break,
             }
 
+            progress.passed += 1;
             bytes += bytes_of(&step.writes[writes_before..]);
             if bytes >= READ_BYTES || host.now() >= until {
                 break;
             }
         }
 
+        step.reply = encode(&progress);
         step.change = has_changed.then(|| live.change(resident));
         Ok(step)
     }
@@ -172,6 +184,6 @@ fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage 
 }
 
 /// After this long, what was handled is committed, and calls get their turn.
-const TURN: Duration = Duration::from_millis(20);
+const SLICE: Duration = Duration::from_millis(20);
 /// About what a delivery takes besides its messages.
 const DELIVERY_BYTES: usize = 512;

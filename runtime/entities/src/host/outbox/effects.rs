@@ -88,14 +88,18 @@ async fn find(host: &Host, index: usize, started: &Started) -> VecDeque<Due> {
 
     let mut due = VecDeque::new();
     let mut unfinished = Vec::new();
-    for (term, page) in terms.iter().flat_map(|term| [term; 2]).zip(pages) {
-        unfinished.extend((!page.is_whole).then_some(term.shard));
+    for (term, page) in terms.iter().flat_map(|term| std::iter::repeat_n(term, times.len())).zip(pages) {
+        // A shard for which the bytes did not suffice comes first next time.
+        if page.is_unread() && due.back().is_none_or(|last: &Due| last.term.shard != term.shard) {
+            shards.add([term.shard]);
+        } else if !page.is_whole {
+            unfinished.push(term.shard);
+        }
+
         let new = page.rows.into_iter().filter(|row| !started.contains_key(&(term.shard, row.key.clone())));
         due.extend(new.map(|row| Due { term: term.clone(), row }));
     }
 
-    // The shards for which the bytes did not suffice come first next time.
-    unfinished.sort_by_cached_key(|shard| due.iter().any(|due| due.term.shard == *shard));
     shards.add(unfinished);
     due
 }
@@ -128,11 +132,22 @@ async fn attempt(term: &Term, effect: &AnyEffect, row: &Row) -> Write {
 
     stored.attempts = stored.attempts.saturating_add(1);
     let id = format!("{:032x}", stored.id);
-    let attempt =
-        EffectAttempt { idempotency_key: id.clone(), key: stored.entity.clone(), number: stored.attempts };
-    figures.effects.add(1);
-    let result = call(host, effect, &stored.request, attempt).await;
+    let is_in_time =
+        |at_us: u64| Duration::from_micros(at_us.saturating_sub(stored.requested_us)) <= effect.deadline;
 
+    // Later, the service that it calls may have forgotten the idempotency key.
+    let result = if is_in_time(host.runtime.clock().unix_us()) {
+        let attempt = EffectAttempt {
+            idempotency_key: id.clone(),
+            key: stored.entity.clone(),
+            number: stored.attempts,
+        };
+        call(host, effect, &stored.request, attempt).await
+    } else {
+        Err("its deadline has passed while it waited".to_owned())
+    };
+
+    figures.effects.add(1);
     if let Err(reason) = &result {
         figures.effect_failures.add(1);
         host.occurred(
@@ -141,7 +156,7 @@ async fn attempt(term: &Term, effect: &AnyEffect, row: &Row) -> Write {
         );
 
         let due_us = unix_us_in(&host.runtime, host.back_off(stored.attempts));
-        if Duration::from_micros(due_us.saturating_sub(stored.requested_us)) <= effect.deadline {
+        if is_in_time(due_us) {
             return term.write(Table::Effects, stored.key(effect.name, due_us), Some(encode(&stored)));
         }
     }

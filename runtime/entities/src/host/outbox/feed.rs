@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::shared::{POLL_EVERY, READ_BYTES, READ_ROWS};
+use super::shared::{POLL_EVERY, READ_BYTES};
 use crate::host::shared::Host;
 use crate::outbox::{Cursor, StoredEvent, Witness, keys_from, keys_under};
 use crate::placement::mix;
@@ -29,7 +29,7 @@ pub(in crate::host) async fn oldest(host: &Host, key: Option<&str>) -> Result<Cu
 
     while !unread.is_empty() {
         let pages = host.read(unread.clone().map(|shard| span(shard, 0, 1)).collect(), READ_BYTES).await?;
-        for page in pages.iter().take_while(|page| page.is_whole || !page.rows.is_empty()) {
+        for page in pages.iter().take_while(|page| !page.is_unread()) {
             if let Some(row) = page.rows.first() {
                 let number = StoredEvent::number(&row.key)?;
                 cursor.set_next(unread.start, if row.value.is_empty() { number + 1 } else { number });
@@ -40,12 +40,13 @@ pub(in crate::host) async fn oldest(host: &Host, key: Option<&str>) -> Result<Cu
     Ok(cursor)
 }
 
-/// The next events. If there are none, it `waits` for up to a second.
+/// The next events, up to about `max`. If there are none, it `waits` for up to a second.
 pub(in crate::host) async fn read(
     host: &Host,
     key: Option<&str>,
     cursor: Cursor,
     waits: bool,
+    max: usize,
 ) -> Result<EventPage, Refusal> {
     check(host, key, &cursor).await?;
     let heads = &host.outbox().heads;
@@ -70,7 +71,7 @@ pub(in crate::host) async fn read(
             return Err(Refusal::Unavailable("the store does not keep up with the readers of the feed".to_owned()));
         }
     };
-    let mut page = read_shards(host, behind(), cursor).await?;
+    let mut page = read_shards(host, behind(), cursor, max).await?;
     page.events.retain(|(_, event)| key.is_none_or(|key| key == event.entity));
     Ok(page)
 }
@@ -113,11 +114,17 @@ async fn check(host: &Host, key: Option<&str>, cursor: &Cursor) -> Result<(), Re
     Err(Refusal::Expired)
 }
 
-async fn read_shards(host: &Host, mut shards: Vec<u32>, mut cursor: Cursor) -> Result<EventPage, Refusal> {
+async fn read_shards(
+    host: &Host,
+    mut shards: Vec<u32>,
+    mut cursor: Cursor,
+    max: usize,
+) -> Result<EventPage, Refusal> {
     // Large events may fill the page, so no shard is always the last.
     let count = shards.len().max(1);
     shards.rotate_left(mix(host.runtime.new_reference().raw()) as usize % count);
-    let max = READ_ROWS.div_ceil(count);
+    shards.truncate(max);
+    let max = max.div_ceil(count);
 
     let witness = cursor
         .witness

@@ -10,7 +10,7 @@ use super::shared::{POLL_EVERY, READ_BYTES, READ_ROWS};
 use crate::host::concerns::Concern;
 use crate::host::job::Term;
 use crate::host::shared::Host;
-use crate::outbox::{StoredEvent, StoredRequest, keys_from};
+use crate::outbox::{StoredEffect, StoredEvent, StoredRequest, keys_from};
 use crate::record::decode;
 use crate::store::{Row, Span, Table, Write};
 use crate::time::sleep;
@@ -19,6 +19,7 @@ pub(super) async fn run(host: Arc<Host>) {
     let tidy = async {
         loop {
             sleep(&host.runtime, TIDY_EVERY).await;
+            look_for_orphans(&host).await;
             join(delete_expired(&host, Table::Events), delete_expired(&host, Table::Requests)).await;
         }
     };
@@ -34,26 +35,53 @@ async fn count_backlog(host: &Host) {
     loop {
         let begun = host.now();
         let before = backlog.value();
-        let Ok(count) = host.noted(Concern::Reads, host.outbox_store().backlog(max).await) else {
-            sleep(&host.runtime, POLL_EVERY).await;
-            continue;
-        };
+        if let Ok(count) = host.noted(Concern::Reads, host.outbox_store().backlog(max).await) {
+            // What this host has sent during the count stays in the figure.
+            backlog.add(count as usize);
+            backlog.subtract(before as usize);
+            let text = || {
+                format!(
+                    "{max} or more messages and effects wait, so `{}` takes no calls that add one",
+                    host.kind
+                )
+            };
+            host.concerns.set(Concern::Backlog, (count >= max).then(text));
+        }
+
+        // Counting takes a hundredth of the time, or a tenth while calls wait for it.
         let took = host.now() - begun;
-
-        backlog.add(count.saturating_sub(before) as usize);
-        backlog.subtract(before.saturating_sub(count) as usize);
-        let text = || {
-            format!("{max} or more messages and effects wait, so `{}` takes no calls that add one", host.kind)
-        };
-        host.concerns.set(Concern::Backlog, (count >= max).then(text));
-
         sleep(&host.runtime, (10 * took).clamp(POLL_EVERY / 50, 4 * POLL_EVERY)).await;
         tokio::select! {
             biased;
             () = outbox.recount.notified() => {}
-            () = sleep(&host.runtime, (100 * took).clamp(POLL_EVERY, 10 * POLL_EVERY)) => {}
+            () = sleep(&host.runtime, (90 * took).clamp(POLL_EVERY, 10 * POLL_EVERY)) => {}
         }
     }
+}
+
+/// Reports effects for which this build has no function. Their rows lie between those of the names that it knows.
+async fn look_for_orphans(host: &Host) {
+    let mut bounds = vec![Vec::new(), vec![u8::MAX]];
+    for effect in &host.settings.outbox.effects {
+        bounds.extend([0, u64::MAX].map(|due_us| StoredEffect::first_key(effect.name, due_us)));
+    }
+    bounds.sort();
+
+    let gaps = |term: Arc<Term>| {
+        bounds
+            .chunks(2)
+            .map(move |gap| Span::new(Table::Effects, term.shard, gap[0].clone()..gap[1].clone(), 1))
+    };
+    let Ok(pages) = host.read(host.terms().into_iter().flat_map(gaps).collect(), 1).await else { return };
+    let name = pages.iter().flat_map(|page| &page.rows).find_map(|row| StoredEffect::name_of(&row.key));
+    let text = |name: &str| {
+        format!(
+            "effects `{}` of `{}` wait, and have no function on this host",
+            name.escape_debug(),
+            host.kind
+        )
+    };
+    host.concerns.set(Concern::Orphans, name.map(text));
 }
 
 /// Deletes from the front of each open shard, until it meets a row that has not expired.
@@ -104,13 +132,14 @@ fn has_expired(term: &Term, table: Table, row: &Row) -> bool {
     row.value.is_empty() || row.key < StoredEvent::key(first_kept) || decode(&row.value).is_ok_and(is_old)
 }
 
-/// The last event that has expired stays, without its value.
 fn deletions(term: &Term, table: Table, expired: &[Row]) -> Vec<Write> {
-    let mut writes: Vec<_> = expired.iter().map(|row| term.write(table, row.key.clone(), None)).collect();
-    if let (Table::Events, Some(last)) = (table, expired.last()) {
-        writes.pop();
-        writes
-            .extend((!last.value.is_empty()).then(|| term.write(table, last.key.clone(), Some(Vec::new()))));
+    let Some((last, earlier)) = expired.split_last() else { return Vec::new() };
+    let mut writes: Vec<_> = earlier.iter().map(|row| term.write(table, row.key.clone(), None)).collect();
+
+    // The last event that has expired stays as a tombstone.
+    let tombstone = (table == Table::Events).then(Vec::new);
+    if tombstone.as_ref() != Some(&last.value) {
+        writes.push(term.write(table, last.key.clone(), tombstone));
     }
     writes
 }

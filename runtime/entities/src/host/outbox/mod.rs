@@ -11,7 +11,8 @@
 //! |---|---|
 //! | `start` | brings the store to format 2, and starts the helpers |
 //! | `stage`, `commit` | turns what a handler has sent into writes; numbers events, and gives hints after the commit |
-//! | `courier`, `sweep` | reads the messages of an entity and hands them over; finds the entities whose hints were lost |
+//! | `courier`, `visit` | reads the messages of entities and hands them over; whose turn it is within one entity |
+//! | `sweep` | finds the entities whose hints were lost |
 //! | `delivery`, `parked` | handles messages within their receiver; lists, retries and drops those that keep failing |
 //! | `effects` | runs effects, and commits their results |
 //! | `feed`, `heads`, `projector` | reads events; knows which shards have new ones; applies them to a program's tables |
@@ -42,11 +43,12 @@ mod shared;
 mod stage;
 mod start;
 mod sweep;
+mod visit;
 
 pub(super) use commit::{committed, writes_of};
 pub(super) use delivery::Delivery;
 pub(super) use once::Once;
-pub(super) use parked::{Unpark, list_parked};
+pub(super) use parked::{Decision, Unpark, list_parked};
 pub(super) use shared::Outbox;
 pub(crate) use shared::OutboxSettings;
 pub(super) use stage::{check_room, check_timer_data, stage};

@@ -63,7 +63,7 @@ impl Once {
             return Err(Answer::Moving);
         }
 
-        // It may have been tomorrow for the previous owner.
+        // Tomorrow too, because the previous owner's clock may have been ahead.
         let keys =
             (today.saturating_sub(1)..=today + 1).map(|day| StoredRequest::key(day, &resident.key, &self.id));
         let spans = keys.map(|key| Span::new(Table::Requests, term.shard, keys_under(&key), 1));

@@ -1,5 +1,6 @@
 //! Messages that wait for an operator.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::error::Cause;
 use crate::host::job::Resident;
 use crate::host::live::Step;
 use crate::host::shared::Host;
-use crate::outbox::{Address, Failure, Pair, StoredMessage, keys_under};
+use crate::outbox::{Address, Failure, Pair, StoredMessage, key_after, keys_under};
 use crate::placement::shard_of;
 use crate::protocol::{Answer, is_key};
 use crate::record::{decode, encode};
@@ -30,7 +31,15 @@ pub(super) fn read_message(row: &Row) -> Result<StoredMessage, Failure> {
 /// What an operator has decided. It is a job of the receiver, so that two decisions on one message follow each other.
 pub(crate) struct Unpark {
     pub(in crate::host) sender: String,
-    pub(in crate::host) is_drop: bool,
+    pub(in crate::host) decision: Decision,
+}
+
+#[derive(PartialEq)]
+pub(in crate::host) enum Decision {
+    Retry,
+    Drop,
+    /// Also the messages that it holds back.
+    DropAll,
 }
 
 impl Unpark {
@@ -55,8 +64,12 @@ impl Unpark {
         let first = pages.map_err(|error| Answer::Store(error.to_string()))?[0].rows.pop();
         let row = first.filter(|row| read_message(row).is_err()).ok_or_else(missing)?;
 
-        let value = if self.is_drop {
-            tracing::warn!(kind = host.kind, "an operator drops the parked {about}");
+        let value = if self.decision != Decision::Retry {
+            let mut later = 0;
+            if self.decision == Decision::DropAll {
+                later = drop_all(resident, key_after(&row.key)..pair.keys().end).await?;
+            }
+            tracing::warn!(kind = host.kind, later, "an operator drops the parked {about}");
             None
         } else {
             let message = decode(&row.value)
@@ -64,6 +77,31 @@ impl Unpark {
             Some(encode(&StoredMessage { failure: None, ..message }))
         };
         Ok(Step { writes: vec![term.write(Table::Messages, row.key, value)], ..Step::default() })
+    }
+}
+
+/// Deletes messages that a parked one holds back, and returns their number.
+async fn drop_all(resident: &Arc<Resident>, mut keys: Range<Vec<u8>>) -> Result<usize, Answer> {
+    let term = &resident.term;
+    let mut count = 0;
+    loop {
+        let span = Span::new(Table::Messages, term.shard, keys.clone(), READ_ROWS as u32);
+        let page = term
+            .host
+            .read(vec![span], READ_BYTES)
+            .await
+            .map_err(|error| Answer::Store(error.to_string()))?
+            .remove(0);
+        keys.start = page.rows.last().map_or(keys.start, |last| key_after(&last.key));
+        count += page.rows.len();
+
+        let writes = page.rows.into_iter().map(|row| term.write(Table::Messages, row.key, None));
+        if !resident.commit(writes.collect()).await {
+            return Err(Answer::Moving);
+        }
+        if page.is_whole {
+            return Ok(count);
+        }
     }
 }
 

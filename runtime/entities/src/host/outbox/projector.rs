@@ -17,7 +17,7 @@ use crate::host::failure::{caught, shortened};
 use crate::host::scan::state_of;
 use crate::host::shared::Host;
 use crate::outbox::{Cursor, StoredEvent, key_after, keys_from};
-use crate::placement::shard_of;
+use crate::placement::{projection_group, shard_name, shard_of};
 use crate::protocol::{Refusal, State};
 use crate::record::{decode, encode};
 use crate::store::{Row, Span, Sql, SqlStore, SqlValue, Table};
@@ -25,8 +25,13 @@ use crate::time::sleep;
 
 pub(super) async fn run(host: Arc<Host>, projection: AnyProjection) {
     let store = host.store().and_then(|store| store.sql()).expect("the builder has checked the store");
-    let projector =
-        Projector { host: &host, store, projection, name: format!("{}/{}", host.kind, projection.name) };
+    let mut projector = Projector {
+        host: &host,
+        store,
+        projection,
+        name: format!("{}/{}", host.kind, projection.name),
+        page_max: READ_ROWS,
+    };
     let concern = Concern::Projection(projection.name);
     let mut known = None;
 
@@ -56,6 +61,8 @@ struct Projector<'a> {
     store: &'a dyn SqlStore,
     projection: AnyProjection,
     name: String,
+    /// The events or states of one step. It shrinks after a failure, which may be that of a transaction that takes too long.
+    page_max: usize,
 }
 
 /// How far the tables are. It is stored.
@@ -76,10 +83,16 @@ struct Advance {
 
 impl Projector<'_> {
     /// Returns the checkpoint that it has committed, if any. The next step need not load that.
-    async fn step(&self, known: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, Refusal> {
+    async fn step(&mut self, known: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, Refusal> {
         let before = if known.is_some() { known } else { self.load().await? };
         let Advance { checkpoint, statements, events } = match self.advance(before.as_deref()).await {
-            Err(Refusal::Expired) => self.reset("its cursor has expired").await?,
+            Err(Refusal::Expired) => {
+                tracing::warn!(
+                    projection = self.name,
+                    "a projection is further behind than the feed reaches"
+                );
+                self.reset("its cursor has expired").await?
+            }
             advance => advance?,
         };
 
@@ -89,7 +102,13 @@ impl Projector<'_> {
             Some(before) => Sql::new(REPLACE).bind(&self.name).bind(&after[..]).bind(before),
             None => Sql::new(INSERT).bind(&self.name).bind(&after[..]),
         };
-        let is_applied = self.store.transact(guard, statements).await?;
+        let result = self.store.transact(guard, statements).await;
+        self.page_max = match result {
+            Ok(_) => READ_ROWS.min(self.page_max + self.page_max.div_ceil(8)),
+            Err(_) => self.page_max.div_ceil(4),
+        };
+
+        let is_applied = result?;
         sometimes!(!is_applied, "another node has advanced a projection");
         if is_applied {
             self.host.outbox().figures.projected.add(events);
@@ -98,7 +117,7 @@ impl Projector<'_> {
     }
 
     async fn load(&self) -> Result<Option<Vec<u8>>, Refusal> {
-        let row = self.store.query(Sql::new(LOAD).bind(&self.name), 1).await?.pop();
+        let row = self.store.query(Sql::new(LOAD).bind(&self.name), usize::MAX).await?.pop();
         Ok(row.map(|mut row| match row.remove("checkpoint") {
             Some(SqlValue::Bytes(bytes)) => bytes,
             _ => Vec::new(),
@@ -125,6 +144,7 @@ impl Projector<'_> {
     }
 
     async fn reset(&self, why: &str) -> Result<Advance, Refusal> {
+        self.check_hosts()?;
         tracing::info!(projection = self.name, "rebuilds a projection, because {why}");
         let cursor = feed::now(self.host, None).await?;
         let checkpoint =
@@ -132,18 +152,57 @@ impl Projector<'_> {
         Ok(Advance { checkpoint, statements: (self.projection.reset)(), events: 0 })
     }
 
+    /// A build without this projection may change a state after it was copied, and emit nothing.
+    fn check_hosts(&self) -> Result<(), Refusal> {
+        let Host { kind, layout, node, runtime, .. } = self.host;
+        let owners = (0..layout.shards).filter_map(|shard| node.whereis_global_pid(&shard_name(kind, shard)));
+        let hosts = runtime.group_members(layout.group(kind)).into_iter().chain(owners);
+
+        let projectors =
+            runtime.group_members(projection_group(kind, self.projection.name, self.projection.version));
+        let mut others = hosts
+            .filter(|host| projectors.iter().all(|projector| projector.incarnation() != host.incarnation()));
+        match others.find_map(|other| runtime.node_of(other)) {
+            Some(other) => Err(Refusal::Unavailable(format!(
+                "its rebuild waits until node `{other}` has this version of it"
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Adds a page of states. One read has them and the shard's events at the same instant: the events of keys that the tables
     /// have are applied, and those of the others are a part of their states.
     async fn rebuild(&self, mut cursor: Cursor, shard: u32, first: Vec<u8>) -> Result<Advance, Refusal> {
-        let spans = vec![
-            feed::span(shard, cursor.next(shard), READ_ROWS),
-            Span::new(Table::Entities, shard, keys_from(first.clone()), STATES_MAX),
-        ];
+        let heads = &self.host.outbox().heads;
+        heads.refresh(self.host, POLL_EVERY).await?;
+        if first == key_after(&[]) {
+            cursor.set_next(shard, self.host.stored_head(shard).await?);
+        }
+
+        // The shards that are finished are followed, or their events could expire before the others are.
+        let finished: Vec<_> =
+            (0..shard).filter(|it| cursor.next(*it) < heads.of(*it)).take(self.page_max).collect();
+        let mut spans = Vec::from_iter(
+            finished.iter().map(|it| feed::span(*it, cursor.next(*it), self.page_max / finished.len())),
+        );
+        spans.push(feed::span(shard, cursor.next(shard), self.page_max + 1));
+        spans.push(Span::new(
+            Table::Entities,
+            shard,
+            keys_from(first.clone()),
+            self.page_max.div_ceil(4) as u32,
+        ));
+
         let mut pages = self.host.read(spans, READ_BYTES).await?;
-        let states = pages.remove(1);
-        let events = pages.remove(0);
+        let states = pages.pop().unwrap_or_default();
+        let events = pages.pop().unwrap_or_default();
 
         let mut statements = Vec::new();
+        for (shard, page) in finished.into_iter().zip(pages) {
+            for row in &page.rows {
+                statements.extend(self.event(&feed::pass(&mut cursor, shard, row)?.1)?);
+            }
+        }
         for row in &events.rows {
             let (_, event) = feed::pass(&mut cursor, shard, row)?;
             if event.entity.as_bytes() < &first[..] {
@@ -169,7 +228,7 @@ impl Projector<'_> {
     }
 
     async fn follow(&self, cursor: Cursor) -> Result<Advance, Refusal> {
-        let page = feed::read(self.host, None, cursor, true).await?;
+        let page = feed::read(self.host, None, cursor, true, self.page_max).await?;
         let mut statements = Vec::new();
         for (_, event) in &page.events {
             statements.extend(self.event(event)?);
@@ -199,7 +258,6 @@ impl Projector<'_> {
     }
 }
 
-const STATES_MAX: u32 = 256;
 const LOAD: &str = "SELECT checkpoint FROM regatta_projections WHERE name = $1";
 const INSERT: &str = "INSERT INTO regatta_projections VALUES ($1, $2) ON CONFLICT DO NOTHING";
 const REPLACE: &str = "UPDATE regatta_projections SET checkpoint = $2 WHERE name = $1 AND checkpoint = $3";

@@ -103,8 +103,15 @@ impl<T: Eq + std::hash::Hash> Queue<T> {
 #[derive(Default)]
 pub(super) struct Page {
     pub(super) rows: Vec<Row>,
-    /// Whether the span has no other rows. If a page is empty and not whole, earlier ones have taken all bytes.
+    /// Whether the span has no other rows.
     pub(super) is_whole: bool,
+}
+
+impl Page {
+    /// Whether earlier pages have taken all bytes of the read.
+    pub(super) const fn is_unread(&self) -> bool {
+        self.rows.is_empty() && !self.is_whole
+    }
 }
 
 impl Host {

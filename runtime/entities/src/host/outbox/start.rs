@@ -11,7 +11,7 @@ use super::{courier, effects, janitor, projector, sweep};
 use crate::error::HostError;
 use crate::host::reach::wait_for_store;
 use crate::host::shared::{Host, Settings};
-use crate::placement::{Layout, clerks_group};
+use crate::placement::{Layout, clerks_group, projection_group};
 use crate::time::sleep;
 
 /// Does nothing without an outbox. The node must be ready, so that it knows the other hosts.
@@ -70,6 +70,10 @@ pub(in crate::host) fn spawn_helpers(keeper: &Context, host: &Arc<Host>) {
     }
     for projection in &settings.projections {
         let role = format!("projection {}", projection.name);
-        runtime.spawn_with(helper(&role), |_| projector::run(host.clone(), *projection));
+        let projector = runtime.spawn_with(helper(&role), |_| projector::run(host.clone(), *projection));
+
+        // Without it, the projection reports that it waits for this node.
+        let _refused = runtime
+            .join_group(projection_group(host.kind, projection.name, projection.version), projector.pid());
     }
 }

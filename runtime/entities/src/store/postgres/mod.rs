@@ -49,7 +49,7 @@ use super::{OutboxStore, SqlStore};
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. The outbox adds one, projections up to two, and queries up to two.
+/// connections, which clones share. The outbox adds two, projections up to two, and queries up to two.
 /// They may lead through PgBouncer, in either mode.
 ///
 /// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
@@ -67,8 +67,9 @@ pub struct Postgres {
     claims: Arc<Line>,
     commits: Arc<Line>,
     reads: Arc<Line>,
-    /// For the feed and the count of the backlog, which no call waits for.
-    surveys: Arc<Line>,
+    /// Readers of the feed, and the count of the backlog, hold up nothing else.
+    feeds: Arc<Line>,
+    counts: Arc<Line>,
     shared: Arc<Shared>,
 }
 
@@ -104,7 +105,8 @@ impl Postgres {
         let claims = line("1s");
         let commits = line("100ms");
         let reads = line("1s");
-        let surveys = line("1s");
+        let feeds = line("1s");
+        let counts = line("1s");
         let shared = Shared {
             database,
             history: History::default(),
@@ -113,7 +115,7 @@ impl Postgres {
             projections: Pool::new(),
             queries: Pool::new(),
         };
-        Self { claims, commits, reads, surveys, shared: Arc::new(shared) }
+        Self { claims, commits, reads, feeds, counts, shared: Arc::new(shared) }
     }
 
     /// Asks for the password before each connection, for tokens that expire. This applies to all clones.

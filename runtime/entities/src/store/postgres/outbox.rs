@@ -70,7 +70,7 @@ impl OutboxStore for Postgres {
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
         Box::pin(async move {
             let max = i64::try_from(max).unwrap_or(i64::MAX);
-            let rows = self.surveys.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
+            let rows = self.counts.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
             Ok(only::<i64>(&rows, 0)?.cast_unsigned())
         })
     }
@@ -86,7 +86,7 @@ impl Postgres {
         // An owner must see its own commits, or it would deliver a message again. A reader of the feed may lag.
         let (line, mark) = match spans.first().map(|span| span.table) {
             None => return Ok(Vec::new()),
-            Some(Table::Events | Table::Entities) => (&self.surveys, Mark::default()),
+            Some(Table::Events | Table::Entities) => (&self.feeds, Mark::default()),
             Some(_) => (&self.reads, self.shared.history.mark(kind)),
         };
 

@@ -19,13 +19,13 @@ impl SqlStore for Postgres {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
         let work = |session: Session| async move {
             let client = &session.client;
-            let is_due = execute(client, guard).await? > 0;
-            if is_due {
+            let has_matched = execute(client, guard).await? > 0;
+            if has_matched {
                 // Each is sent when it is first polled, so they take one round trip, and the first error is the cause.
                 let all: FuturesOrdered<_> = statements.into_iter().map(|sql| execute(client, sql)).collect();
                 all.try_collect::<Vec<_>>().await?;
             }
-            Ok((Some(session), is_due))
+            Ok((Some(session), has_matched))
         };
         Box::pin(self.shared.projections.transact(&self.shared.database, "READ WRITE", work))
     }

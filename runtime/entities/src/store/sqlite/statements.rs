@@ -27,7 +27,8 @@ pub(in crate::store) fn transact(
     }
 
     for sql in statements {
-        prepare(&transaction, sql)?.raw_execute()?;
+        // As in PostgreSQL, it may return rows.
+        prepare(&transaction, sql)?.raw_query().mapped(|_| Ok(())).collect::<Result<(), _>>()?;
     }
     transaction.commit()?;
     Ok(true)

@@ -84,8 +84,8 @@ jobs:
           fetch-depth: 0
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test --release --locked -p regatta-entities --test simulated -- regatta explore tests/scenarios --for 15m
-      - run: cargo test --release --locked -p regatta-entities --test simulated -- regatta explore --for 5m
+      - run: cargo test --release --locked -p regatta-entities --test simulated -- regatta explore tests/scenarios/entities --for 15m
+      - run: cargo test --release --locked -p regatta-entities --test simulated -- regatta explore --for 15m
       - run: cargo test --release --locked -p regatta-entities --test entities -- --ignored
       - run: scripts/first-service --install
 

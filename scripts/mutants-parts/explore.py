@@ -41,7 +41,7 @@ SUITES = [
     Suite("entities", ("entities", "regatta", "explore"), is_of_entities=True),
     Suite(
         "files of entities",
-        ("entities", "regatta", "explore", "runtime/entities/tests/scenarios"),
+        ("entities", "regatta", "explore", "runtime/entities/tests/scenarios/entities"),
         is_of_entities=True,
         seeds_max=4,
     ),

@@ -1,6 +1,9 @@
 //! Entities on nodes over UDP on loopback, with real stores. Tests that need PostgreSQL are ignored; `.ci/run` runs them.
 
+mod bank;
+
 mod entities {
+    mod cluster;
     mod postgres;
     mod world;
 
@@ -11,6 +14,7 @@ mod entities {
     mod failover;
     mod hosts;
     mod operator;
+    mod outbox;
     mod processes;
     mod released;
     mod state;

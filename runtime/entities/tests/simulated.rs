@@ -1,18 +1,23 @@
-//! Entities in `sim`, on the simulated store. The files in `scenarios` are tests, and the starting points of `explore`:
+//! Entities in `sim`, on the simulated store. The files in `scenarios` are tests, and those in its `entities` are starting points of `explore`:
 //!
 //! ```sh
-//! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios --seeds 0..1000
+//! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios/entities --seeds 0..1000
 //! ```
 //!
-//! Without a path, `explore` runs the files of the generator.
+//! Without a path, `explore` runs the files of the generators: `entities`, and `transfers` for the outbox.
 //!
-//! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that.
+//! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that. The same holds for
+//! `DELETE_APART` and `GLOBAL_SEQUENCE`: see `simulated/sabotage.rs`.
+
+mod bank;
 
 mod simulated {
     pub(crate) mod bad_day;
     pub(crate) mod drills;
     pub(crate) mod generator;
     pub(crate) mod punctual;
+    mod sabotage;
+    pub(crate) mod transfers;
     mod way;
 }
 
@@ -34,6 +39,7 @@ fn main() -> ExitCode {
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
     simulated::drills::add(&mut behaviours);
+    simulated::transfers::add(&mut behaviours);
     behaviours.add_generator("entities", simulated::generator::scenario);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)
 }

@@ -1,8 +1,9 @@
 //! Stores that releases wrote, from `tests/released`. The types here are those that wrote them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use regatta_entities::store::{Postgres, Sqlite};
+use regatta_entities::store::{Postgres, Sql, Sqlite, Store};
 use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
 use serde::{Deserialize, Serialize};
 
@@ -56,20 +57,33 @@ async fn has_every_locker(builder: EntitiesBuilder<Locker>) {
     }
 }
 
+/// The store has format 1 before and after it is used, unless that is with an outbox.
+async fn opens_whole(store: impl Store + Clone, has_outbox: bool) {
+    let builder = Entities::builder().store(store.clone());
+    has_every_locker(if has_outbox { builder.outbox() } else { builder }).await;
+
+    let rows = Sql::new("SELECT format FROM regatta_store").fetch::<BTreeMap<String, u32>>(&store).await;
+    assert_eq!(rows.expect("a row")[0]["format"], if has_outbox { 2 } else { 1 });
+}
+
 #[test]
 fn the_sqlite_file_of_a_release_has_every_state_and_timer() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let copy = folder.path().join("lockers.db");
-    std::fs::copy(fixture("lockers.db"), &copy).expect("it is copied");
+    for has_outbox in [false, true] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let copy = folder.path().join("lockers.db");
+        std::fs::copy(fixture("lockers.db"), &copy).expect("it is copied");
 
-    run(has_every_locker(Entities::builder().store(Sqlite::open(copy).expect("it opens"))));
+        run(opens_whole(Sqlite::open(copy).expect("it opens"), has_outbox));
+    }
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_postgres_tables_of_a_release_have_every_state_and_timer() {
-    let server = Server::start();
-    server.restore(&fixture("lockers.sql"));
+    for has_outbox in [false, true] {
+        let server = Server::start();
+        server.restore(&fixture("lockers.sql"));
 
-    run(has_every_locker(Entities::builder().store(Postgres::new(&server.url()).expect("settings"))));
+        run(opens_whole(Postgres::new(&server.url()).expect("settings"), has_outbox));
+    }
 }

@@ -5,16 +5,16 @@ use std::process::Command;
 
 use futures_util::future::join_all;
 use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
-use regatta_entities::store::{Change, Commit, Epoch, Postgres, Simulated, Sqlite, Store};
+use regatta_entities::store::{Change, Commit, Epoch, Postgres, SharedStore, Simulated, Sqlite, Store};
 
 use super::postgres::Server;
 use super::world::{run, until};
 
-fn put(key: &str, record: &[u8], due_us: Option<u64>) -> Change {
+pub(crate) fn put(key: &str, record: &[u8], due_us: Option<u64>) -> Change {
     Change { key: key.into(), record: Some(record.to_vec().into()), due_us }
 }
 
-fn commit(shard: u32, epoch: Epoch, changes: impl Into<Vec<Change>>) -> Commit {
+pub(crate) fn commit(shard: u32, epoch: Epoch, changes: impl Into<Vec<Change>>) -> Commit {
     Commit { shard, epoch, changes: changes.into() }
 }
 
@@ -31,6 +31,7 @@ pub(crate) async fn keeps_the_contract(one: impl Store, other: impl Store) {
     finds_what_is_due(&one).await;
     lists_keys_and_kinds(&one).await;
     loses_no_accepted_commit_to_a_claim(&one, &other).await;
+    super::outbox::contract::keeps_the_contract(&one, &other).await;
 }
 
 async fn fences(one: &impl Store, other: &impl Store) {
@@ -142,7 +143,7 @@ async fn loses_no_accepted_commit_to_a_claim(owner: &impl Store, successor: &imp
 #[test]
 fn the_simulated_store_keeps_the_contract() {
     let store = std::sync::Arc::<Simulated>::default();
-    run(keeps_the_contract(store.clone(), store));
+    run(keeps_the_contract(SharedStore::new(store.clone()), store));
 }
 
 #[test]

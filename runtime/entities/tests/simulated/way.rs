@@ -7,9 +7,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta_entities::store::{Commit, Epoch, Opened, Simulated, Store, StoreError};
+use regatta_entities::store::{
+    Commit, Epoch, Opened, OutboxStore, Row, Simulated, Span, Sql, SqlRow, SqlStore, Store, StoreError,
+    StoreFuture, Write,
+};
 use regatta_harness::behaviour::Setup;
 use tokio::time::sleep;
+
+use super::sabotage::Sabotage;
 
 /// What is wrong in this run.
 #[derive(Default)]
@@ -23,6 +28,8 @@ pub(crate) struct Faults {
     pub(crate) is_locked: AtomicBool,
     /// Whether the next commit fails after it has taken effect.
     pub(crate) loses_reply: AtomicBool,
+    /// Whether each statement of a projection takes 20 ms, and a transaction at most a second.
+    pub(crate) is_sql_slow: AtomicBool,
     /// How often the bad key has blocked a node.
     pub(crate) blocks: AtomicU64,
 }
@@ -31,12 +38,18 @@ pub(crate) struct Faults {
 pub(crate) struct Way {
     store: Arc<Simulated>,
     faults: Arc<Faults>,
+    sabotage: Arc<Sabotage>,
     node: String,
 }
 
 impl Way {
     pub(crate) fn of(setup: &Setup) -> Self {
-        Self { store: setup.shared(), faults: setup.shared(), node: setup.node.clone() }
+        Self {
+            store: setup.shared(),
+            faults: setup.shared(),
+            sabotage: setup.shared(),
+            node: setup.node.clone(),
+        }
     }
 
     async fn reach(&self) -> Result<&Simulated, StoreError> {
@@ -45,6 +58,29 @@ impl Way {
         }
         sleep(Duration::from_millis(if self.faults.is_silent.load(Relaxed) { 5_000 } else { 1 })).await;
         Err(StoreError::new("the store is not reached"))
+    }
+
+    async fn write(
+        &self,
+        kind: &'static str,
+        commits: Vec<Commit>,
+        writes: Vec<Write>,
+    ) -> Result<Vec<u32>, StoreError> {
+        let store = self.reach().await?;
+        let changes = || commits.iter().flat_map(|commit| &commit.changes);
+        if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
+            sleep(Duration::from_millis(2)).await;
+            return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
+        }
+
+        let bytes: usize =
+            changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
+        sleep(Duration::from_millis(bytes as u64 / 50_000)).await;
+        let applied = self.sabotage.commit(store, kind, commits, writes).await?;
+        if self.faults.loses_reply.swap(false, Relaxed) {
+            return Err(StoreError::new("the reply was lost"));
+        }
+        Ok(applied)
     }
 }
 
@@ -63,21 +99,7 @@ impl Store for Way {
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        let store = self.reach().await?;
-        let changes = || commits.iter().flat_map(|commit| &commit.changes);
-        if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
-            sleep(Duration::from_millis(2)).await;
-            return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
-        }
-
-        let bytes: usize =
-            changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
-        sleep(Duration::from_millis(bytes as u64 / 50_000)).await;
-        let applied = store.commit(kind, commits).await?;
-        if self.faults.loses_reply.swap(false, Relaxed) {
-            return Err(StoreError::new("the reply was lost"));
-        }
-        Ok(applied)
+        self.write(kind, commits, Vec::new()).await
     }
 
     async fn due(
@@ -98,6 +120,69 @@ impl Store for Way {
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
         self.reach().await?.keys(kind, shards, first, max).await
+    }
+
+    fn outbox(&self) -> Option<&dyn OutboxStore> {
+        Some(self)
+    }
+
+    fn sql(&self) -> Option<&dyn SqlStore> {
+        Some(self)
+    }
+}
+
+impl OutboxStore for Way {
+    fn enable(&self, kind: &'static str) -> StoreFuture<'_, ()> {
+        Box::pin(async move { self.reach().await?.enable(kind).await })
+    }
+
+    fn enabled(&self) -> StoreFuture<'_, Vec<(String, u32)>> {
+        Box::pin(async { self.reach().await?.enabled().await })
+    }
+
+    fn commit_with(
+        &self,
+        kind: &'static str,
+        commits: Vec<Commit>,
+        writes: Vec<Write>,
+    ) -> StoreFuture<'_, Vec<u32>> {
+        Box::pin(self.write(kind, commits, writes))
+    }
+
+    fn read(&self, kind: &'static str, spans: Vec<Span>, bytes_max: usize) -> StoreFuture<'_, Vec<Vec<Row>>> {
+        Box::pin(async move {
+            let rows = self.reach().await?.read(kind, spans, bytes_max).await;
+            if regatta::fault_point!("commits overtake the answer to a read") {
+                sleep(Duration::from_millis(50)).await;
+            }
+            rows
+        })
+    }
+
+    fn last_events(&self, kind: &'static str, shards: Range<u32>) -> StoreFuture<'_, Vec<Option<Vec<u8>>>> {
+        Box::pin(async move { self.reach().await?.last_events(kind, shards).await })
+    }
+
+    fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
+        Box::pin(async move { self.reach().await?.backlog(max).await })
+    }
+}
+
+impl SqlStore for Way {
+    fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
+        Box::pin(async move {
+            if self.faults.is_sql_slow.load(Relaxed) {
+                let work = sleep(Duration::from_millis(20) * statements.len() as u32);
+                tokio::time::timeout(Duration::from_secs(1), work)
+                    .await
+                    .map_err(|error| StoreError::of(&error))?;
+            }
+            self.reach().await?.transact(guard, statements).await
+        })
+    }
+
+    fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
+        Box::pin(async move { self.reach().await?.query(query, max).await })
     }
 }
 

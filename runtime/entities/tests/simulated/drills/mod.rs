@@ -1,7 +1,7 @@
 //! Drills: one process draws settings and operations from the seed, and compares each result with `docs/ENTITIES.md`.
 //!
 //! The network has no faults, so results and times are exact. `rig` and `purse` are shared; each other file has the drills
-//! of one part of that page.
+//! of one part of that page, and `outbox` those of `docs/OUTBOX.md`.
 
 /// An `always!` that shows both values.
 macro_rules! same {
@@ -17,6 +17,7 @@ mod cycles;
 mod limits;
 mod operator;
 mod outages;
+mod outbox;
 mod placement;
 mod purse;
 mod rig;
@@ -93,4 +94,27 @@ const DRILLS: &[Drill] = &[
     Drill { name: "expiry", nodes: &[1], weight: 1, run: |rig| Box::pin(state::expiry(rig)) },
     Drill { name: "timers", nodes: &[1, 1, 2], weight: 8, run: |rig| Box::pin(timers::schedule(rig)) },
     Drill { name: "retries", nodes: &[1], weight: 2, run: |rig| Box::pin(timers::failure(rig)) },
+    Drill { name: "messages", nodes: &[1, 3], weight: 4, run: |rig| Box::pin(outbox::messages::order(rig)) },
+    Drill { name: "misuse", nodes: &[1], weight: 1, run: |rig| Box::pin(outbox::messages::misuse(rig)) },
+    Drill { name: "parking", nodes: &[1], weight: 3, run: |rig| Box::pin(outbox::messages::parking(rig)) },
+    Drill {
+        name: "neighbours",
+        nodes: &[1],
+        weight: 1,
+        run: |rig| Box::pin(outbox::messages::neighbours(rig)),
+    },
+    Drill { name: "backlog", nodes: &[1, 2], weight: 2, run: |rig| Box::pin(outbox::messages::backlog(rig)) },
+    Drill { name: "effects", nodes: &[1, 2], weight: 3, run: |rig| Box::pin(outbox::effects::attempts(rig)) },
+    Drill { name: "feed", nodes: &[1, 3], weight: 3, run: |rig| Box::pin(outbox::queries::feed(rig)) },
+    Drill { name: "scans", nodes: &[1, 2], weight: 2, run: |rig| Box::pin(outbox::queries::scans(rig)) },
+    Drill {
+        name: "projections",
+        nodes: &[3],
+        weight: 2,
+        run: |rig| Box::pin(outbox::queries::projections(rig)),
+    },
+    Drill { name: "rebuilds", nodes: &[3], weight: 1, run: |rig| Box::pin(outbox::queries::rebuilds(rig)) },
+    Drill { name: "silence", nodes: &[3], weight: 1, run: |rig| Box::pin(outbox::queries::silence(rig)) },
+    Drill { name: "ids", nodes: &[1, 2], weight: 2, run: |rig| Box::pin(outbox::ids::once(rig)) },
+    Drill { name: "moving", nodes: &[3], weight: 2, run: |rig| Box::pin(outbox::moving::exports(rig)) },
 ];

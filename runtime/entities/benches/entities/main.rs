@@ -1,10 +1,12 @@
 //! What entities cost: `cargo bench -p regatta-entities`. It needs PostgreSQL's programs, and about 3 GB of memory.
+//! With `-- outbox` it measures messages and the feed instead, and with `-- backlog` how fast a backlog drains.
 //!
 //! Three nodes in this process, each on a thread of its own. What is compared takes turns, and the ratios are per round.
 
 #![expect(clippy::print_stdout, reason = "it prints its results")]
 
-#[path = "../tests/entities/postgres.rs"]
+mod outbox;
+#[path = "../../tests/entities/postgres.rs"]
 #[expect(dead_code, reason = "the server does not crash here")]
 mod postgres;
 
@@ -65,6 +67,14 @@ async fn main() {
         node.connect(nodes[0].0.local_addr().expect("it runs")).await.expect("they connect");
     }
 
+    let connect =
+        async || ClusterClient::connect(nodes[0].0.local_addr(), &identity).await.expect("it connects");
+    match std::env::args().nth(1).as_deref() {
+        Some("outbox") => return outbox::messages(&nodes, connect().await.runtime()).await,
+        Some("backlog") => return outbox::backlogs(&nodes, connect().await.runtime()).await,
+        _ => {}
+    }
+
     let without = idle_share().await;
     host(&nodes, Entities::<Counter<false>>::builder).await;
     println!(
@@ -73,7 +83,7 @@ async fn main() {
         without
     );
 
-    let client = ClusterClient::connect(nodes[0].0.local_addr(), &identity).await.expect("it connects");
+    let client = connect().await;
     volatile(&nodes, client.runtime()).await;
     durable(&nodes, client.runtime()).await;
 }
@@ -191,9 +201,13 @@ fn add<E: Entity<Call = u64, Reply = u64>>(
     let entities = entities.clone();
     move |number| {
         let entities = entities.clone();
-        let key = format!("key-{}", (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % keys);
+        let key = format!("key-{}", scatter(number) % keys);
         Box::pin(async move { entities.call(&key, 1).await.expect("a reply") })
     }
+}
+
+const fn scatter(number: u64) -> u64 {
+    number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32
 }
 
 /// Calls per second, from processes that each wait for their reply.

@@ -1,0 +1,160 @@
+//! Hosts with and without an outbox, one after the other on a store.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta::server::CodecError;
+use regatta_entities::store::{OutboxStore, Simulated, Span, Store, Table};
+use regatta_entities::{Emits, Entities, Entity, EntityContext, HostError, QueryError, Start, StoredState};
+use serde::{Deserialize, Serialize};
+
+use crate::entities::world::{Do, LONG, Metrics, SHORT, alone, alone_with_clock, builder, host, run, until};
+
+/// Version 2 counts in hundredths, and version 3 has forgotten version 1.
+#[derive(Default, Serialize, Deserialize)]
+struct Meter<const VERSION: u32>(u64);
+
+impl<const VERSION: u32> Entity for Meter<VERSION> {
+    const KIND: &'static str = "meter";
+    const VERSION: u32 = VERSION;
+    /// What to add. Zero emits the count.
+    type Call = u64;
+    type Reply = u64;
+
+    async fn call(&mut self, more: u64, ctx: &mut EntityContext<'_>) -> u64 {
+        if more == 0 {
+            ctx.emit::<Self>(self.0);
+        }
+        self.0 += more;
+        self.0
+    }
+
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        match (VERSION, stored.version()) {
+            (2, 1) => {
+                stored.decode::<u64>()?.checked_mul(100).map(Self).ok_or_else(|| CodecError::new("too large"))
+            }
+            (3, 2) => stored.decode(),
+            _ => Err(CodecError::new("forgotten")),
+        }
+    }
+}
+
+impl<const VERSION: u32> Emits for Meter<VERSION> {
+    type Event = u64;
+}
+
+#[test]
+fn without_an_outbox_its_features_are_refused_by_name_and_all_states_can_be_migrated() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let node = alone();
+        let old = host(Entities::<Meter<1>>::builder().shards(4).store(store.clone()), &node).await;
+        for key in 0..150 {
+            old.call(&key.to_string(), if key == 7 { u64::MAX } else { 1 }).await.expect("a reply");
+        }
+        for error in [
+            old.call("k", 0).await.expect_err("it emits").to_string(),
+            old.call_once("k", "id", 1).await.expect_err("it has an id").to_string(),
+            old.with_timeout(SHORT).feed(Start::Now).await.expect_err("there is no feed").to_string(),
+        ] {
+            assert!(error.contains("call `outbox` on its builder"), "{error}");
+        }
+        node.leave(LONG).await;
+
+        let node = alone();
+        let new = host(Entities::<Meter<2>>::builder().shards(4).store(store.clone()), &node).await;
+        for tried in [150, 1] {
+            let reason = format!(
+                "1 of {tried} migrations failed: the meter `7` cannot read its state of version 1: too large"
+            );
+            assert_eq!(new.migrate_all().await, Err(QueryError::Entity(reason)));
+        }
+
+        let page = Entities::<Meter<3>>::new(node.runtime()).scan("", 1_000).await.expect("a page");
+        assert_eq!(page.entities.iter().filter(|(_, meter)| matches!(meter, Ok(Meter(100)))).count(), 149);
+        assert_eq!(store.enabled().await, Ok(Vec::new()));
+    });
+}
+
+#[test]
+fn the_store_is_not_migrated_while_a_host_of_an_older_release_uses_it() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let node = alone();
+        let runtime = node.runtime();
+        host(Entities::<Meter<1>>::builder().shards(1).store(store.clone()), &node)
+            .await
+            .call("k", 1)
+            .await
+            .expect("a reply");
+
+        // Such a host has a keeper and no clerk. That of another store does not matter.
+        let keeper = runtime.spawn(|_| std::future::pending::<()>()).pid();
+        let group = format!("entities/cart/hosts/8/{}", store.open("cart", 8).await.expect("it opens").id);
+        runtime.join_group(&group, keeper).expect("it joins");
+        runtime.join_group("entities/room/hosts/8/0000000000000007", keeper).expect("it joins");
+
+        let error = builder(&store).outbox().host(&node).await.expect_err("it is refused");
+        assert_eq!(error, HostError::OlderHost { node: "n0".to_owned(), kind: "cart".to_owned() });
+        assert_eq!(store.enabled().await, Ok(Vec::new()));
+
+        runtime.leave_group(&group, keeper);
+        assert_eq!(host(builder(&store).outbox(), &node).await.call_once("k", "id", Do::Add).await, Ok(1));
+    });
+}
+
+#[test]
+fn an_id_is_remembered_for_a_day_and_deleted_after_two() {
+    run(async {
+        let store = Arc::<Simulated>::default();
+        let (node, clock) = alone_with_clock();
+        let tallies = host(builder(&store).shards(1).outbox(), &node).await;
+        let hours = |count: u64| Duration::from_secs(3_600 * count);
+
+        for time in [hours(23), hours(25)] {
+            assert_eq!(tallies.call_once("k", "id", Do::Add).await, Ok(1));
+            clock.skip(time);
+        }
+        let all = Span::new(Table::Requests, 0, Vec::new()..vec![255], 9);
+        until(async || store.read("tally", vec![all.clone()], 99).await == Ok(vec![Vec::new()])).await;
+        assert_eq!(tallies.call_once("k", "id", Do::Add).await, Ok(2));
+    });
+}
+
+#[test]
+fn the_cursor_of_a_store_that_was_replaced_has_expired() {
+    run(async {
+        let start = async || {
+            host(Entities::<Meter<1>>::builder().shards(1).store(Simulated::default()).outbox(), &alone())
+                .await
+        };
+        let (old, new) = tokio::join!(start(), start());
+        old.call("k", 0).await.expect("a reply");
+        let mut feed = old.feed(Start::Oldest).await.expect("a feed");
+        feed.next().await.expect("an event");
+
+        // With fewer events than the old one had, as many, and more.
+        for _ in 0..3 {
+            assert_eq!(new.feed(Start::After(feed.cursor())).await.err(), Some(QueryError::Expired));
+            new.call("k", 0).await.expect("a reply");
+        }
+    });
+}
+
+#[test]
+fn the_manual_has_the_metrics_of_the_outbox() {
+    run(async {
+        let node = alone();
+        let metrics = Metrics::of(&node);
+        host(builder(&Arc::default()).outbox(), &node).await.call("k", Do::Add).await.expect("a reply");
+
+        let page = metrics.page();
+        let served =
+            page.lines().filter_map(|line| line.strip_prefix("# HELP regatta_outbox_")?.split_once(' '));
+        let rows =
+            Vec::from_iter(served.map(|(name, about)| format!("| `regatta_outbox_{name}` | {about} |")));
+        let manual = include_str!("../../../../../docs/OUTBOX.md").lines();
+        assert_eq!(Vec::from_iter(manual.filter(|line| line.starts_with("| `regatta_outbox_"))), rows);
+    });
+}

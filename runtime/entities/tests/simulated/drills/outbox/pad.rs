@@ -1,0 +1,148 @@
+//! An entity that notes what happens to it, and does with its outbox as it is told.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use regatta::always;
+use regatta_entities::{Effect, Emits, Entities, Entity, EntityContext, StoredReply};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::Counter;
+use crate::simulated::drills::rig::ms;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Pad<const VERSION: u32 = 1> {
+    pub(super) notes: Vec<String>,
+}
+
+/// The reply to each has the notes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Do {
+    Read,
+    /// Also emits the note.
+    Note(String),
+    /// The same, but it fails until the extension `Arc<AtomicBool>` is set.
+    NotePicky(String),
+    Emit(String),
+    Send(String, Vec<Do>),
+    Ask(String, Box<Do>),
+    SendToCounter,
+    AskCounter,
+    Mail(Mail),
+    /// Sets a timer of a second, which notes its data.
+    Remind(Option<String>),
+    Sleep(Duration),
+    Delete,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Mail {
+    FailsUntil(u32),
+    Takes(Duration),
+}
+
+impl Effect for Mail {
+    const NAME: &'static str = "mail";
+    const TIMEOUT: Duration = ms(2_000);
+    const DEADLINE: Duration = ms(10_000);
+    const CONCURRENCY: usize = 3;
+    type Output = u32;
+}
+
+impl<const VERSION: u32> Entity for Pad<VERSION> {
+    const KIND: &'static str = "pad";
+    const VERSION: u32 = VERSION;
+    type Call = Do;
+    type Reply = String;
+
+    async fn call(&mut self, order: Do, ctx: &mut EntityContext<'_>) -> String {
+        match order {
+            Do::Read => {}
+            Do::Note(text) => self.note(text, ctx),
+            Do::NotePicky(text) => {
+                self.note(text, ctx);
+                if !ctx.extension::<Arc<AtomicBool>>().is_some_and(|is_mended| is_mended.load(Relaxed)) {
+                    ctx.send::<Self>("", Do::Read);
+                }
+            }
+            Do::Emit(text) => ctx.emit::<Self>(text),
+            Do::Send(key, orders) => orders.into_iter().for_each(|order| ctx.send::<Self>(&key, order)),
+            Do::Ask(key, order) => ctx.ask::<Self>(&key, *order),
+            Do::SendToCounter => ctx.send::<Counter>("k", crate::Operation::Read),
+            Do::AskCounter => ctx.ask::<Counter>("k", crate::Operation::Read),
+            Do::Mail(mail) => ctx.effect(mail),
+            Do::Remind(Some(text)) => ctx.set_timer_with("remind", ms(1_000), text),
+            Do::Remind(None) => ctx.set_timer("remind", ms(1_000)),
+            Do::Sleep(time) => sleep(time).await,
+            Do::Delete => ctx.delete(),
+        }
+        self.notes.join(",")
+    }
+
+    async fn reply(&mut self, reply: &StoredReply, ctx: &mut EntityContext<'_>) {
+        if let Some((order, notes)) = reply.of::<Self>() {
+            self.note(format!("{:?} says {notes} to {order:?}", ctx.sender()), ctx);
+        }
+        if let Some((_, result)) = reply.of_effect::<Mail>() {
+            self.note(
+                result.map_or_else(|error| error.reason().to_owned(), |attempt| attempt.to_string()),
+                ctx,
+            );
+        }
+    }
+
+    async fn timer(&mut self, _: &str, ctx: &mut EntityContext<'_>) {
+        self.note(ctx.timer_data().unwrap_or_else(|| "no data".to_owned()), ctx);
+    }
+}
+
+impl<const VERSION: u32> Emits for Pad<VERSION> {
+    type Event = String;
+}
+
+impl<const VERSION: u32> Pad<VERSION> {
+    fn note(&mut self, text: String, ctx: &mut EntityContext<'_>) {
+        self.notes.push(text.clone());
+        ctx.emit::<Self>(text);
+    }
+}
+
+pub(super) fn note(text: impl ToString) -> Do {
+    Do::Note(text.to_string())
+}
+
+pub(super) fn send(key: &str, orders: impl IntoIterator<Item = Do>) -> Do {
+    Do::Send(key.to_owned(), orders.into_iter().collect())
+}
+
+pub(super) async fn tell(pads: &Entities<Pad>, key: &str, order: Do) {
+    same!(pads.call(key, order).await.err(), None, "a call succeeds");
+}
+
+/// Demands that a read which begins within this time finds these notes.
+pub(super) async fn has_notes(pads: &Entities<Pad>, key: &str, expected: &str, within_ms: u64) {
+    let deadline = Instant::now() + ms(within_ms);
+    loop {
+        let is_last = Instant::now() >= deadline;
+        let notes = pads.call(key, Do::Read).await;
+        let is_right = notes.as_deref() == Ok(expected);
+        if is_right || is_last {
+            return always!(
+                is_right,
+                "messages take effect once, in order and in time",
+                "{key} has {notes:?}, not `{expected}`"
+            );
+        }
+        sleep(ms(within_ms / 10).min(deadline - Instant::now())).await;
+    }
+}
+
+pub(super) fn has_text(value: &impl std::fmt::Debug, text: &str) {
+    always!(
+        format!("{value:?}").contains(text),
+        "an answer gives its reason",
+        "`{text}` is not in {value:?}"
+    );
+}

@@ -19,6 +19,7 @@ use super::opener::Opener;
 use super::reach::{self, BackOff};
 use super::shard::{Notice, Shard};
 use super::shared::{Host, Settings};
+use super::shedding::Shedding;
 use super::steward::Steward;
 use super::{alarm, committer, outbox};
 use crate::error::HostError;
@@ -56,8 +57,7 @@ struct Keeper {
     shards: Vec<Watched>,
     /// Since when the keeper is in the group.
     joined_at: Option<Instant>,
-    /// When it last gave shards up.
-    shed_at: Instant,
+    shedding: Shedding,
     /// It takes no shards before this, because its workers were blocked.
     rests_until: Instant,
     back_off: BackOff,
@@ -148,7 +148,7 @@ impl Keeper {
             group: host.layout.group(host.kind),
             outlets: Outlets { committer, announcer },
             joined_at: None,
-            shed_at: now,
+            shedding: Shedding::new(now),
             ctx,
             back_off: BackOff::default(),
             rests_until: now,
@@ -239,7 +239,7 @@ impl Keeper {
 
         let plan = Plan::new(&candidates, &owners);
         if owners.iter().all(Option::is_some) {
-            return self.shed(&plan.surplus(own, SHED_MAX), now);
+            return self.shed(plan, keepers, own, now);
         }
         for number in 0..self.shards.len() {
             let shard = &self.shards[number];
@@ -301,10 +301,15 @@ impl Keeper {
     }
 
     /// Returns whether there was nothing to give up.
-    fn shed(&mut self, surplus: &[usize], now: Instant) -> bool {
-        if !surplus.is_empty() && now >= self.shed_at + SHED_EVERY {
-            self.shed_at = now;
-            for number in surplus {
+    fn shed(&mut self, plan: Plan<'_>, keepers: Vec<Pid>, own: usize, now: Instant) -> bool {
+        if plan.is_within_bounds() {
+            self.shedding.settled();
+        }
+
+        let unevenness = plan.unevenness();
+        let surplus = plan.surplus(own, SHED_MAX);
+        if !surplus.is_empty() && self.shedding.allows(keepers, unevenness, now) {
+            for number in &surplus {
                 let shard = &mut self.shards[*number];
                 shard.is_closing = shard.process.is_some();
             }
@@ -321,8 +326,7 @@ const GATHER: Duration = Duration::from_millis(10);
 const TURN: Duration = Duration::from_secs(1);
 /// About how long a node waits before it asks for a shard that it has lost, or did not get.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
-/// A node gives up so many shards at a time, and so often.
+/// A node gives up so many shards at a time.
 const SHED_MAX: usize = 4;
-const SHED_EVERY: Duration = Duration::from_millis(200);
 /// When a shard without an owner is reported.
 const FREE_LONG: Duration = Duration::from_secs(3);

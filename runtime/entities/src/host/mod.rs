@@ -9,7 +9,7 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `keeper` | which shards this node asks for, and gives up |
+//! | `keeper`, `shedding` | which shards this node asks for, and gives up; when it does the latter |
 //! | `alarm` | wakes the entities whose timers are due |
 //! | `shard`, `opener` | holds a confirmed name, and starts and stops entities; gets the name and the epoch |
 //! | `activation`, `live`, `failure` | the process of one entity; one step of its state; why one is undone |
@@ -51,6 +51,7 @@ mod reach;
 mod scan;
 mod shard;
 mod shared;
+mod shedding;
 mod steward;
 mod stuck;
 mod usage;

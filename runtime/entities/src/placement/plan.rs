@@ -73,6 +73,15 @@ impl<'a> Plan<'a> {
             .count()
     }
 
+    /// The sum of the squares of the loads. Each useful move lowers it.
+    pub(crate) fn unevenness(&self) -> usize {
+        self.loads.iter().map(|load| load * load).sum()
+    }
+
+    pub(crate) fn is_within_bounds(&self) -> bool {
+        self.next_move().is_none()
+    }
+
     /// The first `max` shards that this host gives up, so that all loads come within the bounds.
     pub(crate) fn surplus(mut self, host: usize, max: usize) -> Vec<usize> {
         let mut given = Vec::new();

@@ -188,9 +188,14 @@ impl Courier {
         // If the shard is gone, the responder says so.
         let (responder, answer) = Responder::channel();
         Shard::send(&self.host, Errand::Work(inbox.key.clone(), Work::Deliver(delivery), responder)).await;
-        let done =
-            answer.map(move |answer| Done { inbox, rest, messages, bytes, window_at, answer: answer.ok() });
-        self.deliveries.push(Box::pin(done));
+        let runtime = self.host.runtime.clone();
+        self.deliveries.push(Box::pin(async move {
+            let answer = answer.await.ok();
+            if matches!(answer, Some(Answer::Overloaded)) {
+                sleep(&runtime, OVERLOADED_PAUSE).await;
+            }
+            Done { inbox, rest, messages, bytes, window_at, answer }
+        }));
     }
 
     fn finish(&mut self, Done { mut inbox, rest, messages, bytes, window_at, answer }: Done) {
@@ -199,11 +204,14 @@ impl Courier {
             self.window -= messages;
         }
 
-        let Some(Answer::Reply(progress)) = answer else {
-            if let Some(Answer::Failed(reason)) = answer {
+        let progress = match answer {
+            Some(Answer::Reply(progress)) => progress,
+            Some(Answer::Overloaded) => return self.wait(inbox),
+            Some(Answer::Failed(reason)) => {
                 self.host.occurred(Concern::Message, reason.escape_debug().collect());
+                return self.close(&inbox);
             }
-            return self.close(&inbox);
+            _ => return self.close(&inbox),
         };
         let Progress { passed, next } = decode(&progress).expect("a delivery replies with its progress");
         inbox.rows_max = DELIVERY_MAX.min(4 * passed);
@@ -251,3 +259,5 @@ const DELIVERY_MAX: usize = 256;
 const ENTITY_SHARE: usize = 64;
 const REST_FACTOR: u32 = 4;
 const WINDOW_TIME: Duration = Duration::from_millis(500);
+/// The host has no room for another entity.
+const OVERLOADED_PAUSE: Duration = Duration::from_millis(50);

@@ -85,6 +85,12 @@ pub(in crate::simulated::drills) async fn feed(rig: Rig) {
         Ok("b:9,b:10".to_owned()),
         "a cursor that has missed nothing does not expire"
     );
+
+    if let [_, _, last] = &rig.nodes[..] {
+        let mut feed = elsewhere.feed(Start::Now).await.expect("a feed");
+        let (_, left) = tokio::join!(timeout(ms(4_000), feed.next()), last.leave(ms(3_000)));
+        always!(left.is_complete(), "a reader does not keep its host from leaving", "{left:?}");
+    }
 }
 
 /// The store is silent for the host on the reader's node.

@@ -121,7 +121,7 @@ impl ScenarioRunner {
             Action::Call { from, to, payload, expect } => {
                 return self.call(from, to, *payload, *expect, within).await;
             }
-            Action::Act { process, with } => self.hand_over(process, with).await,
+            Action::Act { process, with } => self.hand_over(process, with).await?,
             Action::Register { process, name } => {
                 self.command(process, |pid| NodeCommand::Register { pid, name: name.clone() }).await?;
             }

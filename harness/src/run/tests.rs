@@ -65,6 +65,15 @@ fn a_process_spawned_on_its_askers_node_is_named_linked_and_watched() {
 }
 
 #[test]
+fn an_act_fails_if_the_mailbox_refuses_it_and_not_if_the_process_has_ended() {
+    let small = "[[process]]\non = \"n1\"\nbehaviour = \"sink\"\nlabel = \"s\"\nmailbox = { messages = 1 }\n";
+    let act = "act = \"s\"";
+
+    fails(&["pause = { process = \"s\" }", act, act], small, "process `s` did not get the request");
+    passes(&["kill = { process = \"s\" }", "sleep = \"10ms\"", act], small);
+}
+
+#[test]
 fn finally_with_a_point_is_judged_at_that_point() {
     let steps = [UP, "id = \"p\"\nbarrier = true", "kill = { node = \"n2\" }"];
     passes(&steps, "[[expect]]\nid = \"e\"\nfinally = \"nodes[1].running\"\nafter = \"p\"\n");

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::error::StepError;
 use super::runner::ScenarioRunner;
 use super::steps::{Done, compare};
-use crate::world::{NodeCommand, SendCommand};
+use crate::world::{Cause, NodeCommand, SendCommand};
 
 impl ScenarioRunner {
     pub(super) async fn send(
@@ -52,18 +52,21 @@ impl ScenarioRunner {
         compare(expect, called)
     }
 
-    /// The step `act`. It cannot fail, so that faults may strike at any moment around it.
-    pub(super) async fn hand_over(&self, process: &str, with: &Value) {
-        let (node, pid) = match self.process(process) {
-            Ok(found) => found,
-            Err(error) => return tracing::info!(%error, "an `act` step did nothing"),
+    /// The step `act`. It fails only if the mailbox refuses the request, so that faults may strike at any moment around it.
+    pub(super) async fn hand_over(&self, process: &str, with: &Value) -> Result<(), StepError> {
+        let handed = async {
+            let (node, pid) = self.process(process)?;
+            let is_paused = self.session.cluster.paused().contains(&node.name);
+            let handed = node.ask::<()>(NodeCommand::Act { pid, body: with.to_string() });
+            if is_paused { Ok(()) } else { handed.await }
         };
 
-        let is_paused = self.session.cluster.paused().contains(&node.name);
-        let handed = node.ask::<()>(NodeCommand::Act { pid, body: with.to_string() });
-        if !is_paused && let Err(error) = handed.await {
-            tracing::info!(%error, "an `act` step did nothing");
+        let Err(error) = handed.await else { return Ok(()) };
+        if matches!(error.cause, Cause::Refused) {
+            return Err(format!("process `{process}` did not get the request: {error}").into());
         }
+        tracing::info!(%error, "an `act` step did nothing");
+        Ok(())
     }
 
     pub(super) async fn spawn_process(&self, spawn: &Spawn, within: Duration) -> Result<Done, StepError> {

@@ -95,7 +95,10 @@ impl Agent {
     pub(super) fn act(&self, pid: Pid, body: &str) -> Result<(), NodeError> {
         let shared = &self.context.shared;
         let request = message::write(Kind::Request, self.control_pid, shared.next_number(), body.as_bytes());
-        self.node.runtime().try_send(pid, request.clone()).map_err(NodeError::new)?;
+        self.node.runtime().try_send(pid, request.clone()).map_err(|error| match error {
+            SendError::MailboxFull => NodeError::with_cause(Cause::Refused, error),
+            _ => NodeError::new(error),
+        })?;
         shared.record_sent(&request, pid);
         Ok(())
     }

@@ -58,13 +58,18 @@ impl Artifacts {
 
     /// Collects everything but keys and logs. Nodes that have ended show no global names.
     pub(super) async fn collect(session: &Session) -> Self {
+        let recorded = Self::recorded(session).await;
+        Self { registries: registries(session), ..recorded }
+    }
+
+    /// The same without global names. It takes no lock of a node's runtime.
+    pub(super) async fn recorded(session: &Session) -> Self {
         let Session { cluster, faults, points, shared, .. } = session;
         let ended = points.now();
         let (captured, datagrams_forgotten) = cluster.captured().await;
         let counts = cluster.counts();
         let (events, forgotten) = shared.recorder.events();
         let with_counts = |(key, record)| (key, record, counts.get(&key).copied().unwrap_or_default());
-        let names = cluster.views().map(|(node, view)| (node, view.names().to_vec()));
         let files = std::mem::take(&mut session.results.lock().files);
         Self {
             files,
@@ -78,9 +83,13 @@ impl Artifacts {
             nemeses: faults.nemeses.lock().clone(),
             captured,
             datagrams_forgotten,
-            registries: names.collect(),
             ended,
             ..Self::default()
         }
     }
+}
+
+/// The global names that each running node knows, with their owners.
+pub(super) fn registries(session: &Session) -> Vec<(String, Vec<(String, String)>)> {
+    session.cluster.views().map(|(node, view)| (node, view.names().to_vec())).collect()
 }

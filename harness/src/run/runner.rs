@@ -185,7 +185,7 @@ impl ScenarioRunner {
                 let found = if self.session.world == World::Sim {
                     finding(Outcome::Fail, NOTHING_LEFT, message)
                 } else {
-                    blame(NOTHING_LEFT, &message, &cluster.busy(&cluster.with_threads()).await)
+                    blame(NOTHING_LEFT, &message, cluster.busy(&cluster.with_threads()).await.as_deref())
                 };
                 self.session.find(found);
             }

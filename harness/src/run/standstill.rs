@@ -11,12 +11,12 @@ use regatta_scenario::model::Rule;
 use regatta_text::name_text;
 use tokio::time::{sleep, timeout};
 
-use super::artifacts::Artifacts;
+use super::artifacts::{Artifacts, registries};
 use super::judge::judge_violations;
 use super::report::RunReport;
 use super::runner::{ScenarioRunner, Stage};
 use super::session::{Session, finding};
-use crate::world::{Busy, NodeCommand, NodeHandle};
+use crate::world::{Busy, NodeCommand, NodeHandle, unless_deadlocked};
 
 /// The finding of a run that stood still.
 pub(crate) const STANDSTILL: &str = "always on: no standstill";
@@ -68,14 +68,14 @@ impl ScenarioRunner {
         });
         let silent: Vec<NodeHandle> = join_all(silent).await.into_iter().flatten().collect();
 
-        let busy = self.session.cluster.busy(&silent).await;
+        let busy = self.session.cluster.busy(&silent).await.unwrap_or_default();
         let mut blocked = Vec::new();
         for node in silent {
             let Some(process) = busy.iter().find(|busy| busy.node == node.name && busy.is_blocking()) else {
                 continue;
             };
             let message = format!("node `{}` did not answer for {} s", node.name, within.as_secs_f64());
-            self.session.find(blame(STANDSTILL, &message, std::slice::from_ref(process)));
+            self.session.find(blame(STANDSTILL, &message, Some(std::slice::from_ref(process))));
             blocked.push(node);
         }
         blocked
@@ -104,7 +104,7 @@ impl ScenarioRunner {
             blame(
                 STANDSTILL,
                 &message,
-                &tokio.block_on(session.cluster.busy(&session.cluster.with_threads())),
+                tokio.block_on(session.cluster.busy(&session.cluster.with_threads())).as_deref(),
             )
         } else {
             finding(Outcome::Fail, STANDSTILL, message)
@@ -114,7 +114,11 @@ impl ScenarioRunner {
         report.findings = session.results.lock().findings.clone();
         report.findings.push(Finding { line, ..found });
         (report.exits, report.exits_left_out) = session.exits();
-        report.artifacts = Some(Box::new(tokio.block_on(Artifacts::collect(session))));
+
+        let mut artifacts = tokio.block_on(Artifacts::recorded(session));
+        let session = self.session.clone();
+        artifacts.registries = unless_deadlocked(move || registries(&session)).unwrap_or_default();
+        report.artifacts = Some(Box::new(artifacts));
         Ok(())
     }
 
@@ -131,8 +135,13 @@ impl ScenarioRunner {
     }
 }
 
-/// A finding whose second line names the busiest of these processes.
-pub(super) fn blame(what: &str, message: &str, busy: &[Busy]) -> Finding {
+/// A finding whose second line names the busiest of these processes. `None` stands for a deadlocked node.
+pub(super) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding {
+    let Some(busy) = busy else {
+        let cause = "the processes cannot be listed: a node holds a lock of its runtime, as in a deadlock";
+        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
+    };
+
     let named = |busy: &Busy| format!("`{}` on {}", name_text(&busy.process), busy.node);
     let Some(busiest) = busy.first() else {
         let cause = "no process was running; look for a task that a process has spawned, or a destructor";

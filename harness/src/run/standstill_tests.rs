@@ -131,6 +131,28 @@ fn a_process_that_never_yields_is_named_in_virtual_and_in_real_time() {
 }
 
 #[test]
+fn a_simulation_that_stands_still_with_a_process_locked_is_given_up() {
+    /// The runtime reads a label while it holds the lock of the process.
+    struct Endless;
+
+    impl AsRef<str> for Endless {
+        fn as_ref(&self) -> &str {
+            block();
+            ""
+        }
+    }
+
+    let mut options = options();
+    options.behaviours.add("locker", |inbox, _| async move {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        inbox.context.set_label(Endless);
+    });
+
+    let text = standstill(&run_in(World::Sim, "locker", SLEEP, &options));
+    assert!(text.contains("a node holds a lock of its runtime"), "{text}");
+}
+
+#[test]
 fn a_task_that_keeps_a_simulation_busy_is_not_taken_for_a_process() {
     let text = standstill(&run_in(World::Sim, "spawner", SLEEP, &options()));
     assert!(text.contains("no process was running"), "{text}");

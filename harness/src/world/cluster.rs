@@ -18,6 +18,7 @@ use super::backend::{Backend, Capture, Hook, NodeHandle, NodeLaunch};
 use super::busy::{self, Busy};
 use super::command::NodeCommand;
 use super::context::RunContext;
+use super::deadlock::unless_deadlocked;
 use super::error::{Cause, NodeError, StartError};
 use super::identities::Identities;
 use super::tasks::Task;
@@ -376,14 +377,17 @@ impl Cluster {
         nodes
     }
 
-    /// The processes that keep these nodes busy, the busiest first. Blocks the thread for up to two seconds.
-    pub(crate) async fn busy(&self, nodes: &[NodeHandle]) -> Vec<Busy> {
+    /// The processes that keep these nodes busy, the busiest first; `None` if a node of this OS process is deadlocked.
+    /// Blocks the thread for a few seconds.
+    pub(crate) async fn busy(&self, nodes: &[NodeHandle]) -> Option<Vec<Busy>> {
         let elsewhere = join_all(nodes.iter().map(|node| node.control.clone().busy())).await;
         let here = nodes.iter().filter_map(|node| Some((node.name.clone(), node.control.runtime()?)));
-        let mut all = self.context.pulse.rest(|| busy::sample(&here.collect::<Vec<_>>()));
+        let here: Vec<_> = here.collect();
+
+        let mut all = self.context.pulse.rest(|| unless_deadlocked(move || busy::sample(&here)))?;
         all.extend(elsewhere.into_iter().flatten());
         all.sort_by_key(|busy| Reverse(busy.hits));
-        all
+        Some(all)
     }
 
     /// Pauses a node, or lets it go on.

@@ -50,6 +50,7 @@ pub(super) struct Executor {
     ready: Arc<Ready>,
     pub(super) between_tasks: OnceLock<Hook>,
     is_halted: AtomicBool,
+    has_run_worker: AtomicBool,
 }
 
 struct State {
@@ -121,6 +122,7 @@ impl Executor {
             ready: Arc::default(),
             between_tasks: OnceLock::new(),
             is_halted: AtomicBool::new(false),
+            has_run_worker: AtomicBool::new(false),
         }
     }
 
@@ -274,6 +276,9 @@ impl Executor {
         let Some(mut body) = task.body.lock().take() else { return };
         let _entered = enter(task.node.clone());
         let poll = body.as_mut().poll(&mut Context::from_waker(&waker_ref(task)));
+        if task.is_worker {
+            self.has_run_worker.store(true, Relaxed);
+        }
 
         if poll.is_ready() {
             task.is_ended.store(true, Relaxed);
@@ -289,6 +294,11 @@ impl Executor {
         } else {
             *place = Some(body);
         }
+    }
+
+    /// Whether a worker has run since the last call.
+    pub(super) fn take_has_run_worker(&self) -> bool {
+        self.has_run_worker.load(Relaxed) && self.has_run_worker.swap(false, Relaxed)
     }
 
     /// Whether a task is ready.

@@ -151,8 +151,9 @@ impl Sim {
                 return Some(result);
             }
 
-            // Tasks that processes have given to tokio run now, at the same moment.
-            let mut has_waited = metrics.num_alive_tasks() > 0;
+            // Tasks that processes have given to tokio run now, at the same moment. So does a busy worker that has yielded
+            // to tokio, which wakes it only when this task yields too.
+            let mut has_waited = self.executor.take_has_run_worker() || metrics.num_alive_tasks() > 0;
             if has_waited {
                 tokio::task::yield_now().await;
                 blocking::run(&self.system);
@@ -358,6 +359,25 @@ mod tests {
     use std::future::poll_fn;
 
     use super::*;
+
+    #[test]
+    fn a_worker_that_yields_to_tokio_goes_on_before_the_next_event() {
+        let sim = Sim::new(1, None);
+        let clock = SimClock(sim.clone());
+        let mut timer = clock.timer();
+        timer.set(sim.started + Duration::from_micros(900));
+        sim.executor.spawn(OwnerId::HARNESS, Kind::Loop, Box::pin(poll_fn(move |cx| timer.poll(cx))));
+
+        let (done, resumed) = oneshot::channel();
+        let worker = async move {
+            tokio::task::yield_now().await;
+            done.send(clock.now()).expect("the root waits");
+        };
+        sim.executor.spawn_worker(OwnerId::HARNESS, Box::pin(worker));
+
+        let resumed = sim.run(resumed, &Pulse::default(), || ()).expect("a runtime");
+        assert_eq!(resumed, Some(Ok(sim.started + Duration::from_nanos(TURN_NS))));
+    }
 
     #[test]
     fn the_events_of_many_nodes_do_not_wait_long_for_each_other() {

@@ -27,7 +27,7 @@ pub(super) fn folders(ca: CaDirectory) -> Folders {
 #[derive(Debug, Args)]
 pub(super) struct Copier {
     /// Run this shell command for each node, with its name in $NODE and its folder in $FILES.
-    #[arg(long = "copy", value_name = "COMMAND")]
+    #[arg(long = "copy", value_name = "COMMAND", value_parser = text::command)]
     pub(super) command: Option<String>,
 }
 

@@ -17,7 +17,7 @@ pub(super) struct Init {
     /// The names of the nodes.
     nodes: Vec<NodeName>,
     /// The name of the cluster.
-    #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER)]
+    #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER, value_parser = text::cluster)]
     cluster: String,
     #[command(flatten)]
     lifetime: Lifetime,

@@ -36,6 +36,9 @@ pub(super) struct Rotate {
 
 impl Rotate {
     pub(super) fn run(&self, dir: &Path, out: &mut Output<'_>) -> Result<(), Error> {
+        // A mistyped address must not begin a rotation.
+        running::look_up(&self.connect)?;
+
         let ca = CaDirectory::open(dir)?;
         let last = ca.rotation().filter(|_| ca.ca().not_after() >= SystemTime::now());
         drop(ca);

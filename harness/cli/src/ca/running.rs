@@ -1,7 +1,7 @@
 //! Asks the running nodes which identity they use.
 
 use std::collections::BTreeMap;
-use std::net::ToSocketAddrs;
+use std::net::{SocketAddr, ToSocketAddrs};
 
 use regatta::attach::AttachError;
 use regatta::cluster::IdentitySummary;
@@ -14,10 +14,7 @@ pub(super) type Running = BTreeMap<NodeName, IdentitySummary>;
 
 /// Connects as `operator` through any of `addrs`.
 pub(super) fn ask(addrs: &[String], operator: &Identity) -> Result<Running, Error> {
-    let mut seeds = Vec::new();
-    for addr in addrs {
-        seeds.extend(addr.to_socket_addrs().map_err(|source| Error::Address { addr: addr.clone(), source })?);
-    }
+    let seeds = look_up(addrs)?;
     let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Tokio)?;
     tokio.block_on(async {
         let client = ClusterClient::connect(seeds, operator).await?;
@@ -36,6 +33,15 @@ pub(super) fn ask(addrs: &[String], operator: &Identity) -> Result<Running, Erro
         }
         Ok(replies.into_iter().filter_map(|(reply, name)| Some((name, reply.ok()?))).collect())
     })
+}
+
+/// The socket addresses of each `HOST:PORT`.
+pub(super) fn look_up(addrs: &[String]) -> Result<Vec<SocketAddr>, Error> {
+    let mut seeds = Vec::new();
+    for addr in addrs {
+        seeds.extend(addr.to_socket_addrs().map_err(|source| Error::Address { addr: addr.clone(), source })?);
+    }
+    Ok(seeds)
 }
 
 /// Why a node is not known to use the files that the CA has for it.

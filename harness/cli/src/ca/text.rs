@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::time::{Duration, SystemTime};
 
+use regatta::NodeName;
 use regatta_harness::cli::Output;
 use regatta_text::{columns, units};
 use time::OffsetDateTime;
@@ -19,6 +20,17 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         return Err("the least is 1s".to_owned());
     }
     Ok(duration)
+}
+
+/// Reads the name of a cluster.
+pub(super) fn cluster(text: &str) -> Result<String, String> {
+    text.parse::<NodeName>().map_err(|error| format!("a cluster is named like a node, and {error}"))?;
+    Ok(text.to_owned())
+}
+
+/// Reads a shell command. An empty one, as from a variable that is not set, would succeed without doing anything.
+pub(super) fn command(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
 }
 
 /// A time and its distance from now: `2030-01-31 23:59 UTC (in 12h)`.

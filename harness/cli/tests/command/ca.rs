@@ -364,3 +364,15 @@ fn the_openssl_commands_of_the_guide_make_a_cluster_that_renews_and_revokes() {
         ca(folder.path(), "show paris", 1, &["was revoked"]);
     });
 }
+
+#[test]
+fn a_mistyped_option_is_named_and_changes_nothing() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    ca(folder, "init n1 --cluster=a\nb", 64, &["--cluster", "a cluster is named like a node"]);
+    ca(folder, "init n1", 0, &[]);
+
+    ca(folder, "rotate --copy=", 64, &["the command is empty"]);
+    ca(folder, "rotate --connect 127.0.0.1:99999", 1, &["cannot look up"]);
+    ca(folder, "rotate", 0, &["Step 1 of 3"]);
+}

@@ -152,6 +152,36 @@ fn each_file_has_its_accepted_values_and_each_command_its_folder() {
 }
 
 #[test]
+fn a_value_that_cannot_work_is_refused_before_anything_is_measured() {
+    let folder = tempdir();
+    short(&folder.path().join("a.toml"), 0);
+    let refuses = |arguments: &[&str], part| {
+        let output = regatta(folder.path(), arguments, &["a.toml"]);
+        assert!(output.status.code() == Some(64) && text(&output).contains(part), "{}", text(&output));
+    };
+
+    refuses(&["--save", &"x".repeat(256), "bench"], "at most 255 bytes");
+    refuses(&["--filter=a\nb", "bench"], r#"matches --filter "a\nb""#);
+    refuses(&["--hosts=a\nb", "bench"], "without spaces or line breaks");
+    refuses(&["--image=a\nb", "bench"], "without spaces or line breaks");
+    refuses(&["--self-test", "--identical=18446744073709551615", "gate"], "0..=1000000");
+    refuses(&["--self-test", "--per-slowdown=18446744073709551615", "gate"], "0..=1000000");
+}
+
+#[test]
+fn a_self_test_needs_no_scenario_of_counts() {
+    let folder = tempdir();
+    let paired = EXACT.replace("ARGS", "").replace(r#"["sim"]"#, r#"["inproc"]"#);
+    let (loads, _) = paired.split_once("[[gate]]").expect("it has gates");
+    let gate = "[[gate]]\nmetric = 'busy.p50_us'\npaired = { max_increase = '8%' }";
+    fs::write(folder.path().join("a.toml"), format!("{loads}{gate}")).expect("written");
+
+    let arguments = ["--self-test", "--identical=0", "--per-slowdown=0", "gate"];
+    let output = regatta(folder.path(), &arguments, &["--paired=a.toml"]);
+    assert!(text(&output).contains("Self-test: false positives"), "{}", text(&output));
+}
+
+#[test]
 fn a_measurement_that_cannot_be_kept_is_reported_all_the_same() {
     let folder = tempdir();
     short(&folder.path().join("a.toml"), 0);

@@ -128,7 +128,12 @@ impl Plan {
                 files.push((std::path::absolute(file)?, time + STARTUP_TIME));
             }
         }
-        if files.is_empty() { Err("no scenario with a load to run".to_owned().into()) } else { Ok(files) }
+
+        if files.is_empty() {
+            let filter = self.filter.as_ref().map(|text| format!(" matches --filter {text:?}"));
+            return Err(format!("no scenario with a load to run{}", filter.unwrap_or_default()).into());
+        }
+        Ok(files)
     }
 
     fn selects(&self, cell: &Scenario) -> bool {

@@ -13,9 +13,17 @@ use crate::results::{self, MANIFEST, RunFolder, replaced_folder, run_folder, wri
 
 /// Bytes of the scenario, cell and load in the name of an interval log.
 const LOG_NAME_BYTES_MAX: usize = 200;
+/// Bytes that file systems allow in the name of a folder.
+const NAME_BYTES_MAX: usize = 255;
 
 /// Checks that a run can have this name, which is that of a folder.
 fn check_name(name: &str) -> Result<(), Error> {
+    if name.len() > NAME_BYTES_MAX {
+        return Err(
+            format!("the name of a run has at most {NAME_BYTES_MAX} bytes, not {}", name.len()).into()
+        );
+    }
+
     let is_folder = !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\\']);
     if is_folder { Ok(()) } else { Err(format!("`{name}` cannot be the name of a run").into()) }
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, value_parser};
 use regatta_scenario::document::Machine;
 use regatta_scenario::document::format::Upgrade;
 use regatta_text::{exit, units};
@@ -21,10 +21,10 @@ use crate::upgrade;
 #[group(skip)]
 pub struct Plan {
     /// Decisions on identical builds.
-    #[arg(long, value_name = "N", default_value_t = IDENTICAL, requires = "self_test")]
+    #[arg(long, value_name = "N", default_value_t = IDENTICAL, value_parser = value_parser!(u64).range(..=DECISIONS_MAX), requires = "self_test")]
     pub identical: u64,
     /// Decisions for each slowdown.
-    #[arg(long, value_name = "N", default_value_t = PER_SLOWDOWN, requires = "self_test")]
+    #[arg(long, value_name = "N", default_value_t = PER_SLOWDOWN, value_parser = value_parser!(u64).range(..=DECISIONS_MAX), requires = "self_test")]
     pub per_slowdown: u64,
     /// Start no decision after this time: a number of minutes, or a duration such as `1h30m`.
     #[arg(long, value_name = "TIME", default_value_t = 44, value_parser = minutes, requires = "self_test")]
@@ -35,6 +35,8 @@ pub struct Plan {
     pub blocks: usize,
 }
 
+/// All decisions are listed and shuffled before the first one is made.
+const DECISIONS_MAX: u64 = 1_000_000;
 /// The default of [`Plan::identical`]. With 10 for each slowdown, a self-test fits into a pull request: at most 45 minutes.
 const IDENTICAL: u64 = 100;
 /// The default of [`Plan::per_slowdown`].

@@ -121,15 +121,21 @@ impl<'a> Tester<'a> {
         let file = std::path::absolute(method.paired())?;
         let base = Arm { program: program.clone(), scenario: file, world: None };
         let time = MessageTime::measure(&base)?;
-        let (count_scenario, count_metrics) = paired_metrics(method.counts(), vocabulary)?;
-        let (mut counted, mut unsupported) = (None, Vec::new());
-        if let Some(metric) = count_metrics.into_iter().find(|metric| metric.name.ends_with(INSTRUCTIONS)) {
+
+        let has_counts = method.counts.is_some() || method.counts().exists();
+        let counts = has_counts.then(|| paired_metrics(method.counts(), vocabulary)).transpose()?;
+        let mut counted = None;
+        let mut unsupported = Vec::new();
+        if let Some((count_scenario, count_metrics)) = counts
+            && let Some(metric) = count_metrics.into_iter().find(|metric| metric.name.ends_with(INSTRUCTIONS))
+        {
             let measure = |()| CountedScenario::measure(program, &count_scenario.source, folder);
             match Counter::Instructions.check().and_then(measure) {
                 Ok(scenario) => counted = Some((metric, scenario)),
                 Err(why) => unsupported.push(format!("{}: {why}", metric.name)),
             }
         }
+
         let text = scenario.source.to_string();
         Ok(Self { folder, blocks: method.blocks, base, text, metrics, time, counted, unsupported })
     }

@@ -1,7 +1,6 @@
 //! The choices of the world `docker`.
 
 use clap::Args;
-use clap::builder::NonEmptyStringValueParser;
 use regatta_scenario::document::Machine;
 
 use super::hosts;
@@ -20,10 +19,10 @@ use super::hosts;
 #[non_exhaustive]
 pub struct DockerOptions {
     /// Place the nodes on these Docker contexts in turn; several must be in one swarm [default: the current context].
-    #[arg(long, value_name = "CONTEXT,…", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), help_heading = "Containers")]
+    #[arg(long, value_name = "CONTEXT,…", value_delimiter = ',', value_parser = name, help_heading = "Containers")]
     pub hosts: Vec<String>,
     /// Add the suite to this image, which each host must have [default: an empty one].
-    #[arg(long, value_name = "IMAGE", value_parser = NonEmptyStringValueParser::new(), help_heading = "Containers")]
+    #[arg(long, value_name = "IMAGE", value_parser = name, help_heading = "Containers")]
     pub image: Option<String>,
     /// Whether the nodes that run at the end outlive the run.
     #[arg(skip)]
@@ -53,4 +52,13 @@ impl DockerOptions {
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
         Ok(machine.with_containers_on(&hosts))
     }
+}
+
+/// Reads the name of a context or an image. Docker's own refusal would look like a missing engine or image.
+fn name(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    if name.is_empty() || name.contains(|char: char| char.is_whitespace() || char.is_control()) {
+        return Err("expected a name without spaces or line breaks");
+    }
+    Ok(name.to_owned())
 }

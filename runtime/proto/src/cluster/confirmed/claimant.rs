@@ -351,6 +351,8 @@ impl Claimant {
                     });
                 }
                 Verdict::StaleToken => *is_stale = true,
+                // The clock was far ahead, and has been corrected. Every higher token would be refused too.
+                Verdict::Refused if !is_plausible(self.highest_token, wall_ms) => self.highest_token = 0,
                 Verdict::Granted | Verdict::JustStarted | Verdict::Refused => {}
             }
         }

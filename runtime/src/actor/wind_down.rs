@@ -31,6 +31,13 @@ impl Intake {
 }
 
 impl Runtime {
+    /// Whether its node leaves the cluster, and now only waits for the calls in flight. A process that always has a call under
+    /// way, such as a long poll, must stop then, or the node waits until its deadline.
+    #[must_use]
+    pub fn is_winding_down(&self) -> bool {
+        self.inner.intake.refuses_calls.load(Ordering::Relaxed)
+    }
+
     /// From now on, calls from other nodes fail as if their server did not exist.
     pub(crate) fn refuse_remote_calls(&self) {
         self.inner.intake.refuses_calls.store(true, Ordering::Relaxed);

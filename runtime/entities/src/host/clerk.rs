@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use regatta::cluster::NotReady;
 use regatta::server::{Codec, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server};
 use tokio::sync::Semaphore;
@@ -55,12 +54,6 @@ impl Server for Clerk {
 
     async fn call(&mut self, query: Query, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
         let host = self.host.clone();
-        // The node waits for its unanswered calls, and a reader always has one.
-        if host.node.readiness().reasons().contains(&NotReady::Leaving) {
-            caller.reply(Err(Refusal::Unavailable("the host leaves the cluster".to_owned())));
-            return Next::Continue;
-        }
-
         let places = if matches!(query, Query::Scan { .. }) { &self.scans } else { &self.queries };
         let Ok(place) = places.clone().try_acquire_owned() else {
             host.figures.overloaded.add(1);

@@ -30,6 +30,15 @@ impl Clerks {
         }
     }
 
+    /// Fails on a node that waits for its calls to end. The pause is for a reader that tries again at once.
+    pub(super) async fn check_node(&self) -> Result<(), QueryError> {
+        if !self.runtime.is_winding_down() {
+            return Ok(());
+        }
+        sleep(&self.runtime, PAUSE).await;
+        Err(QueryError::Unavailable("this node leaves the cluster; resume on another".to_owned()))
+    }
+
     /// Asks one clerk after the other, until one answers or the time is over.
     pub(super) async fn ask(&mut self, query: &Query) -> Result<Found, QueryError> {
         let clock = self.runtime.clock();

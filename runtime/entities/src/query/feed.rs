@@ -113,10 +113,12 @@ impl<E: Emits> Feed<E> {
     /// Waits for the next event, for any time. Cancel safe.
     ///
     /// # Errors
-    /// [`QueryError`]. The feed stays where it is, so this can be called again.
+    /// [`QueryError`]. The feed stays where it is, so this can be called again. On a node that leaves the cluster,
+    /// it fails within two seconds, so that the reader can resume on another.
     pub async fn next(&mut self) -> Result<FeedEvent<E::Event>, QueryError> {
         while self.events.is_empty() {
             self.cursor.clone_from(&self.end);
+            self.clerks.check_node().await?;
             let query = Query::Events { key: self.key.clone(), cursor: self.end.clone(), waits: true };
             let page = page(&mut self.clerks, &query).await?;
             self.events = page.events.into();

@@ -88,7 +88,8 @@ pub(in crate::simulated::drills) async fn feed(rig: Rig) {
 
     if let [_, _, last] = &rig.nodes[..] {
         let mut feed = elsewhere.feed(Start::Now).await.expect("a feed");
-        let (_, left) = tokio::join!(timeout(ms(4_000), feed.next()), last.leave(ms(3_000)));
+        let (next, left) = tokio::join!(timeout(ms(2_000), feed.next()), last.leave(ms(3_000)));
+        has_text(&next, "this node leaves the cluster");
         always!(left.is_complete(), "a reader does not keep its host from leaving", "{left:?}");
     }
 }

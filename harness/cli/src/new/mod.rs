@@ -134,7 +134,7 @@ const TEMPLATE_NAME: &str = "shop";
 const README: &str = template!("README.md");
 
 /// Files that Cargo or git would act on have other names in the template.
-const FILES: [(&str, &str); 21] = [
+const FILES: [(&str, &str); 24] = [
     ("Cargo.toml", template!("manifest.toml")),
     ("README.md", README),
     ("local", template!("local")),
@@ -145,6 +145,7 @@ const FILES: [(&str, &str); 21] = [
     ("rustfmt.toml", template!("rustfmt.toml")),
     ("src/main.rs", template!("src/main.rs")),
     ("src/web.rs", template!("src/web.rs")),
+    ("tests/books/mod.rs", template!("tests/books/mod.rs")),
     ("tests/scenarios.rs", template!("tests/scenarios.rs")),
     ("scenarios/carts/crash.toml", template!("scenarios/carts/crash.toml")),
     ("scenarios/carts/partition.toml", template!("scenarios/carts/partition.toml")),
@@ -156,6 +157,8 @@ const FILES: [(&str, &str); 21] = [
     ("deploy/compose.yaml", template!("deploy/compose.yaml")),
     ("deploy/copy-to-secret", template!("deploy/copy-to-secret")),
     ("deploy/kubernetes.yaml", template!("deploy/kubernetes.yaml")),
+    ("deploy/node.yaml", template!("deploy/node.yaml")),
+    ("deploy/roll-out", template!("deploy/roll-out")),
 ];
 
 /// Keywords, built-in crates, folders of Cargo, names in the template and its containers, and what YAML reads as no text.
@@ -163,5 +166,5 @@ const TAKEN: &str = "
     abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen if impl in let
     loop macro match mod move mut override priv pub ref return self static struct super trait true try type typeof unsafe unsized
     use virtual where while yield alloc core proc-macro std test build deps examples incremental
-    axum database futures-util linear scenarios serde tokio tracing-subscriber
+    anyhow axum books database env futures-util io linear scenarios serde tokio tracing-subscriber
     bash kubernetes localhost sleep n no null off on y yes";

@@ -4,8 +4,11 @@
 #   regatta ca renew --watch &     # certificates last 24 hours, so keep this running
 #   docker compose up --wait
 #   curl localhost:3001/carts/alice --data tea
-# After a change, restart the nodes in turn:
+# After a change, restart the nodes in turn. A plain `docker compose up` would restart all at once:
 #   for node in shop-0 shop-1 shop-2; do docker compose up --wait $node || break; done
+
+# Containers and the volume are named after this. The default is the name of this folder, which other services have too.
+name: shop
 
 x-node: &node
   image: shop:1
@@ -13,7 +16,7 @@ x-node: &node
     DATABASE: postgres://postgres:${PASSWORD:?set it in .env}@database/postgres
     REGATTA_IDENTITY: /identity
     REGATTA_SEEDS: shop:4370
-    REGATTA_EXPECT_NODES: 3
+    REGATTA_EXPECT_NODES: ${NODES:-3}
   depends_on: { database: { condition: service_healthy } }
   # All nodes have this name, also before they are healthy. None may wait for another with `depends_on`.
   networks: { default: { aliases: [shop] } }
@@ -25,7 +28,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
 
-# A certificate names one node, so each node is a service of its own.
+# A certificate names one node, so each node is a service of its own. It mounts a folder, because a renewal replaces the files.
 services:
   shop-0:
     <<: *node
@@ -39,6 +42,18 @@ services:
     <<: *node
     volumes: [./certs/nodes/shop-2:/identity:ro]
     ports: ["127.0.0.1:3003:3000"]
+
+  # These start only when they are named. Add one at a time, and raise NODES in .env with it.
+  shop-3:
+    <<: *node
+    volumes: [./certs/nodes/shop-3:/identity:ro]
+    ports: ["127.0.0.1:3004:3000"]
+    profiles: [more]
+  shop-4:
+    <<: *node
+    volumes: [./certs/nodes/shop-4:/identity:ro]
+    ports: ["127.0.0.1:3005:3000"]
+    profiles: [more]
 
   database:
     image: postgres:17

@@ -29,22 +29,22 @@ fn the_crate_has_its_name_and_depends_on_the_source_of_the_command() {
     assert!(output.contains("    cd tea-room\n    ./local "), "{output}");
 
     let made = folder.path().join("tea-room");
-    assert!(Path::new(&dependency(&made, "path")).join("src/entity.rs").is_file());
-    assert!(read(&made, "src/main.rs").contains("tea_room::web::routes"));
+    assert!(Path::new(&dependency(&made, "path")).join("src/builder.rs").is_file());
+    assert!(read(&made, "src/main.rs").contains("use tea_room::"));
     assert!(read(&made, "local").contains("REGATTA_NAME=tea-room-$n"));
     assert!(fs::metadata(made.join("local")).is_ok_and(|file| file.permissions().mode() & 0o100 != 0));
+    assert!(read(&made, "deploy/compose.yaml").contains("\nname: tea-room\n"));
 
-    let lines: usize = ["lib", "main", "web"]
-        .map(|file| read(&made, &format!("src/{file}.rs")).lines().count())
-        .iter()
-        .sum();
-    assert!(lines <= 120, "the service has {lines} lines");
+    let sources = made.join("src").read_dir().expect("a folder");
+    let texts = sources.map(|file| fs::read_to_string(file.expect("an entry").path()).expect("a file"));
+    let lines: usize = texts.map(|text| text.lines().count()).sum();
+    assert!(lines <= 220, "the service has {lines} lines");
 }
 
 #[test]
-fn the_crate_is_formatted_wherever_its_name_sorts() {
+fn the_crate_is_formatted_whatever_its_name() {
     let folder = tempfile::tempdir().expect("a folder");
-    for name in ["abacus", "tea-room"] {
+    for name in ["a", "tea-room", &"z".repeat(40)] {
         assert_eq!(new(folder.path(), &[name]).0, Some(0));
         let mut rustfmt = Command::new("rustfmt");
         rustfmt.args(["--check", "src/lib.rs", "src/main.rs", "tests/scenarios.rs"]);

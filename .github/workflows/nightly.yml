@@ -97,7 +97,7 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - uses: mamba-org/setup-micromamba@v2
       - run: cargo build --locked -p regatta-cli
-      - run: cargo build --locked --bin office --manifest-path examples/own-cluster/Cargo.toml --target-dir target
+      - run: scripts/first-service --build
       - run: sudo env "PATH=$PATH" scripts/deploy-parts/with-tools scripts/deploy kubernetes
 
   compatibility:

@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from pathlib import Path
 
 # Only a test that fails waits this long.
 PATIENCE_S = 180
@@ -11,10 +12,10 @@ class Failed(Exception):
     """A command has failed, or its effect is not the promised one."""
 
 
-def run(*command, stdin=""):
+def run(*command: str | Path, stdin: str = "", patience_s: float = PATIENCE_S) -> str:
     """Returns the standard output of a command that must succeed."""
     try:
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=PATIENCE_S)
+        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=patience_s)
     except subprocess.TimeoutExpired as error:
         raise Failed(error) from None
     require(done.returncode == 0, f"`{' '.join(map(str, command))}` failed:\n{done.stdout}{done.stderr}")

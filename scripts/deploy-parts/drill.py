@@ -1,20 +1,36 @@
-"""What an operator does to a cluster in its life, as the example's guide describes it, while a buyer buys tickets."""
+"""What an operator does to a cluster in its life, as docs/DEPLOY.md describes it, while a customer buys."""
 
 import re
-import urllib.request
+from typing import Protocol
 
+from buyer import Buyer, fetch
 from commands import require, run, step, until
 
 EXPIRY = "regatta_certificate_expiry_timestamp_seconds"
 
 
-def drill(cluster):
-    """`cluster` is a `Compose` or a `Kubernetes`."""
+class Cluster(Protocol):
+    """Compose or Kubernetes."""
+
+    def up(self) -> None: ...
+    def update(self, tag: str) -> None: ...
+    def grow_to(self, size: int) -> None: ...
+    def expect(self, size: int) -> None: ...
+    def stop(self, node: str) -> None: ...
+    def kill(self, node: str) -> None: ...
+    def revive(self, node: str) -> None: ...
+    def address(self, node: str) -> str: ...
+    def ready_addresses(self) -> list[str]: ...
+    def exit_codes(self) -> list[int]: ...
+
+
+def drill(cluster: Cluster) -> None:
     step("start three nodes")
     run("regatta", "ca", "init", *names(3))
     cluster.up()
-    cluster.start_buyer()
-    works(cluster, 3)
+    buyer = Buyer(cluster.ready_addresses)
+    buyer.start()
+    works(cluster, buyer, 3)
 
     step("renew their certificates")
     before = {node: metric(cluster, node, EXPIRY) for node in names(3)}
@@ -22,73 +38,63 @@ def drill(cluster):
     for node, expiry in before.items():
         until(f"{node} has its new certificate", lambda: metric(cluster, node, EXPIRY) > expiry)
     require(cluster.exit_codes() == [], "a node has ended")
-    works(cluster, 3)
+    works(cluster, buyer, 3)
 
     step("restart them in turn, with another image")
-    run("docker", "tag", "office:1", "office:2")
-    cluster.update("office:2")
+    run("docker", "tag", "shop:1", "shop:2")
+    cluster.update("shop:2")
     codes = cluster.exit_codes()
     require(codes == [0, 0, 0], f"each node must leave once, and in order, but the exit codes are {codes}")
-    works(cluster, 3)
+    works(cluster, buyer, 3)
 
     for size in [4, 5]:
         step(f"grow to {size}")
         run("regatta", "ca", "issue", names(size)[-1])
         cluster.grow_to(size)
-        works(cluster, size)
+        works(cluster, buyer, size)
 
     step("shrink to 4")
     cluster.expect(4)
-    cluster.stop("office-4")
-    forget(cluster, "office-4")
-    works(cluster, 4)
+    cluster.stop("shop-4")
+    works(cluster, buyer, 4)
 
     step("shrink to 3, with a node that is killed before it can leave")
     cluster.expect(3)
-    cluster.kill("office-3")
-    forget(cluster, "office-3")
-    works(cluster, 3)
+    cluster.kill("shop-3")
+    works(cluster, buyer, 3)
 
-    # Two nodes are a majority only if office-3 no longer counts.
+    step("start it once more, and let it leave")
+    cluster.revive("shop-3")
+    cluster.stop("shop-3")
+    works(cluster, buyer, 3)
+
+    # Two nodes are a majority only if shop-3 no longer counts.
     step("lose one more")
-    cluster.kill("office-2")
-    works(cluster, 2)
+    cluster.kill("shop-2")
+    works(cluster, buyer, 2)
 
-    sold = tickets(cluster)
-    wrong = [(place, ticket) for place, ticket in enumerate(sold, 1) if place != ticket]
-    require(not wrong, f"a ticket was skipped or sold twice; (order, ticket): {wrong[:3]}")
-    step(f"the buyer got the tickets 1 to {len(sold)}, each once and in order")
+    buyer.stop_and_check()
 
 
-def names(size):
-    return [f"office-{number}" for number in range(size)]
+def names(size: int) -> list[str]:
+    return [f"shop-{number}" for number in range(size)]
 
 
-def forget(cluster, node):
-    until(f"{node} is forgotten", lambda: cluster.execute("office-0", "office", "forget", node) == "")
-
-
-def works(cluster, size):
-    """Waits until the nodes are ready and see exactly each other, and then for more sales."""
+def works(cluster: Cluster, buyer: Buyer, size: int) -> None:
+    """Waits until the nodes are ready and see exactly each other, and then for more answers."""
     for node in names(size):
         until(f"{node} sees {size - 1} others", lambda: metric(cluster, node, "regatta_members") == size - 1)
         until(f"{node} is ready", lambda: metric(cluster, node, "regatta_ready") == 1)
 
-    # At 50 a second, these take longer than the lease of a seller that has lost its majority.
-    wanted = len(tickets(cluster)) + 200
-    until("more tickets are sold", lambda: len(tickets(cluster)) >= wanted)
+    # At 50 a second, these take longer than the lease of a node that has lost its majority.
+    wanted = len(buyer.tickets) + 200
+    until("more requests are answered", lambda: len(buyer.tickets) >= wanted)
 
 
-def tickets(cluster):
-    return [int(number) for number in re.findall(r"^ticket (\d+)\n", cluster.buyer_output(), re.MULTILINE)]
-
-
-def metric(cluster, node, name):
+def metric(cluster: Cluster, node: str, name: str) -> float:
     address = cluster.address(node)
     require(address, f"{node} has no address")
 
-    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with without_proxy.open(f"http://{address}:9370/metrics", timeout=5) as response:
-        found = re.search(rf"^{name}(?:{{.*}})? (\S+)$", response.read().decode(), re.MULTILINE)
+    found = re.search(rf"^{name}(?:{{.*}})? (\S+)$", fetch(f"http://{address}:9370/metrics"), re.MULTILINE)
     require(found, f"{node} has no metric {name}")
     return float(found[1])

@@ -2,15 +2,18 @@
 
 import json
 import re
+import secrets
 from pathlib import Path
+from typing import Any
 
 import image
 import one_node
-from commands import Failed, require, start, step, until
+from commands import PATIENCE_S, Failed, require, run, start, step, until
 from drill import drill, names
 from one_node import ctr, kubectl
 
-MANIFESTS = Path("kubernetes.yaml")
+COMMON = Path("kubernetes.yaml")
+NODE = Path("node.yaml")
 
 
 def test_manifests():
@@ -19,7 +22,8 @@ def test_manifests():
     step("check the manifests: strictly, and against the Pod Security Standard `restricted`")
     levels = [f"pod-security.kubernetes.io/{mode}=restricted" for mode in ["enforce", "warn"]]
     kubectl("label", "namespace", "default", *levels)
-    check(MANIFESTS.read_text())
+    manifests = "---\n".join([COMMON.read_text(), *(manifest(node, 3) for node in names(3))])
+    check(manifests)
 
     # Each of these mistakes shows that one of the checks is on.
     for right, wrong, complaint in [
@@ -27,12 +31,18 @@ def test_manifests():
         ("maxUnavailable: 1", "maxUnavailable: -1", "Invalid value"),
         ("runAsNonRoot: true", "runAsNonRoot: false", "PodSecurity"),
     ]:
-        refused(complaint, lambda: check(MANIFESTS.read_text().replace(right, wrong)))
+        refused(complaint, lambda: check(manifests.replace(right, wrong)))
+
+    for node in names(3):
+        volumes = pod_spec(node)["volumes"]
+        mounted = [volume.get("secret", {}).get("secretName") for volume in volumes]
+        require(mounted == [node], f"{node} must mount only its own Secret, but has {volumes}")
 
 
 def test():
     image.build()
     test_manifests()
+    start_database()
     one_node.start_node()
     try:
         drill(Kubernetes())
@@ -45,68 +55,78 @@ def test():
 
 
 class Kubernetes:
-    def up(self):
-        one_node.import_image("office:1")
-        for node in names(5):
-            one_node.add_volume(node)
+    def up(self) -> None:
+        one_node.import_image("shop:1")
 
         ended = "{.status.containerStatuses[*].state.terminated['containerID','exitCode']}"
-        start("exits", "kubectl", "get", "pods", "--selector=app=office", "--watch", f"--output=jsonpath={ended}{{'\\n'}}")
+        start("exits", "kubectl", "get", "pods", "--selector=app=shop", "--watch", f"--output=jsonpath={ended}{{'\\n'}}")
         start("renewal", "regatta", "ca", "renew", "--watch", "--copy", "./copy-to-secret")
-        apply()
+        kubectl("apply", "--filename", COMMON)
+        roll_out(3)
         default_mode_is_refused()
 
-    def start_buyer(self):
-        pod = pod_like_a_node("buyer")
-        pod["spec"]["containers"][0]["args"] = ["buy"]
-        one_node.create(pod)
-        kubectl("wait", "--for=condition=Ready", "pod/buyer", "--timeout=3m")
-
-    def buyer_output(self):
-        return kubectl("logs", "buyer")
-
-    def update(self, tag):
+    def update(self, tag: str) -> None:
         one_node.import_image(tag)
-        apply(image=tag)
-        images = kubectl("get", "pods", "--selector=app=office", "--output=jsonpath={..spec.containers[*].image}")
+        NODE.write_text(NODE.read_text().replace("shop:1", tag))
+        roll_out(3)
+
+        images = kubectl("get", "pods", "--selector=app=shop", "--output=jsonpath={..spec.containers[*].image}")
         require(images.split() == [tag] * 3, f"the pods run {images}")
 
-    def grow_to(self, size):
-        apply(replicas=size, expect_nodes=size)
+    def grow_to(self, size: int) -> None:
+        roll_out(size)
         if size == 5:
             only_one_pod_is_evicted()
 
-    def expect(self, size):
-        apply(expect_nodes=size)
+    def expect(self, size: int) -> None:
+        roll_out(size)
 
-    def stop(self, node):
-        apply(replicas=number(node))
-        kubectl("wait", "--for=delete", f"pod/{node}", "--timeout=3m")
+    def stop(self, node: str) -> None:
+        kubectl("delete", "statefulset", node, "--ignore-not-found")
+        kubectl("wait", "--for=delete", f"pod/{node}-0", "--timeout=3m")
 
-    def kill(self, node):
-        container = field(node, ".status.containerStatuses[0].containerID").removeprefix("containerd://")
+    def kill(self, node: str) -> None:
+        container = field(f"{node}-0", ".status.containerStatuses[0].containerID").removeprefix("containerd://")
         # Stopped, it cannot react to SIGTERM. Killed before its pod is deleted, it would be started again.
         ctr("tasks", "kill", "--signal", "SIGSTOP", container)
-        edit(replicas=number(node))
-        until(f"{node} is being deleted", lambda: field(node, ".metadata.deletionTimestamp"))
+        kubectl("delete", "statefulset", node)
+        until(f"{node} is being deleted", lambda: field(f"{node}-0", ".metadata.deletionTimestamp"))
         ctr("tasks", "kill", "--signal", "SIGKILL", container)
         self.stop(node)
 
-    def execute(self, node, *command):
-        return kubectl("exec", node, "--", *command)
+    def revive(self, node: str) -> None:
+        run("env", "NODES=3", "./roll-out", node)
 
-    def address(self, node):
-        return field(node, ".status.podIP")
+    def ready_addresses(self) -> list[str]:
+        ready = "{.items[*].endpoints[?(@.conditions.ready==true)].addresses[0]}"
+        front = "--selector=kubernetes.io/service-name=shop-front"
+        return kubectl("get", "endpointslices", front, f"--output=jsonpath={ready}").split()
 
-    def exit_codes(self):
+    def address(self, node: str) -> str:
+        return field(f"{node}-0", ".status.podIP")
+
+    def exit_codes(self) -> list[int]:
         codes = dict(re.findall(r"^(containerd://\S+) (\d+)$", Path("exits.log").read_text(), re.MULTILINE))
         return [int(code) for code in codes.values()]
 
 
-def default_mode_is_refused():
-    pod = pod_like_a_node("exposed")
-    del pod["spec"]["volumes"][0]["projected"]["defaultMode"]
-    one_node.create(pod)
+def start_database() -> None:
+    """Outside of the cluster, as the manifests expect."""
+    password = secrets.token_hex()
+    run("docker", "run", "--detach", "--network=host", f"--env=POSTGRES_PASSWORD={password}", image.POSTGRES)
+    url = f"postgres://postgres:{password}@{one_node.ADDRESS}/postgres"
+    kubectl("create", "secret", "generic", "shop-database", f"--from-literal=url={url}")
+
+
+def default_mode_is_refused() -> None:
+    """For a key in a folder of its volume."""
+    spec = pod_spec("shop-0") | {"restartPolicy": "Never"}
+    items = [{"key": file, "path": f"folder/{file}"} for file in ["node.pem", "node-key.pem", "roots.pem", "crl.pem"]]
+    spec["volumes"][0]["secret"] = {"secretName": "shop-0", "items": items}
+    identity = next(variable for variable in spec["containers"][0]["env"] if variable["name"] == "REGATTA_IDENTITY")
+    identity["value"] += "/folder"
+
+    one_node.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "exposed"}, "spec": spec})
     until("a key with the default mode is refused", lambda: "644" in kubectl("logs", "exposed"))
     until("that node has failed", lambda: field("exposed", ".status.phase") == "Failed")
     kubectl("delete", "pod", "exposed")
@@ -119,39 +139,23 @@ def only_one_pod_is_evicted():
         return kubectl("create", "--raw", url, "--filename", "-", stdin=json.dumps(eviction))
 
     step("evict a pod, and try a second one")
-    evicted = field("office-1", ".metadata.uid")
-    until("the budget allows an eviction", lambda: evict("office-1"))
-    refused("disruption budget", lambda: evict("office-2"))
-    until("the pod is replaced", lambda: field("office-1", ".metadata.uid") != evicted)
+    evicted = field("shop-1-0", ".metadata.uid")
+    until("the budget allows an eviction", lambda: evict("shop-1-0"))
+    refused("disruption budget", lambda: evict("shop-2-0"))
+    until("the pod is replaced", lambda: field("shop-1-0", ".metadata.uid") != evicted)
 
 
-def pod_like_a_node(name):
-    """With the certificate of office-0, but without its label, probes and data."""
-    spec = json.loads(kubectl("get", "statefulset", "office", "--output=json"))["spec"]["template"]["spec"]
-    spec["restartPolicy"] = "Never"
-    spec["volumes"].append({"name": "data", "emptyDir": {}})
-
-    container = spec["containers"][0]
-    container["env"][0] = {"name": "POD", "value": "office-0"}
-    del container["livenessProbe"], container["readinessProbe"]
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}
+def roll_out(size: int) -> None:
+    run("./roll-out", *names(size), patience_s=size * PATIENCE_S)
 
 
-def apply(**changes):
-    edit(**changes)
-    kubectl("rollout", "status", "statefulset/office")
+def manifest(node: str, size: int) -> str:
+    return NODE.read_text().replace("$NODE", node).replace("$COUNT", str(size))
 
 
-def edit(**changes):
-    """Changes values in the file, and applies it."""
-    before = {"image": "image: ", "replicas": "replicas: ", "expect_nodes": 'REGATTA_EXPECT_NODES, value: "'}
-    text = MANIFESTS.read_text()
-    for name, value in changes.items():
-        text, count = re.subn(rf"(?<={before[name]})[\w:]+", str(value), text)
-        require(count == 1, f"{MANIFESTS} has {count} places for {name}")
-
-    MANIFESTS.write_text(text)
-    kubectl("apply", "--filename", MANIFESTS)
+def pod_spec(node: str) -> dict[str, Any]:
+    parsed = kubectl("create", "--dry-run=client", "--output=json", "--filename", "-", stdin=manifest(node, 3))
+    return json.loads(parsed)["spec"]["template"]["spec"]
 
 
 def check(manifests):
@@ -169,7 +173,3 @@ def refused(complaint, attempt):
 
 def field(pod, path):
     return kubectl("get", "pod", pod, f"--output=jsonpath={{{path}}}")
-
-
-def number(node):
-    return int(node.removeprefix("office-"))

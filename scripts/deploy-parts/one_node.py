@@ -75,20 +75,6 @@ def import_image(tag):
     ctr("images", "import", path("image.tar"))
 
 
-def add_volume(name):
-    """A volume that a claim can get. The cluster has no provisioner."""
-    folder = path(f"volumes/{name}")
-    os.makedirs(folder)
-    anywhere = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
-    spec = {
-        "capacity": {"storage": "1Gi"},
-        "accessModes": ["ReadWriteOnce"],
-        "local": {"path": folder},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [anywhere]}},
-    }
-    create({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec})
-
-
 def kubectl(*arguments, stdin=""):
     return run("kubectl", *arguments, stdin=stdin)
 

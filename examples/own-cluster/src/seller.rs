@@ -13,11 +13,7 @@ use crate::mistake::Mistake;
 
 /// Makes this node one of those that can run the seller. The ledger is on the node `store`.
 pub fn stand_by(node: &ClusterNode) {
-    stand_by_with(node, ServerRef::on("store", "ledger").expect("the names are valid"));
-}
-
-/// As [`stand_by`], for a ledger in another place.
-pub fn stand_by_with(node: &ClusterNode, ledger: ServerRef<Ledger>) {
+    let ledger = ServerRef::<Ledger>::on("store", "ledger").expect("the names are valid");
     let args = move |token| (token, ledger.clone());
     node.run_unique_server::<Seller>(SELLER, Quorum::default(), args).expect("the name is valid");
 }

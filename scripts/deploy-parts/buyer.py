@@ -1,0 +1,74 @@
+"""A customer who keeps using the HTTP front, and repeats a request on the next node until it has an answer."""
+
+import itertools
+import threading
+import time
+import urllib.request
+import uuid
+from collections.abc import Callable
+from http.client import HTTPException
+
+from commands import require, step, until
+
+PRICE = 3
+# The page lists at most 1,000 orders.
+TICKETS_PER_ORDER = 50
+
+
+class Buyer(threading.Thread):
+    """A ticket is the balance of a wallet after one more coin, so it shows a request that was lost or took effect twice."""
+
+    def __init__(self, addresses: Callable[[], list[str]]) -> None:
+        super().__init__(daemon=True)
+        self.find_addresses = addresses
+        self.addresses = addresses()
+        self.tickets: list[int] = []
+        self.orders = 0
+        self.turns = itertools.count()
+        self.stopping = threading.Event()
+
+    def run(self) -> None:
+        while not self.stopping.wait(0.02):
+            self.tickets.append(int(self.insist("/wallets/tickets", "1")))
+            if len(self.tickets) % TICKETS_PER_ORDER == 0:
+                self.insist("/stock/tea", "1")
+                self.insist("/wallets/alice", str(PRICE))
+                self.insist("/carts/alice", "tea")
+                self.insist("/carts/alice/checkout", "")
+                self.orders += 1
+
+    def stop_and_check(self) -> None:
+        self.stopping.set()
+        until("the buyer has stopped", lambda: not self.is_alive())
+
+        wrong = [(place, ticket) for place, ticket in enumerate(self.tickets, 1) if place != ticket]
+        require(not wrong, f"a request was lost or took effect twice; (request, ticket): {wrong[:3]}")
+
+        front = f"http://{self.find_addresses()[0]}:3000"
+        until(f"{self.orders} orders are listed", lambda: fetch(f"{front}/orders").count("alice") == self.orders)
+        for account in ["stock/tea", "wallets/alice"]:
+            left = fetch(f"{front}/{account}", "0")
+            require(left == "0", f"{account} has {left} left")
+        step(f"{len(self.tickets)} deposits and {self.orders} checkouts have each taken effect once")
+
+    def insist(self, path: str, body: str) -> str:
+        key = uuid.uuid4().hex
+        while True:
+            address = self.addresses[next(self.turns) % len(self.addresses)]
+            try:
+                return fetch(f"http://{address}:3000{path}", body, key)
+            except (OSError, HTTPException) as error:
+                with open("buyer.log", "a") as log:
+                    print(path, error, file=log)
+                time.sleep(0.2)
+                self.addresses = until("a node is ready", self.find_addresses)
+
+
+def fetch(url: str, body: str | None = None, key: str | None = None) -> str:
+    headers = {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
+    request = urllib.request.Request(url, None if body is None else body.encode(), headers)
+    with WITHOUT_PROXY.open(request, timeout=5) as response:
+        return response.read().decode()
+
+
+WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))

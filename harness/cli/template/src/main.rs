@@ -22,9 +22,9 @@ async fn main() -> anyhow::Result<()> {
     let stock = stored(store.clone()).host(&node).await?;
     let wallets = stored(store.clone()).host(&node).await?;
     let carts = stored(store.clone()).effect(mail).projection::<Orders>().host(&node).await?;
-    let routes = web::routes(carts, stock, wallets, store);
+    let routes = web::routes(carts, stock, wallets, store).layer(axum::Extension(node.clone()));
 
-    // On SIGTERM, the front takes no new requests while the node hands its entities over.
+    // On SIGTERM, the front takes no new requests and ends its feeds, while the node hands its entities over.
     let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };
     let front = tokio::spawn(axum::serve(listener, routes).with_graceful_shutdown(leaves).into_future());
     left.await;

@@ -2,11 +2,11 @@
 
 use std::{collections::HashMap, fmt::Display};
 
-use axum::extract::{Json, Path, State};
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::{ErrorResponse, IntoResponse, Result, Sse, sse::Event, sse::KeepAlive};
+use axum::response::{ErrorResponse, IntoResponse, Response, Result, Sse, sse::Event, sse::KeepAlive};
 use axum::routing::{Router, get, post};
+use axum::{Extension, Json, extract::Path, extract::State, http::HeaderMap, http::StatusCode};
 use futures_util::{StreamExt, stream};
+use regatta::{ClusterNode, cluster::NotReady};
 use regatta_entities::{Entities, Entity, Start, store::SharedStore, store::Sql};
 
 use crate::{Action, Cart, Stock, Wallet};
@@ -34,7 +34,7 @@ async fn call<E: Entity>((entities, key, headers): Target<E>, call: E::Call) -> 
     reply.map(Json).map_err(|error| failure(error.http_status(), error))
 }
 
-async fn changes(carts: State<Entities<Cart>>, headers: HeaderMap) -> Result<impl IntoResponse> {
+async fn changes(carts: State<Entities<Cart>>, node: Extension<ClusterNode>, headers: HeaderMap) -> Result<Response> {
     let last = headers.get("Last-Event-ID").map(|id| id.to_str().unwrap_or_default());
     let feed = async { carts.feed(Start::resume(last)?).await };
     let feed = feed.await.map_err(|error| failure(error.http_status(), error))?;
@@ -45,7 +45,8 @@ async fn changes(carts: State<Entities<Cart>>, headers: HeaderMap) -> Result<imp
         let (change, cursor) = next?;
         Ok(Event::default().id(cursor.to_string()).json_data((change.key, change.event))?)
     });
-    Ok(Sse::new(start.chain(events)).keep_alive(KeepAlive::default()))
+    let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };
+    Ok(Sse::new(start.chain(events).take_until(leaves)).keep_alive(KeepAlive::default()).into_response())
 }
 
 async fn orders(db: SharedStore) -> Result<String> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use regatta::sometimes;
+use regatta::{cluster::NotReady, sometimes};
 use regatta_entities::store::{Simulated, Sql};
 use regatta_entities::{EffectAttempt, Entities, Entity, Start};
 use regatta_harness::behaviour::{Inbox, Outside, OutsideError, Setup};
@@ -59,8 +59,18 @@ pub async fn recorded(setup: Setup) -> Result<()> {
 
 /// Fills the stock and the wallets. Then tells the checker `finished` when each checkout begins and ends.
 pub async fn clerk(_: Inbox, setup: Setup) {
-    while supply(&setup).await.is_err() || follow(&setup).await.is_err() {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+    let Some(node) = setup.cluster_node() else { return };
+    let works = async {
+        while supply(&setup).await.is_err() || follow(&setup).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+
+    // A node that leaves would wait for the open feed.
+    tokio::select! {
+        biased;
+        () = node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]) => {}
+        () = works => {}
     }
 }
 

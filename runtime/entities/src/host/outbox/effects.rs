@@ -36,7 +36,7 @@ pub(super) async fn run(host: Arc<Host>, index: usize) {
         {
             let place = (term.shard, row.key.clone());
             started.insert(place.clone(), row.bytes());
-            attempts.push(start(term, row, index).map(|_ended| place));
+            attempts.push(settle(term, row, index).map(|()| place));
         }
 
         if host.now() >= poll_at {
@@ -104,21 +104,26 @@ async fn find(host: &Host, index: usize, started: &Started) -> VecDeque<Due> {
     due
 }
 
-/// Starts a process for one attempt, and returns its end. If an operator kills it, the effect is found again.
-fn start(term: Arc<Term>, row: Row, index: usize) -> oneshot::Receiver<()> {
-    let host = term.host.clone();
+/// Runs one attempt in a process, and commits its outcome. If an operator kills the process, the effect is found again. So the
+/// commit is awaited here: an effect that is found while its commit is under way would have two results.
+async fn settle(term: Arc<Term>, row: Row, index: usize) {
+    if term.is_over() {
+        return;
+    }
+    let host = &term.host;
     let label = Some(format!("attempt of {} of {}", host.settings.outbox.effects[index].name, host.kind));
-    let (alive, ended) = oneshot::channel();
+    let deletion = term.write(Table::Effects, row.key.clone(), None);
 
-    host.runtime.spawn_with(SpawnOptions { label, ..SpawnOptions::default() }, |_| async move {
-        if !term.is_over() {
-            let next = attempt(&term, &term.host.settings.outbox.effects[index], &row).await;
-            let is_committed = term.commit(vec![term.write(Table::Effects, row.key, None), next]).await;
-            sometimes!(!is_committed, "the result of an effect is lost");
-        }
-        drop(alive);
+    let (done, outcome) = oneshot::channel();
+    host.runtime.spawn_with(SpawnOptions { label, ..SpawnOptions::default() }, |_| {
+        let term = term.clone();
+        async move { drop(done.send(attempt(&term, &term.host.settings.outbox.effects[index], &row).await)) }
     });
-    ended
+
+    if let Ok(next) = outcome.await {
+        let is_committed = term.commit(vec![deletion, next]).await;
+        sometimes!(!is_committed, "the result of an effect is lost");
+    }
 }
 
 /// Returns what takes the place of the row.

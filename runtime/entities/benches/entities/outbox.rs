@@ -53,7 +53,7 @@ impl Entity for Purse {
             Do::Emit => ctx.emit::<Self>(self.0),
             Do::Tell => ctx.publish(&commits(), &()),
             Do::Send(keys, order) => {
-                keys.iter().for_each(|key| ctx.send::<Self>(&key.to_string(), (*order).clone()))
+                keys.iter().for_each(|key| ctx.send::<Self>(&key.to_string(), (*order).clone()));
             }
         }
         self.0

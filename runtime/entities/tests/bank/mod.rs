@@ -74,9 +74,9 @@ impl<const IS_SAVINGS: bool> Entity for Account<IS_SAVINGS> {
             Order::Transfer { to, is_savings, cents } => {
                 for part in [1, cents - 1] {
                     if is_savings {
-                        self.pay::<true>(&to, part, ctx)
+                        self.pay::<true>(&to, part, ctx);
                     } else {
-                        self.pay::<false>(&to, part, ctx)
+                        self.pay::<false>(&to, part, ctx);
                     }
                 }
                 self.book(-cents, ctx);

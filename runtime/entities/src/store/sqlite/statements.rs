@@ -42,7 +42,7 @@ pub(in crate::store) fn query(db: &Connection, sql: &Sql, max: usize) -> Result<
     }
 
     let rows = statement.raw_query().mapped(|row| {
-        let names = row.as_ref().column_names().into_iter().enumerate();
+        let names = row.as_ref().column_names().enumerate();
         names.map(|(column, name)| Ok((name.to_owned(), from_sqlite(row.get_ref(column)?)))).collect()
     });
     Ok(rows.take(max).collect::<Result<_, _>>()?)

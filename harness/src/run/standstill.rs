@@ -67,6 +67,10 @@ impl ScenarioRunner {
             async move { reply.await.is_err().then_some(node) }
         });
         let silent: Vec<NodeHandle> = join_all(silent).await.into_iter().flatten().collect();
+        // Looking starts a thread, which a simulation would report as one of the service.
+        if silent.is_empty() {
+            return silent;
+        }
 
         let busy = self.session.cluster.busy(&silent).await.unwrap_or_default();
         let mut blocked = Vec::new();

@@ -6,9 +6,12 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use clap::{Args, FromArgMatches};
+use regatta_perf::self_test;
 use regatta_perf::suite::Suite;
 use regatta_perf::tiers::Verdict;
 use regatta_perf::tiers::exact;
+use regatta_perf::tiers::method::Method;
 use regatta_scenario::{self as scenario, Scenario, Vocabulary};
 use serde_json::Value;
 
@@ -176,9 +179,14 @@ fn a_self_test_needs_no_scenario_of_counts() {
     let gate = "[[gate]]\nmetric = 'busy.p50_us'\npaired = { max_increase = '8%' }";
     fs::write(folder.path().join("a.toml"), format!("{loads}{gate}")).expect("written");
 
-    let arguments = ["--self-test", "--identical=0", "--per-slowdown=0", "gate"];
-    let output = regatta(folder.path(), &arguments, &["--paired=a.toml"]);
-    assert!(text(&output).contains("Self-test: false positives"), "{}", text(&output));
+    // The command refuses a build without optimisation.
+    let command = Method::augment_args(clap::Command::new("gate"));
+    let mut method = Method::from_arg_matches(&command.get_matches_from(["gate"])).expect("the defaults");
+    method.paired = Some(folder.path().join("a.toml"));
+    let plan = self_test::Plan { identical: 0, per_slowdown: 0, minutes: 1, blocks: method.blocks };
+
+    let suite = Suite::of_command(Path::new(PROGRAM)).expect("a suite");
+    assert_eq!(self_test::run(&suite, &method, &plan, &mut |_| {}).err().map(|it| it.to_string()), None);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
 use super::postgres::Server;
 use super::processes::Load;
-use super::stores::{keeps_the_contract, session};
+use super::stores::{keeps_records, keeps_the_contract, session};
 use super::world::{
     Do, LONG, SHARDS, SHORT, Tally, alone, alone_with_clock, health, host, run, until, until_concern,
 };
@@ -164,7 +164,12 @@ fn a_role_with_the_documented_privileges_is_enough_once_the_tables_exist() {
         server.sql("CREATE ROLE shop LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO shop");
 
         let url = server.url().replace("user=test", "user=shop");
-        keeps_the_contract(connect(&url), connect(&url)).await;
+        keeps_records(&connect(&url), &connect(&url)).await;
+
+        let enable = async |url: &str, kind| connect(url).outbox().expect("it has one").enable(kind).await;
+        enable(&server.url(), "cart").await.expect("the tables of the outbox are created");
+        server.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO shop");
+        assert_eq!(enable(&url, "room").await, Ok(()));
     });
 }
 

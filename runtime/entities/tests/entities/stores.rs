@@ -20,18 +20,23 @@ pub(crate) fn commit(shard: u32, epoch: Epoch, changes: impl Into<Vec<Change>>) 
 
 /// `one` and `other` are two clients of an empty store.
 pub(crate) async fn keeps_the_contract(one: impl Store, other: impl Store) {
+    keeps_records(&one, &other).await;
+    super::outbox::contract::keeps_the_contract(&one, &other).await;
+}
+
+/// The part of the contract that creates no further tables.
+pub(crate) async fn keeps_records(one: &impl Store, other: &impl Store) {
     let (opened, again) = tokio::join!(one.open("cart", 8), other.open("cart", 8));
     assert_eq!(opened.as_ref().map(|opened| opened.shards), Ok(8));
     assert_eq!(again, opened);
     assert_eq!(other.open("cart", 9).await, opened);
     assert_eq!(other.open("room", 9).await.map(|opened| opened.shards), Ok(9));
 
-    fences(&one, &other).await;
-    keeps_any_bytes(&one).await;
-    finds_what_is_due(&one).await;
-    lists_keys_and_kinds(&one).await;
-    loses_no_accepted_commit_to_a_claim(&one, &other).await;
-    super::outbox::contract::keeps_the_contract(&one, &other).await;
+    fences(one, other).await;
+    keeps_any_bytes(one).await;
+    finds_what_is_due(one).await;
+    lists_keys_and_kinds(one).await;
+    loses_no_accepted_commit_to_a_claim(one, other).await;
 }
 
 async fn fences(one: &impl Store, other: &impl Store) {

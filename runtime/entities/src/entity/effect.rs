@@ -13,7 +13,9 @@ use crate::time::FOREVER;
 /// Something to do outside of an entity, such as a mail or a payment. A handler [requests](crate::EntityContext::effect) it,
 /// and a function that the [builder](crate::EntitiesBuilder::effect) was given does it, while the entity goes on.
 ///
-/// An effect runs at least once, and effects have no order. An attempt that returns an error, panics or passes the timeout is
+/// An effect runs at least once unless its [deadline](Self::DEADLINE) passes first. Effects have no order.
+///
+/// An attempt that returns an error, panics or passes the timeout is
 /// repeated after a pause, which doubles from about a second to a minute. So make a final answer, such as a declined card,
 /// a part of the output. The entity gets exactly one result.
 ///

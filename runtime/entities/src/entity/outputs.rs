@@ -73,7 +73,7 @@ impl<'a> EntityContext<'a> {
         self.sender.map(|sender| (sender.kind, sender.key))
     }
 
-    /// Requests an [`Effect`], which runs after the commit and at least once. Its result comes to [`Entity::reply`].
+    /// Requests an [`Effect`], which runs after the commit. Its result comes to [`Entity::reply`].
     ///
     /// The handler fails unless the [builder](crate::EntitiesBuilder::effect) was given a function for it.
     pub fn effect<F: Effect>(&mut self, effect: F) {

@@ -4,7 +4,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-/// Runs `look` on a thread of its own. `None` if that does not end in time, and is left behind, or cannot start.
+/// Runs `look` on a new thread. `None` if the thread cannot start or does not end in time; it is then left behind.
 pub(crate) fn unless_deadlocked<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (done, result) = channel();
     let work = move || {

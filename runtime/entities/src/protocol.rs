@@ -87,7 +87,7 @@ pub(crate) enum Answer {
     IdReused,
 }
 
-/// What a clerk is told after a commit. The store has the same, so a hint may be lost, late or repeated.
+/// What a clerk learns after a commit. The store has the same, so a hint may be lost, late or repeated.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Hint {
     /// These entities have messages.

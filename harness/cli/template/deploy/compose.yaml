@@ -28,7 +28,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
 
-# A certificate names one node, so each node is a service of its own. It mounts a folder, because a renewal replaces the files.
+# A certificate names one node, so each node is a separate service. It mounts a folder, because a renewal replaces the files.
 services:
   shop-0:
     <<: *node

@@ -1,5 +1,5 @@
 # One node. `roll-out` fills in its name and the number of nodes, and applies it.
-# All pods of a StatefulSet mount the same Secrets. So each node has a StatefulSet of its own, and gets only its own key.
+# All pods of a StatefulSet mount the same Secrets. So each node has a separate StatefulSet, and gets only its own key.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: $NODE }

@@ -32,7 +32,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add_generator("transfers", scenario);
 }
 
-/// Hosts, and leaves when it is told to.
+/// Hosts, and leaves at its first message.
 async fn host(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
     match bank::host(&node, builder(&setup, 0), builder(&setup, 1)).await {

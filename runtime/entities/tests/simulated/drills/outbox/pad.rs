@@ -1,4 +1,4 @@
-//! An entity that notes what happens to it, and does with its outbox as it is told.
+//! An entity that notes what happens to it, and uses its outbox on request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -146,3 +146,8 @@ pub mod exit {
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 struct Readme;
+
+/// The programs of the guide to processes run, and their assertions hold.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/PROCESSES.md")]
+struct ProcessesGuide;

@@ -133,7 +133,7 @@ impl Engine {
             match action {
                 ClaimantAction::Ask(ballot) => {
                     if self.members.votes() {
-                        let vote = self.voter.vote(now, host.wall_ms(), &self.me, &ballot);
+                        let vote = self.voter.vote_for_itself(now, host.wall_ms(), &self.me, &ballot);
                         let electorate = self.electorate(now, None);
                         let (me, voters, clock) = (&self.me.name, electorate.voters, (now, host.wall_ms()));
                         actions.extend(self.claimant.voted(clock, me, voters, &vote, electorate));

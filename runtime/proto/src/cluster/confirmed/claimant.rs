@@ -352,7 +352,12 @@ impl Claimant {
                 }
                 Verdict::StaleToken => *is_stale = true,
                 // The clock was far ahead, and has been corrected. Every higher token would be refused too.
-                Verdict::Refused if !is_plausible(self.highest_token, wall_ms) => self.highest_token = 0,
+                Verdict::Refused if !is_plausible(vote.token, wall_ms) => {
+                    *is_stale = true;
+                    if !is_plausible(self.highest_token, wall_ms) {
+                        self.highest_token = 0;
+                    }
+                }
                 Verdict::Granted | Verdict::JustStarted | Verdict::Refused => {}
             }
         }

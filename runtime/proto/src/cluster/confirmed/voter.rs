@@ -4,6 +4,7 @@
 //! - An attempt gets a grant only if no other grant of the name is in force.
 //! - A renewal also gets one beside that of an attempt whose round is over. So a name has at most two.
 //! - A token is granted at most once per name, and never after a higher one; only its holder can renew it.
+//!   Failed attempts of the voter's own node do not count.
 //! - When names are forgotten for lack of room, their highest token applies to all unknown names.
 
 use std::collections::BTreeMap;
@@ -169,6 +170,26 @@ impl Voter {
         }
     }
 
+    /// Votes on a ballot of this node. The token of an attempt counts only once that has [won](Self::won): if this node's
+    /// clock is far ahead, no other voter accepts it, and it would keep this one from granting the name afterwards.
+    pub(crate) fn vote_for_itself(
+        &mut self,
+        now: Instant,
+        wall_ms: u64,
+        me: &NodeId,
+        ballot: &Ballot,
+    ) -> Vote {
+        let before = self.entries.get(ballot.name.as_str()).map(|entry| entry.highest);
+        let vote = self.vote(now, wall_ms, me, ballot);
+
+        if !ballot.renews
+            && let Some(entry) = self.entries.get_mut(ballot.name.as_str())
+        {
+            entry.highest = before.unwrap_or(self.floor);
+        }
+        vote
+    }
+
     fn judge(&mut self, now: Instant, wall_ms: u64, claimant: &NodeId, ballot: &Ballot) -> Verdict {
         let lease = Duration::from_millis(ballot.lease_ms);
         let Ok(name) = Name::new(&ballot.name) else { return Verdict::Refused };
@@ -196,8 +217,11 @@ impl Voter {
 
     /// Notes that an attempt has succeeded, so that its grant is never shared.
     pub(crate) fn won(&mut self, name: &str, claimant: &NodeId, token: u64) {
-        let grants = self.entries.get_mut(name).into_iter().flat_map(|entry| &mut entry.grants);
-        for grant in grants.filter(|it| it.is_of(claimant, token) && it.kind != Kind::Reserved) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        entry.highest = entry.highest.max(token);
+        for grant in
+            entry.grants.iter_mut().filter(|it| it.is_of(claimant, token) && it.kind != Kind::Reserved)
+        {
             grant.kind = Kind::Renewal;
         }
     }

@@ -40,6 +40,7 @@ mod cluster {
     mod spin;
     mod starved;
     mod supervise;
+    mod tcp;
     mod typed;
     mod unique;
     mod versions;

@@ -25,10 +25,12 @@ mod protocol {
     mod loss;
     mod names;
     mod paths;
+    mod relay;
     mod releases;
     mod restart;
     mod scale;
     mod tail;
+    mod tcp;
     mod trust;
     mod unordered;
 }

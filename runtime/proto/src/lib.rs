@@ -105,6 +105,7 @@ pub mod limits;
 pub mod planted;
 pub mod reason;
 pub mod registry;
+pub mod route;
 pub mod signal;
 pub mod spawn;
 #[cfg(feature = "testing")]

@@ -76,6 +76,13 @@ pub const HALF_OPEN_GRACE: Duration = Duration::from_millis(250);
 /// Queued datagrams that belong to no connection, such as refusals. More are dropped.
 pub const STATELESS_DATAGRAMS_MAX: usize = 1_024;
 
+/// How long a dial waits for an answer on one path before it tries the next one as well (RFC 8305, section 5).
+pub const NEXT_PATH_AFTER: Duration = Duration::from_millis(250);
+/// Pairs of a client and a member that one node relays for.
+pub const CIRCUITS_MAX: usize = 4_096;
+/// The same for the clients of one certificate.
+pub const CIRCUITS_PER_PRINCIPAL_MAX: usize = 1_024;
+
 /// The configurable limits. A time may have any length; [`Duration::MAX`] stands for "never".
 #[derive(Debug, Clone)]
 pub struct Limits {

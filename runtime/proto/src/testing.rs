@@ -14,6 +14,7 @@ use crate::connection::outgoing::Outgoing;
 use crate::engine::{Engine, EngineConfig};
 use crate::host::{ConnectError, Event, Host, NodeChange, PeerConnectionId};
 use crate::id::{Name, NodeId, Pid};
+use crate::route::{PathKind, Route, StreamCommand, StreamEvent};
 use crate::signal::{Delivery, Signal, Target, TargetRef};
 use crate::wire::mark::Mark;
 
@@ -217,6 +218,8 @@ pub struct Mesh {
     by_addr: BTreeMap<SocketAddr, usize>,
     outgoing: BTreeMap<(usize, PeerConnectionId), Outgoing>,
     cut: BTreeSet<(usize, usize)>,
+    /// Nodes that send and receive no UDP.
+    without_udp: BTreeSet<usize>,
     sent: u64,
     /// UDP payload bytes that all nodes have sent, including lost datagrams.
     pub bytes_sent: u64,
@@ -243,6 +246,7 @@ impl Mesh {
             by_addr: BTreeMap::new(),
             outgoing: BTreeMap::new(),
             cut: BTreeSet::new(),
+            without_udp: BTreeSet::new(),
             sent: 0,
             bytes_sent: 0,
             outbound: None,
@@ -368,6 +372,11 @@ impl Mesh {
         }
     }
 
+    /// From now on, UDP to and from this node is lost. TCP streams open at once, and carry datagrams as UDP would.
+    pub fn drop_udp(&mut self, node: usize) {
+        self.without_udp.insert(node);
+    }
+
     /// Ends all cuts and partitions.
     pub fn heal(&mut self) {
         self.cut.clear();
@@ -487,6 +496,11 @@ impl Mesh {
         let Node { engine, host, addr, .. } = &mut self.nodes[index];
         let from = *addr;
         host.elapsed = self.now - self.start;
+        while let Some((route, command)) = engine.poll_stream_command() {
+            if command == StreamCommand::Open {
+                engine.handle_stream_event(self.now, route, StreamEvent::Opened, host);
+            }
+        }
         engine.process(self.now, host);
         let mut buffer = Vec::new();
         let mut sent = Vec::new();
@@ -499,7 +513,9 @@ impl Mesh {
         }
         for (to, data) in sent {
             self.bytes_sent += data.len() as u64;
-            let Some(to) = self.by_addr.get(&to).copied() else {
+            let route = Route::decode(to);
+            let from = route.reversed(from).encoded();
+            let Some(to) = self.by_addr.get(&route.peer()).copied() else {
                 if let Some(outbound) = &mut self.outbound {
                     outbound.push((from, to, data));
                 }
@@ -507,7 +523,9 @@ impl Mesh {
             };
             let path = self.paths.get(&(index, to)).copied().unwrap_or(self.path);
             let lost = self.chance(1_000) < u64::from(path.loss_permille);
-            if lost || self.cut.contains(&(index, to)) {
+            let is_filtered = route.kind() == PathKind::Udp
+                && [index, to].iter().any(|node| self.without_udp.contains(node));
+            if lost || is_filtered || self.cut.contains(&(index, to)) {
                 continue;
             }
             let Some(left) = self.leaves_at(index, to, data.len()) else { continue };

@@ -56,6 +56,8 @@ messages! {
         19 gauges: BTreeMap<String, u64> = (btree_map = "string, uint64"),
         /// The addresses at which other nodes dial it.
         20 advertised: Vec<String> = (string, repeated),
+        /// The incarnations of the members that it is connected to over TCP; at most 4,096. To the others, that is UDP.
+        21 over_tcp: Vec<u64> = (fixed64, repeated),
     }
 
     /// A problem that a node has for now.

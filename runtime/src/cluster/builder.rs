@@ -29,7 +29,7 @@ use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfig
 use super::work;
 use crate::actor::Runtime;
 use crate::clock::{Clock, Timer};
-use crate::net::{Driver, NoTokio, Socket, UdpSocket};
+use crate::net::{Driver, DualSocket, NoTokio, Socket, TcpMode, UdpSocket};
 
 /// Default of [`ClusterNodeBuilder::spin`] on a runtime with one worker.
 const SPIN: Duration = Duration::from_micros(100);
@@ -79,6 +79,7 @@ pub struct ClusterNodeBuilder {
     limits: Limits,
     membership: MembershipConfig,
     expected_nodes: Option<usize>,
+    tcp: TcpMode,
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
     goodbye: bool,
@@ -103,6 +104,7 @@ impl ClusterNodeBuilder {
             limits: Limits::default(),
             membership: MembershipConfig::default(),
             expected_nodes: None,
+            tcp: TcpMode::Off,
             spin: None,
             fallback_driver: None,
             goodbye: true,
@@ -115,10 +117,16 @@ impl ClusterNodeBuilder {
         }
     }
 
-    /// A client of the cluster, under a name of its own.
-    pub(super) fn client(runtime: Runtime, identity: Identity) -> Self {
+    /// Starts a client of the cluster, under a generated name. It dials over TCP where UDP gets no answer.
+    pub(super) fn client(
+        runtime: Runtime,
+        identity: Identity,
+        addr: SocketAddr,
+    ) -> Result<ClusterNode, BindError> {
         let id = NodeId::client(runtime.incarnation());
-        Self::new(id.name.to_string(), runtime, identity).hidden(true)
+        let socket =
+            UdpSocket::bind(addr).and_then(DualSocket::without_listener).map_err(bind_error(addr))?;
+        Self::new(id.name.to_string(), runtime, identity).hidden(true).tcp(TcpMode::Fallback).start(socket)
     }
 
     /// Sets limits and timeouts.
@@ -162,6 +170,32 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn advertise(mut self, addr: SocketAddr) -> Self {
         self.membership.addrs.push(addr);
+        self
+    }
+
+    /// Lets the node accept and dial TCP on its port, besides UDP. Default [`TcpMode::Off`].
+    ///
+    /// A stream carries the same QUIC datagrams, so certificates, rights and guarantees are the same on both paths. A
+    /// [client](super::ClusterClient) that connects over TCP can also reach the other members through this node, if it has the
+    /// right `attach:observe` here. `docs/TCP.md` tells when to choose which mode.
+    ///
+    /// ```
+    /// use regatta::net::{PathKind, TcpMode};
+    /// # use regatta::prelude::*;
+    ///
+    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let identity = Identity::generate()?;
+    /// # let anywhere = "127.0.0.1:0".parse()?;
+    /// let london = ClusterNode::builder("london", Runtime::new(), &identity).tcp(TcpMode::Fallback).bind(anywhere)?;
+    /// let tokyo = ClusterNode::builder("tokyo", Runtime::new(), &identity).tcp(TcpMode::Prefer).bind(anywhere)?;
+    ///
+    /// tokyo.connect(london.local_addr()?).await?;
+    /// assert_eq!(tokyo.path_to("london"), Some(PathKind::Tcp));
+    /// # Ok(()) }
+    /// ```
+    #[must_use]
+    pub fn tcp(mut self, mode: TcpMode) -> Self {
+        self.tcp = mode;
         self
     }
 
@@ -310,25 +344,37 @@ impl ClusterNodeBuilder {
         self
     }
 
-    /// Binds a UDP socket to `addr` and starts the node. Port 0 lets the system choose a port;
+    /// Binds UDP to `addr`, and TCP if that is [set](Self::tcp), and starts the node. Port 0 lets the system choose a port;
     /// [`ClusterNode::local_addr`] returns it.
     ///
     /// # Errors
     /// [`BindError`]. The node was not started, and the address is free.
     pub fn bind(self, addr: SocketAddr) -> Result<ClusterNode, BindError> {
-        let socket = UdpSocket::bind(addr).map_err(|source| {
-            if NoTokio::caused(&source) { BindError::NoTokio } else { BindError::Address { addr, source } }
-        })?;
-        self.start(socket)
+        if self.tcp == TcpMode::Off {
+            return self.start(UdpSocket::bind(addr).map_err(bind_error(addr))?);
+        }
+        let socket = DualSocket::bind(addr).map_err(bind_error(addr))?;
+        let timeout = self.limits.handshake_timeout;
+        self.start(socket.handshake_timeout(timeout))
     }
 
-    /// Starts the node on a socket of your own.
+    /// Starts the node on a socket of your own. For [`tcp`](Self::tcp), it must have [streams](Socket::streams).
     ///
     /// # Errors
     /// [`BindError`]. The node was not started.
-    pub fn start(self, socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
+    pub fn start(self, mut socket: impl Socket + Unpin) -> Result<ClusterNode, BindError> {
         let (spin, goodbye, fallback_driver) = (self.spin, self.goodbye, self.fallback_driver);
         let (addr, may_fragment) = (socket.local_addr(), socket.may_fragment());
+        if let Ok(addr) = addr
+            && self.tcp != TcpMode::Off
+            && socket.streams().is_none()
+        {
+            let source = io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "`tcp` is set, but the socket has no streams; use a `DualSocket`",
+            );
+            return Err(BindError::Address { addr, source });
+        }
         let timer =
             NoTokio::catch(|| loop_timer(&self.runtime, &socket)).map_err(|NoTokio| BindError::NoTokio)?;
         let start_driver = move |core: &Arc<Core>, tokio: &Handle, span: &Span| {
@@ -401,6 +447,7 @@ impl ClusterNodeBuilder {
             may_discover_mtu: !may_fragment,
         });
         engine.expect_voters(self.expected_nodes.unwrap_or(0));
+        engine.set_tcp(self.tcp);
         engine.announce_encodings();
         engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
@@ -476,6 +523,12 @@ impl ClusterNodeBuilder {
             return Err(BindError::Advertised { addr });
         }
         Ok(())
+    }
+}
+
+fn bind_error(addr: SocketAddr) -> impl FnOnce(io::Error) -> BindError {
+    move |source| {
+        if NoTokio::caused(&source) { BindError::NoTokio } else { BindError::Address { addr, source } }
     }
 }
 

@@ -19,6 +19,7 @@ use super::spawn::{RemoteChild, SpawnRemote};
 use super::trust::{Identity, IdentitySummary, SetIdentityError};
 use crate::actor::{Runtime, SendError};
 use crate::attach::{Attach, AttachError};
+use crate::net::PathKind;
 
 /// Why a client did not connect.
 #[derive(Error)]
@@ -55,6 +56,9 @@ fn list(errors: &[(SocketAddr, ConnectError)]) -> String {
 /// needs no address that they can reach. Any identity of the cluster will do, also that of a running node,
 /// and any number of clients can use the same one. With that of an [operator](super::Role::Operator), a program
 /// can only be a client, and can only [attach](Self::attach): nodes deny its own messages, calls and spawns.
+///
+/// Where UDP gets no answer, a client tries [TCP](ClusterNodeBuilder::tcp). Through a node that it reaches that way, it connects to the
+/// members that it cannot reach itself, so one forwarded port is enough. That needs the right `attach:observe` on that node.
 ///
 /// Its [`runtime`](Self::runtime) offers everything that works by pid or with a
 /// [`ServerRef`](crate::ServerRef): calls, links, monitors, groups, and processes of the client's own.
@@ -133,8 +137,7 @@ impl ClusterClient {
             true => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
             false => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         };
-        let builder = ClusterNodeBuilder::client(Runtime::new(), identity.clone());
-        let node = builder.bind(SocketAddr::new(own, 0))?;
+        let node = ClusterNodeBuilder::client(Runtime::new(), identity.clone(), SocketAddr::new(own, 0))?;
         let mut dials: Vec<_> = seeds.iter().map(|addr| (*addr, Box::pin(node.connect(*addr)))).collect();
         let mut errors = Vec::new();
         let is_connected = poll_fn(|poller| {
@@ -233,6 +236,12 @@ impl ClusterClient {
         let is_there =
             |other: SocketAddr| (other.ip().to_canonical(), other.port()) == (addr.ip(), addr.port());
         self.node.connections().iter().find(|info| is_there(info.addr)).map(|info| info.peer.name.to_string())
+    }
+
+    /// [`ClusterNode::path_to`].
+    #[must_use]
+    pub fn path_to(&self, member: &str) -> Option<PathKind> {
+        self.node.path_to(member)
     }
 
     /// [`ClusterNode::remote_processes`].

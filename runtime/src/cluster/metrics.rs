@@ -10,6 +10,7 @@ use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_h
 use super::node::{ClusterNode, MemberStatus};
 use super::state::reporters::{Figure, Reporter};
 use crate::actor::RuntimeStats;
+use crate::net::PathKind;
 
 impl ClusterNode {
     /// Adds the figures of a part of the program to the node's metrics, and its problems to those that `check` finds. This
@@ -148,8 +149,8 @@ impl ClusterNode {
                 node.memberships_unannounced,
                 "Group memberships that other nodes do not accept",
             ),
-            ("regatta_datagrams_sent_total", node.datagrams_sent, "UDP datagrams sent"),
-            ("regatta_datagrams_received_total", node.datagrams_received, "UDP datagrams received"),
+            ("regatta_datagrams_sent_total", node.datagrams_sent, "Datagrams sent, on any path"),
+            ("regatta_datagrams_received_total", node.datagrams_received, "Datagrams received, on any path"),
             (
                 "regatta_socket_drops_total",
                 node.socket_drops,
@@ -159,6 +160,26 @@ impl ClusterNode {
                 "regatta_paths_changed_total",
                 node.paths_changed,
                 "Times that a connection followed its peer to another address",
+            ),
+            (
+                "regatta_tcp_refused_total",
+                node.tcp_refused,
+                "TCP streams closed for a limit or a wrong format",
+            ),
+            (
+                "regatta_tcp_reopened_total",
+                node.tcp_reopened,
+                "Times that a connection went on over a new TCP stream",
+            ),
+            (
+                "regatta_datagrams_relayed_total",
+                node.datagrams_relayed,
+                "Datagrams passed between clients and other nodes",
+            ),
+            (
+                "regatta_relayed_dropped_total",
+                node.relayed_dropped,
+                "Relayed datagrams that were dropped or refused",
             ),
             ("regatta_takeovers_total", node.takeovers, "Times that a fallback thread took over the network"),
             ("regatta_spins_total", node.spins, "Times that a separate thread started to spin"),
@@ -228,6 +249,14 @@ impl ClusterNode {
         ] {
             describe_gauge!(name, Unit::Count, about);
             gauge!(name, vec![label()]).set(value as f64);
+        }
+
+        let name = "regatta_path_connections";
+        describe_gauge!(name, Unit::Count, "Connections to peers, by what carries them");
+        let paths: Vec<_> = connections.iter().filter_map(|it| self.path_to(it.peer.name.as_str())).collect();
+        for path in [PathKind::Udp, PathKind::Tcp, PathKind::Relay] {
+            let count = paths.iter().filter(|other| **other == path).count();
+            gauge!(name, vec![label(), Label::new("path", path.as_str())]).set(count as f64);
         }
 
         let identity = self.identity();

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use regatta_proto::host::ConnectError;
 use regatta_proto::id::NodeId;
+use regatta_proto::route::PathKind;
 use regatta_proto::wire::features::Features;
 use tokio::sync::watch;
 
@@ -163,6 +164,12 @@ impl ClusterNode {
     #[must_use]
     pub fn connections(&self) -> Vec<ConnectionInfo> {
         self.core().read_engine(|engine| engine.connections().collect())
+    }
+
+    /// What carries the connection to a node or client; `None` without one.
+    #[must_use]
+    pub fn path_to(&self, peer: &str) -> Option<PathKind> {
+        self.core().read_engine(|engine| engine.path_to(peer))
     }
 
     /// What a connected node understands: during an upgrade, possibly less than [`Features::ALL`]. `None` without a

@@ -5,6 +5,8 @@ use std::io;
 use std::task::Context;
 use std::time::{Duration, Instant};
 
+use regatta_proto::route::{Route, StreamCommand, StreamEvent};
+
 use super::socket::Received;
 
 /// A node as its network loop sees it.
@@ -31,6 +33,17 @@ pub trait Driven: Send + Sync + 'static {
         max_segments: usize,
         buffer: &mut Vec<u8>,
     ) -> Option<quinn_proto::Transmit>;
+
+    /// What the socket has to do next with its TCP streams.
+    fn stream_command(&self) -> Option<(Route, StreamCommand)> {
+        None
+    }
+
+    /// Something has happened to a TCP stream.
+    fn stream_event(&self, _now: Instant, _route: Route, _event: StreamEvent) {}
+
+    /// The socket has refused so many TCP streams.
+    fn streams_refused(&self, _count: u64) {}
 
     /// When the next timer is due.
     fn timeout(&self) -> Option<Instant>;

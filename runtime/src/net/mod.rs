@@ -3,6 +3,7 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `socket`, `udp` | the [`Socket`] trait, and UDP on tokio |
+//! | `tcp` | the same datagrams in TCP streams, beside UDP |
 //! | `buffer` | the size of a socket's receive buffer, and what has not fitted into it |
 //! | `segments` | the buffers of datagrams that arrive in bulk |
 //! | `no_tokio` | a tokio runtime without I/O or time, as an error |
@@ -30,6 +31,7 @@ mod segments;
 pub mod socket;
 mod spin;
 mod spinner;
+mod tcp;
 mod turn;
 pub mod udp;
 
@@ -39,7 +41,12 @@ pub use buffer::ReceiveBuffer;
 pub(crate) use driver::Driver;
 pub(crate) use no_tokio::NoTokio;
 pub use quinn_proto::EcnCodepoint;
-pub use socket::{Received, Socket, Transmit};
+pub use regatta_proto::route::{ParseTcpModeError, PathKind, Route, StreamCommand, StreamEvent, TcpMode};
+pub use socket::{Received, Socket, Streams, Transmit};
+pub use tcp::DualSocket;
+#[cfg(feature = "hostile")]
+#[doc(hidden)]
+pub use tcp::{Deframer, Malformed};
 pub use udp::UdpSocket;
 
 #[doc(hidden)]

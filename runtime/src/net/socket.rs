@@ -10,6 +10,7 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use quinn_proto::EcnCodepoint;
+use regatta_proto::route::{Route, StreamCommand, StreamEvent};
 
 use super::buffer::ReceiveBuffer;
 
@@ -101,5 +102,30 @@ pub trait Socket: Send + 'static {
     /// [`UdpSocket`](super::UdpSocket) should pass that one's on.
     fn receive_buffer(&self) -> Option<ReceiveBuffer> {
         None
+    }
+
+    /// The socket's TCP streams, if it has such. A socket that wraps a [`DualSocket`](super::DualSocket) should pass that one's on.
+    fn streams(&mut self) -> Option<&mut dyn Streams> {
+        None
+    }
+}
+
+/// The TCP streams of a [`Socket`].
+///
+/// Their datagrams go through the socket like all others, with an encoded [`Route`] as the address. A stream never makes
+/// [`try_send`](Socket::try_send) return `WouldBlock`, which would hold up all peers: it reports [`StreamEvent::Full`].
+pub trait Streams {
+    /// Opens, keeps or closes a stream.
+    fn command(&mut self, route: Route, command: StreamCommand);
+
+    /// What has happened next. The loop asks after each receive, send and command.
+    fn next_event(&mut self) -> Option<(Route, StreamEvent)>;
+
+    /// Whether [`next_event`](Self::next_event) would return one.
+    fn has_event(&self) -> bool;
+
+    /// The streams that were refused since the last call.
+    fn take_refused(&mut self) -> u64 {
+        0
     }
 }

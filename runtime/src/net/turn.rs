@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use regatta_proto::route::{Route, StreamEvent};
 
 use super::driven::Driven;
 use super::socket::{Received, Socket, Transmit};
@@ -69,6 +70,7 @@ impl<D: Driven, S: Socket> LoopState<D, S> {
             datagrams: VecDeque::new(),
             buffer: Vec::with_capacity(BUFFER_BYTES),
             unsent: None,
+            ended: Vec::new(),
         };
         Self { driven, io: Mutex::new(Some(io)), polls: AtomicU64::new(0) }
     }
@@ -118,7 +120,7 @@ impl<D: Driven, S: Socket> LoopState<D, S> {
                 Ok(()) | Err(_) => {}
             }
         }
-        Some(!datagrams.is_empty())
+        Some(!datagrams.is_empty() || socket.streams().is_some_and(|streams| streams.has_event()))
     }
 }
 
@@ -144,6 +146,8 @@ pub(super) struct IoState<S> {
     buffer: Vec<u8>,
     /// A transmit in `buffer` that the socket did not take.
     unsent: Option<quinn_proto::Transmit>,
+    /// The ends of streams whose last datagrams may still be in `datagrams`.
+    ended: Vec<(Route, StreamEvent)>,
 }
 
 impl<S: Socket> IoState<S> {
@@ -170,8 +174,9 @@ impl<S: Socket> IoState<S> {
                 }
             }
         }
-        let any = !self.datagrams.is_empty();
+        let any = self.report_streams(driven, now) || !self.datagrams.is_empty();
         let signals = if any { driven.receive(now, &mut self.datagrams, max_signals) } else { 0 };
+        self.report_streams(driven, now);
         let more = !drained || !self.datagrams.is_empty();
         Ok(Arrived { any, signals, more, queued: 0, others_run: false })
     }
@@ -206,10 +211,41 @@ impl<S: Socket> IoState<S> {
                 // Other errors concern the path to one peer. To QUIC they are packet loss.
                 Ok(()) | Err(_) => {}
             }
+            self.report_streams(driven, now);
             any = true;
+        }
+        if let Some(streams) = self.socket.streams() {
+            while let Some((route, command)) = driven.stream_command() {
+                streams.command(route, command);
+            }
+            more |= self.report_streams(driven, now);
         }
         let blocked = self.unsent.is_some();
         Sent { any, more, blocked, is_last: !blocked && driven.is_finished() }
+    }
+
+    /// Tells the engine what has happened to TCP streams. Returns whether anything has.
+    #[inline]
+    fn report_streams(&mut self, driven: &impl Driven, now: Instant) -> bool {
+        let Some(streams) = self.socket.streams() else { return false };
+        if let refused @ 1.. = streams.take_refused() {
+            driven.streams_refused(refused);
+        }
+
+        let mut any = false;
+        while let Some((route, event)) = streams.next_event() {
+            any = true;
+            match event {
+                StreamEvent::Ended(_) => self.ended.push((route, event)),
+                _ => driven.stream_event(now, route, event),
+            }
+        }
+        if self.datagrams.is_empty() {
+            for (route, event) in self.ended.drain(..) {
+                driven.stream_event(now, route, event);
+            }
+        }
+        any
     }
 
     /// Shuts the node down without waiting for its peers.

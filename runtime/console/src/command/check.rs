@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta::attach::{
-    Activity, Dropped, GetHealth, GetStatus, ListProcesses, ListTree, Peer, Process, ProcessId, ProcessOrder,
-    Status, TreeState,
+    Activity, Dropped, GetHealth, GetStatus, Health, ListProcesses, ListTree, Peer, Process, ProcessId,
+    ProcessOrder, Status, TreeState,
 };
 use regatta::cluster::MemberStatus;
 use regatta_text::plural;
@@ -18,7 +18,7 @@ use crate::response::{FAILURE_LINES_MAX, Response, some_of};
 use crate::table::Value::{Bytes, Nanos, Percent};
 use crate::table::{Table, row};
 
-/// The other lines are the heading, the number of findings left out, failures, and the cost.
+/// The other lines are the heading, the number of findings left out, failures, and the cost. One about TCP replaces a finding.
 const FINDINGS_SHOWN: usize = 24 - 3 - FAILURE_LINES_MAX;
 /// Processes of each node that are considered for each kind of problem.
 const PROCESSES_MAX: u32 = 50;
@@ -73,10 +73,12 @@ pub(super) async fn run(inquiry: &Inquiry, window: Duration) -> Response {
     check.processes(&busy, &processes(inquiry, Some(Activity::Suspended)).await);
     check.disagreements().await;
     check.nodes();
-    check.concerns().await;
+    let healths = inquiry.ask_all(&GetHealth {}).await;
+    let paths = check.paths(&healths);
+    check.concerns(healths);
     // Last, because a node whose workers are blocked does not answer it.
     check.restarts().await;
-    check.response()
+    check.response(paths)
 }
 
 impl Look {
@@ -237,8 +239,24 @@ impl Check<'_> {
         }
     }
 
-    async fn concerns(&mut self) {
-        for (node, health) in self.inquiry.ask_all(&GetHealth {}).await {
+    /// How many connections between members use TCP, if any does. That is no finding: a setting has allowed it.
+    fn paths(&self, healths: &ByNode<Health>) -> Option<String> {
+        let mut is_tcp = BTreeMap::new();
+        for (node, health) in healths {
+            let peers = self.now.peers.get(node).into_iter().flatten();
+            for peer in peers.filter(|peer| peer.connection.is_some()) {
+                let pair = (node.min(&peer.name), node.max(&peer.name));
+                is_tcp.insert(pair, health.over_tcp.contains(&peer.incarnation));
+            }
+        }
+
+        let count = is_tcp.values().filter(|is_tcp| **is_tcp).count();
+        (count > 0)
+            .then(|| format!("TCP carries {count} of {} between nodes", plural(is_tcp.len(), "connection")))
+    }
+
+    fn concerns(&mut self, healths: ByNode<Health>) {
+        for (node, health) in healths {
             for concern in health.concerns {
                 let evidence = format!("{} of {node}: {}", concern.kind, concern.text);
                 self.findings.push(Finding { problem: "node", evidence, more: "nodes".to_owned() });
@@ -272,7 +290,7 @@ impl Check<'_> {
         }
     }
 
-    fn response(mut self) -> Response {
+    fn response(mut self, paths: Option<String>) -> Response {
         // The first of each problem comes before the second of any.
         let mut seen: BTreeMap<&str, u32> = BTreeMap::new();
         self.findings.sort_by_cached_key(|finding| {
@@ -289,11 +307,12 @@ impl Check<'_> {
             plural(self.now.statuses.len(), "node"),
             plural(processes, "process")
         );
-        let shown =
-            Table { keys: table.keys, rows: table.rows.iter().take(FINDINGS_SHOWN).cloned().collect() };
+        let room = if paths.is_some() { FINDINGS_SHOWN - 1 } else { FINDINGS_SHOWN };
+        let shown = Table { keys: table.keys, rows: table.rows.iter().take(room).cloned().collect() };
         let left_out = table.rows.len() - shown.rows.len();
         let mut response = Response { table, ..Response::of_findings(shown, &healthy) };
         response.lines.extend((left_out > 0).then(|| format!("… and {left_out} more; --json lists all")));
+        response.lines.extend(paths);
         response
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use regatta::attach::{Connection, GetHealth, GetStatus, Health, Peer, Status};
 use regatta::cluster::MemberStatus;
+use regatta::net::PathKind;
 
 use crate::inquiry::{ByNode, Inquiry, Result};
 use crate::response::Response;
@@ -79,17 +80,20 @@ pub(super) async fn connections(inquiry: &Inquiry, node: Option<&String>, window
     let node = inquiry.node_or_current(node)?;
     let before = inquiry.peers(node).await?;
     inquiry.wait(window).await;
-    Ok(Response::of(connection_table(&before, &inquiry.peers(node).await?), "the node has no peers"))
+    let peers = inquiry.peers(node).await?;
+    let health = inquiry.ask(node, &GetHealth {}).await?;
+    Ok(Response::of(connection_table(&before, &peers, &health), "the node has no peers"))
 }
 
 /// The connections of a node, with their rates since an earlier look.
-pub(crate) fn connection_table(before: &[Peer], peers: &[Peer]) -> Table {
+pub(crate) fn connection_table(before: &[Peer], peers: &[Peer], health: &Health) -> Table {
     let mut table = Table::default();
     for peer in peers {
         let (connection, change) = (peer.connection.as_ref(), change(before, peer));
         let rate = |bytes: fn(&Connection) -> u64| {
             change.as_ref().map(|(change, ns)| Bytes(per_second(bytes(change), *ns)))
         };
+        let path = if health.over_tcp.contains(&peer.incarnation) { PathKind::Tcp } else { PathKind::Udp };
         row!(
             table,
             peer = peer.name.clone(),
@@ -104,6 +108,7 @@ pub(crate) fn connection_table(before: &[Peer], peers: &[Peer]) -> Table {
             queue_bytes = connection.map(|connection| Bytes(connection.queued_bytes)),
             sent_bytes_per_s = rate(|change| change.sent_bytes),
             received_bytes_per_s = rate(|change| change.received_bytes),
+            path = connection.map(|_| path.as_str()),
         );
     }
     table

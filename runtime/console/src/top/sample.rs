@@ -109,7 +109,8 @@ impl Sample {
             Pane::Connections => {
                 self.peers = inquiry.peers(&self.focus.node).await?;
                 let before = if last.focus.node == self.focus.node { &last.peers[..] } else { &[] };
-                Ok(Response::of(connection_table(before, &self.peers), "no peers"))
+                let health = inquiry.ask(&self.focus.node, &GetHealth {}).await?;
+                Ok(Response::of(connection_table(before, &self.peers, &health), "no peers"))
             }
             Pane::Keys => busiest(inquiry, &self.focus.node).await,
             Pane::Process(pid) => {

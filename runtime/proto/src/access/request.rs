@@ -139,6 +139,8 @@ impl Request {
         match datagram {
             Datagram::Heartbeat(_) => Self::Heartbeat,
             Datagram::Message { .. } => Self::Message,
+            // Only the hop from the client is checked. The node at the other end checks the requests inside.
+            Datagram::Relayed(_) => Self::Peers,
             Datagram::Skipped => Self::Unknown,
         }
     }

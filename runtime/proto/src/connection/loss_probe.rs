@@ -72,10 +72,15 @@ impl TailLossProbe {
         let missing = self.due().is_some();
         self.open = None;
         if missing {
-            self.pings = PACKET_THRESHOLD;
-            self.observer.probing.store(true, Ordering::Relaxed);
+            self.ping_now();
         }
         missing
+    }
+
+    /// Sends the pings with the next transmits.
+    pub(crate) fn ping_now(&mut self) {
+        self.pings = PACKET_THRESHOLD;
+        self.observer.probing.store(true, Ordering::Relaxed);
     }
 
     /// Notes that the connection is being closed. The close frame that remains to be sent is not subject to

@@ -8,9 +8,10 @@ use quinn_proto::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, Transport
 
 use super::congestion::{ObservedControllerFactory, PathObserver};
 use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD};
+use crate::route::PathKind;
 
 /// The datagram size that every path must carry, used until a larger one is discovered.
-const MTU: u16 = 1_200;
+pub(crate) const MTU: u16 = 1_200;
 /// Datagrams that a new connection may send before the first acknowledgement.
 const INITIAL_WINDOW_DATAGRAMS: u64 = 10;
 
@@ -19,7 +20,7 @@ const DATAGRAM_BUFFER_BYTES: usize = 64 * 1024;
 
 /// The transport settings, and the observer of the congestion controller. Before the hello is accepted, the
 /// peer may open only the control stream.
-pub(crate) fn config(limits: &Limits, now: Instant) -> (Arc<TransportConfig>, Arc<PathObserver>) {
+pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (TransportConfig, Arc<PathObserver>) {
     let mut config = TransportConfig::default();
     let mut cubic = CubicConfig::default();
     // quinn-proto's default is 12,000 bytes for every datagram size.
@@ -30,6 +31,8 @@ pub(crate) fn config(limits: &Limits, now: Instant) -> (Arc<TransportConfig>, Ar
         observer: observer.clone(),
         flight_bytes_max: limits.flight_bytes_max(),
     };
+    // A stream carries datagrams of any size, and a relay only the smallest.
+    let mtu = if path == PathKind::Tcp { MTU_MAX } else { MTU };
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_MAX);
     let mut acks = AckFrequencyConfig::default();
@@ -46,14 +49,14 @@ pub(crate) fn config(limits: &Limits, now: Instant) -> (Arc<TransportConfig>, Ar
         .packet_threshold(PACKET_THRESHOLD)
         // Otherwise quinn-proto finishes a started stream before any other, whatever their priorities.
         .send_fairness(!planted!(UnfairStreams))
-        .initial_mtu(MTU)
-        .min_mtu(MTU)
-        .mtu_discovery_config(Some(discovery))
+        .initial_mtu(mtu)
+        .min_mtu(mtu)
+        .mtu_discovery_config((path == PathKind::Udp).then_some(discovery))
         .max_idle_timeout(Some(idle))
         .keep_alive_interval((!planted!(NoKeepAlive)).then_some(limits.keep_alive))
         .ack_frequency_config(Some(acks))
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
         .datagram_send_buffer_size(DATAGRAM_BUFFER_BYTES)
         .congestion_controller_factory(Arc::new(congestion));
-    (Arc::new(config), observer)
+    (config, observer)
 }

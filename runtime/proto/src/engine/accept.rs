@@ -6,28 +6,35 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quinn_proto::{ConnectionError, ConnectionHandle, EndpointEvent, Incoming};
+use quinn_proto::{ConnectionError, Incoming};
 
 use super::connection::{Phase, Side};
 use super::state::Engine;
 use crate::connection::transport;
 use crate::host::{Event, Host};
 use crate::limits::HALF_OPEN_GRACE;
+use crate::route::{PathKind, Route};
 
 impl Engine {
     /// Accepts an incoming connection, sends a Retry to validate its address, or refuses it.
     pub(super) fn incoming(&mut self, now: Instant, incoming: Incoming, host: &mut impl Host) {
-        let addr = incoming.remote_address();
+        let route = Route::decode(incoming.remote_address());
+        let addr = route.peer();
         let (mut all, mut same_address) = (0, 0);
         for connection in self.connections.iter().flatten() {
             if connection.side == Side::Acceptor && connection.phase < Phase::Live {
                 all += 1;
-                same_address += usize::from(connection.addr.ip() == addr.ip());
+                // The clients behind a relay must not use up the share of the relay itself.
+                let is_alike =
+                    (connection.route.kind() == PathKind::Relay) == (route.kind() == PathKind::Relay);
+                same_address += usize::from(is_alike && connection.addr.ip() == addr.ip());
             }
         }
         let limits = &self.limits;
         let mut response = Vec::new();
-        if !incoming.remote_address_validated()
+        // Only over UDP can the source be forged.
+        if route.kind() == PathKind::Udp
+            && !incoming.remote_address_validated()
             && (all >= limits.half_open_retry || same_address >= limits.half_open_retry_per_address)
             && incoming.may_retry()
         {
@@ -43,12 +50,12 @@ impl Engine {
             self.stateless.push_back((transmit, response));
             return self.rejected(addr, "limit", "too many half-open connections".to_owned(), None, host);
         }
-        let (transport, observer) = transport::config(&self.limits, now);
+        let (transport, observer) = transport::config(&self.limits, route.kind(), now);
         let mut server = self.server.clone();
-        server.transport_config(transport);
+        server.transport_config(Arc::new(transport));
         match self.endpoint.accept(incoming, now, &mut response, Some(Arc::new(server))) {
             Ok((handle, quic)) => {
-                self.add(now, handle, (quic, observer), addr, Side::Acceptor);
+                self.add(now, handle, (quic, observer), route, Side::Acceptor);
             }
             Err(error) => {
                 self.stateless.extend(error.response.map(|transmit| (transmit, response)));
@@ -72,13 +79,11 @@ impl Engine {
             .filter(|connection| connection.open_by.is_some_and(|by| by + HALF_OPEN_GRACE <= deadline));
         let worst =
             slow.max_by_key(|connection| (counts[&connection.addr.ip()], Reverse(connection.open_by)));
-        let Some((index, addr)) = worst.map(|connection| (connection.id.index as usize, connection.addr))
-        else {
+        let Some((index, addr)) = worst.map(|connection| (connection.id.index, connection.addr)) else {
             return false;
         };
         // Without a close frame: a closing connection would keep its memory for seconds.
-        self.connections[index] = None;
-        self.endpoint.handle_event(ConnectionHandle(index), EndpointEvent::drained());
+        self.discard(index);
         self.rejected(addr, "limit", "its handshake was slow, and there are too many".to_owned(), None, host);
         true
     }

@@ -92,9 +92,9 @@ pub struct NodeStats {
     pub unknown_received: u64,
     /// Streams of large bodies that were reset after `reassembly_timeout`.
     pub streams_reset: u64,
-    /// UDP datagrams sent, on all connections so far.
+    /// Datagrams sent so far, on any path.
     pub datagrams_sent: u64,
-    /// UDP datagrams received.
+    /// Datagrams received.
     pub datagrams_received: u64,
     /// Times that a silent peer became suspect.
     pub suspicions: u64,
@@ -116,6 +116,14 @@ pub struct NodeStats {
     /// UDP datagrams that the system dropped because the socket's receive buffer was full. QUIC sends their content
     /// again. Counted by the host, on Linux only.
     pub socket_drops: u64,
+    /// TCP streams that were closed because their peer had proven nothing within the limits, or did not follow the format.
+    pub tcp_refused: u64,
+    /// Times that a connection went on over a new TCP stream, because its last one had ended or fallen silent.
+    pub tcp_reopened: u64,
+    /// Datagrams that this node has passed between clients and other nodes.
+    pub datagrams_relayed: u64,
+    /// Relayed datagrams that were dropped for lack of room, or refused for lack of a circuit.
+    pub relayed_dropped: u64,
 }
 
 /// A live connection.

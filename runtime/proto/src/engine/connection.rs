@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::access::PeerAccess;
 use super::path::PathChange;
+use super::tcp::TcpState;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
 use crate::connection::budget::SendBudget;
@@ -26,6 +27,7 @@ use crate::connection::writer::Writer;
 use crate::host::PeerConnectionId;
 use crate::id::{NodeId, NodeName};
 use crate::limits::{CONTROL_QUEUE_BYTES_MAX, Limits};
+use crate::route::{PathKind, Route};
 use crate::wire::codec::Deframer;
 use crate::wire::control;
 
@@ -111,6 +113,13 @@ pub(crate) struct PeerConnection {
     pub(crate) quic: Connection,
     /// Where the connection was opened, or the latest address at which the peer has answered a challenge.
     pub(crate) addr: SocketAddr,
+    /// The way to that address.
+    pub(crate) route: Route,
+    pub(crate) tcp: TcpState,
+    /// The [race](super::race) that this dial is part of.
+    pub(crate) race: Option<u64>,
+    /// The first half of a relayed datagram that this connection carries.
+    pub(crate) relayed_half: Option<Bytes>,
     pub(crate) path: PathChange,
     pub(crate) side: Side,
     pub(crate) phase: Phase,
@@ -181,7 +190,7 @@ impl PeerConnection {
     pub(crate) fn new(
         id: PeerConnectionId,
         (quic, observer): (Connection, Arc<PathObserver>),
-        addr: SocketAddr,
+        route: Route,
         side: Side,
         limits: &Limits,
         buffers: BodyBuffers,
@@ -191,7 +200,11 @@ impl PeerConnection {
         Self {
             id,
             quic,
-            addr,
+            addr: route.peer(),
+            route,
+            tcp: TcpState::new(route, side, now),
+            race: None,
+            relayed_half: None,
             path: PathChange::default(),
             side,
             phase: Phase::Handshaking,
@@ -236,6 +249,19 @@ impl PeerConnection {
     /// The peer of a connection that is or was live.
     pub(crate) fn peer_id(&self) -> &NodeId {
         &self.peer.as_ref().expect("a live connection has a peer").id
+    }
+
+    pub(crate) fn is_dialed(&self) -> bool {
+        matches!(self.side, Side::Dialer { .. })
+    }
+
+    /// The address at which the peer could be dialled again. Its port is 0 if the peer listens on another one than it sends from.
+    pub(crate) fn addr_to_dial(&self) -> SocketAddr {
+        let mut addr = self.addr;
+        if self.route.kind() != PathKind::Udp && !self.is_dialed() {
+            addr.set_port(0);
+        }
+        addr
     }
 
     /// Queues a message on the control stream.

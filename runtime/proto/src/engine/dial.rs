@@ -1,19 +1,22 @@
 //! Outgoing connections, and why they fail.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quinn_proto::{ConnectionError, ConnectionHandle};
+use quinn_proto::{ConnectionError, ConnectionHandle, EndpointEvent};
 
 use super::connection::{Dial, PeerConnection, Phase, Side};
+use super::race::Race;
 use super::state::{Engine, SupersededDial};
-use crate::cluster::members::lacks_scope;
 use crate::cluster::peers::ConnectionIndex;
 use crate::connection::close::{CloseCode, CloseReason, DisconnectReason};
 use crate::connection::congestion::PathObserver;
 use crate::connection::transport;
 use crate::host::{ConnectError, Event, Host, PeerConnectionId};
+use crate::id::NodeName;
+use crate::limits::NEXT_PATH_AFTER;
+use crate::route::{PathKind, Route, StreamCommand};
 
 impl Engine {
     /// Dials a node. The result arrives as [`Event::DialEnded`] with the same `token`, within the handshake
@@ -22,42 +25,71 @@ impl Engine {
         if self.shut_down {
             return host.event(Event::DialEnded { token, result: Err(ConnectError::Shutdown) });
         }
-        if let Err(detail) = self.dial(now, addr, Dial::Host(token)) {
+        if let Err(detail) = self.dial(now, addr, Dial::Host(token), None) {
             let error = ConnectError::Address { addr, detail };
             host.event(Event::DialEnded { token, result: Err(error) });
         }
     }
 
-    /// Starts a dial, and returns the new connection. Whichever node answers is accepted: only its certificate tells which
-    /// one it is, and a member may have moved.
+    /// Starts a dial, for the host or to the member `wanted`. Whichever node answers is accepted: only its certificate tells
+    /// which one it is, and a member may have moved.
     pub(super) fn dial(
         &mut self,
         now: Instant,
         addr: SocketAddr,
         dial: Dial,
-    ) -> Result<ConnectionIndex, String> {
-        // Replies to an IPv4-mapped address arrive from the plain IPv4 address.
-        let addr = match addr.ip().to_canonical() {
-            ip @ IpAddr::V4(_) => SocketAddr::new(ip, addr.port()),
-            IpAddr::V6(_) => addr,
-        };
-        if !self.members.reaches(&addr) {
-            return Err(
-                "this node's socket does not support the address family; bind it to [::] for both".to_owned()
-            );
-        }
-        if lacks_scope(&addr) {
-            return Err(
-                "a link-local address needs the number of its interface, as in [fe80::1%2]:4000".to_owned()
-            );
-        }
+        wanted: Option<NodeName>,
+    ) -> Result<(), String> {
+        let id = self.next_generation;
+        let routes = self.routes_to(Route::udp(addr).peer(), wanted.as_ref(), id as u32)?;
+        let mut race = Race { id, dial, wanted, routes, began: now, next_at: now };
 
-        let (name, mut config) = (self.credentials.server_name(), self.credentials.client());
-        let (transport, observer) = transport::config(&self.limits, now);
-        config.transport_config(transport);
+        self.attempt(now, &mut race)?;
+        if !race.routes.is_empty() {
+            self.races.insert(id, race);
+        }
+        Ok(())
+    }
+
+    /// Dials by the next route of a race, which must have one.
+    pub(super) fn attempt(&mut self, now: Instant, race: &mut Race) -> Result<(), String> {
+        let route = race.routes.pop_front().expect("a route is left");
+        race.next_at = now + NEXT_PATH_AFTER;
+
+        let (mut transport, observer) = transport::config(&self.limits, route.kind(), now);
+        if route.kind() == PathKind::Udp && !race.routes.is_empty() {
+            // QUIC then repeats its first packet as the next path begins, so one lost packet does not decide the race.
+            transport.initial_rtt(NEXT_PATH_AFTER / 3);
+        }
+        let mut config = self.credentials.client();
+        config.transport_config(Arc::new(transport));
+        let name = self.credentials.server_name();
         let (handle, quic) =
-            self.endpoint.connect(now, config, addr, &name).map_err(|error| error.to_string())?;
-        Ok(self.add(now, handle, (quic, observer), addr, Side::Dialer { dial }))
+            self.endpoint.connect(now, config, route.encoded(), &name).map_err(|error| error.to_string())?;
+
+        let index = self.add(now, handle, (quic, observer), route, Side::Dialer { dial: race.dial });
+        let connection = self.connections[index as usize].as_mut().expect("just added");
+        connection.race = Some(race.id);
+        connection.wanted.clone_from(&race.wanted);
+        connection.open_by = Some(match race.dial {
+            Dial::Host(_) => race.began + self.limits.handshake_timeout,
+            Dial::Member => now + self.limits.redial_timeout,
+        });
+        if route.kind() == PathKind::Tcp {
+            self.stream_commands.push_back((route, StreamCommand::Open));
+        }
+        Ok(())
+    }
+
+    /// Removes a connection that is not live, without a close frame or an event.
+    pub(super) fn discard(&mut self, index: ConnectionIndex) {
+        let Some(mut connection) = self.connections[index as usize].take() else { return };
+        // One that is drained may have told the endpoint already.
+        self.exchange_events(&mut connection);
+        if !connection.quic.is_drained() {
+            self.endpoint.handle_event(ConnectionHandle(index as usize), EndpointEvent::drained());
+        }
+        self.close_stream(&connection);
     }
 
     pub(super) fn add(
@@ -65,7 +97,7 @@ impl Engine {
         now: Instant,
         handle: ConnectionHandle,
         quic: (quinn_proto::Connection, Arc<PathObserver>),
-        addr: SocketAddr,
+        route: Route,
         side: Side,
     ) -> ConnectionIndex {
         let id = PeerConnectionId { index: handle.0 as ConnectionIndex, generation: self.next_generation };
@@ -73,10 +105,14 @@ impl Engine {
         if self.connections.len() <= handle.0 {
             self.connections.resize_with(handle.0 + 1, || None);
         }
+        // The endpoint reuses the handle of a drained connection, which may not have been removed yet.
+        if let Some(drained) = self.connections[handle.0].take() {
+            self.close_stream(&drained);
+        }
         self.connections[handle.0] = Some(Box::new(PeerConnection::new(
             id,
             quic,
-            addr,
+            route,
             side,
             &self.limits,
             self.buffers.clone(),
@@ -123,31 +159,51 @@ impl Engine {
         rejection: Option<&'static str>,
         host: &mut impl Host,
     ) {
+        if self.race_goes_on(now, index, &error) {
+            return;
+        }
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
         connection.phase = Phase::Ended;
         (connection.open_by, connection.contest) = (None, None);
         if let Some(peer) = &connection.peer {
             self.peers.ended(index, &peer.id.name);
         }
-        if matches!(connection.side, Side::Dialer { .. }) {
-            host.event(Event::DialFailed { addr: connection.addr, error: error.clone() });
+
+        let addr = connection.addr;
+        match (connection.side, rejection) {
+            (Side::Dialer { dial }, _) => {
+                let wanted = connection.wanted.take();
+                self.dial_failed(now, addr, dial, wanted, error, host);
+            }
+            (Side::Acceptor, Some(reason)) => {
+                self.rejected(addr, reason, error.to_string(), error.remedy(), host)
+            }
+            (Side::Acceptor, None) => {}
         }
-        match connection.side {
-            Side::Dialer { dial: Dial::Host(token) } => {
-                host.event(Event::DialEnded { token, result: Err(error) });
-            }
-            Side::Dialer { dial: Dial::Member } => {
-                let wanted = connection.wanted.take().expect("set with the dial");
-                let no = matches!(
+    }
+
+    /// Reports that a dial has made no connection.
+    pub(super) fn dial_failed(
+        &mut self,
+        now: Instant,
+        addr: SocketAddr,
+        dial: Dial,
+        wanted: Option<NodeName>,
+        error: ConnectError,
+        host: &mut impl Host,
+    ) {
+        host.event(Event::DialFailed { addr, error: error.clone() });
+        match dial {
+            Dial::Host(token) => host.event(Event::DialEnded { token, result: Err(error) }),
+            Dial::Member => {
+                let is_lasting = matches!(
                     error,
-                    ConnectError::NotTrusted(_) | ConnectError::Identity(_) | ConnectError::Incompatible(_)
+                    ConnectError::Address { .. }
+                        | ConnectError::NotTrusted(_)
+                        | ConnectError::Identity(_)
+                        | ConnectError::Incompatible(_)
                 );
-                self.members.dial_ended(&wanted, no, now);
-            }
-            Side::Acceptor => {
-                let Some(reason) = rejection else { return };
-                let addr = connection.addr;
-                self.rejected(addr, reason, error.to_string(), error.remedy(), host);
+                self.members.dial_ended(&wanted.expect("set with the dial"), is_lasting, now);
             }
         }
     }

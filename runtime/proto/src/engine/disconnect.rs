@@ -110,6 +110,7 @@ impl Engine {
         self.held_bytes -= std::mem::take(&mut connection.held_bytes);
         self.stats.connections_down += 1;
         self.peers.ended(index, &peer.name);
+        self.carrier_ended(id);
         let pid = |serial| Pid::new(peer.incarnation, serial);
         for loss in watches.lost() {
             match loss {

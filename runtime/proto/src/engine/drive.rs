@@ -12,12 +12,15 @@ use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
 use crate::host::{CallError, ConnectError, Event, Host};
 use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX};
+use crate::route::{PathKind, Route};
 
 /// Maximum size of one transmit. With segmentation offload, systems refuse larger ones, and quinn-udp does
 /// not report that.
 const TRANSMIT_BYTES_MAX: usize = 64_000;
 /// Datagrams that one connection may send before the next has its turn.
 const TURN_DATAGRAMS: usize = 64;
+/// The same for a relayed connection, whose turn must fit into the queue of its carrier.
+const RELAYED_TURN_DATAGRAMS: usize = 8;
 
 impl Engine {
     /// Handles a received datagram.
@@ -76,6 +79,7 @@ impl Engine {
                 self.opening_timed_out(now, index as ConnectionIndex, host);
             }
         }
+        self.run_races(now, host);
         self.run_member_timers(now, host);
         self.run_confirmed_timers(now, host);
         for (call, index) in self.calls.expired(now) {
@@ -113,6 +117,7 @@ impl Engine {
                     self.close_largest(now, host);
                 }
             }
+            self.run_relay(now, host);
             self.send_ballots(now, host);
             self.send_names(now, host);
             if self.dirty.is_empty() {
@@ -128,8 +133,24 @@ impl Engine {
     }
 
     /// Returns the next datagrams to send: up to `max_datagrams` of one size to one address, appended to
-    /// `buffer`.
+    /// `buffer`. For a TCP stream, there may be more.
     pub fn poll_transmit(
+        &mut self,
+        now: Instant,
+        max_datagrams: usize,
+        buffer: &mut Vec<u8>,
+    ) -> Option<Transmit> {
+        loop {
+            let transmit = self.next_transmit(now, max_datagrams, buffer)?;
+            if Route::decode(transmit.destination).kind() != PathKind::Relay {
+                return Some(transmit);
+            }
+            self.send_relayed(now, &transmit, buffer);
+        }
+    }
+
+    #[inline]
+    fn next_transmit(
         &mut self,
         now: Instant,
         max_datagrams: usize,
@@ -143,6 +164,13 @@ impl Engine {
                 self.sending.pop_front();
                 continue;
             };
+            // A close frame does not wait: the node may be about to end.
+            if connection.tcp.is_blocked && connection.phase != Phase::Ended {
+                self.sending.pop_front();
+                self.finish_sending(now, index);
+                continue;
+            }
+
             // Only `process` can tell the host. While the path has work, the next acknowledgement is soon enough.
             if connection.sender.feed(&mut connection.quic) && !std::mem::replace(&mut connection.dirty, true)
             {
@@ -152,7 +180,12 @@ impl Engine {
 
             connection.loss_probe.ping(&mut connection.quic);
             let fit = TRANSMIT_BYTES_MAX / usize::from(connection.quic.current_mtu());
-            let max_datagrams = max_datagrams.min(TURN_DATAGRAMS).min(fit);
+            let max_datagrams = match connection.route.kind() {
+                PathKind::Udp => max_datagrams.min(TURN_DATAGRAMS).min(fit),
+                // A stream needs no segmentation offload.
+                PathKind::Tcp => fit,
+                PathKind::Relay => RELAYED_TURN_DATAGRAMS,
+            };
             if let Some(transmit) = connection.quic.poll_transmit(now, max_datagrams, buffer) {
                 connection.loss_probe.pinged();
                 connection.sender.transmitted(transmit.size);
@@ -197,6 +230,9 @@ impl Engine {
         }
         for joined in self.superseded_dials.values() {
             note(Some(joined.by));
+        }
+        if !self.races.is_empty() {
+            self.races.values().for_each(|race| note(race.due()));
         }
         if !self.shut_down {
             note(self.members.next_due());
@@ -265,7 +301,7 @@ impl Engine {
     }
 
     /// Passes events between a connection and the endpoint.
-    fn exchange_events(&mut self, connection: &mut PeerConnection) {
+    pub(super) fn exchange_events(&mut self, connection: &mut PeerConnection) {
         let handle = ConnectionHandle(connection.id.index as usize);
         while let Some(event) = connection.quic.poll_endpoint_events() {
             if let Some(event) = self.endpoint.handle_event(handle, event) {
@@ -281,7 +317,9 @@ impl Engine {
         connection.sending = false;
         connection.timeout = connection.quic.poll_timeout();
         connection.loss_probe.sent(now, &connection.quic);
-        if !connection.quic.is_drained() {
+        if connection.quic.is_drained() {
+            self.close_stream(&connection);
+        } else {
             self.connections[index as usize] = Some(connection);
         }
     }

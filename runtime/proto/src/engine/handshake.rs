@@ -15,6 +15,7 @@ use crate::connection::handshake::{self, PROTOCOL_VERSION, VerifiedPeer};
 use crate::host::{Event, Host};
 use crate::id::NodeId;
 use crate::limits::{BIDI_STREAMS, CONTROL_FRAME_BYTES_MAX, LANES, UNI_STREAMS};
+use crate::route::PathKind;
 use crate::wire::codec::Deframer;
 use crate::wire::control::{Confirm, Control, ControlBody, Hello, Welcome};
 
@@ -26,6 +27,7 @@ impl Engine {
         connection: &mut PeerConnection,
     ) -> Result<(), Stop> {
         connection.phase = Phase::Opening;
+        self.race_won(connection);
         if connection.wanted.is_some() {
             // The peer has answered, so the rest of the opening gets the full timeout.
             connection.open_by = Some(now + self.limits.handshake_timeout);
@@ -311,6 +313,9 @@ impl Engine {
             .peer(identity)
             .map_err(|detail| CloseReason::new(CloseCode::IdentityMismatch, detail))?;
         let verified = handshake::verify(hello, &proven, &self.me, &self.cluster)?;
+        if connection.route.kind() == PathKind::Relay && !connection.is_dialed() && !verified.id.is_client() {
+            return Err(CloseReason::protocol("only clients connect through a relay"));
+        }
         self.check_among_peers(&verified)?;
         Ok(verified)
     }

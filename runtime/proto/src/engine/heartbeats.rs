@@ -46,6 +46,7 @@ impl Engine {
             }
             // If the datagram buffer is full, the heartbeat is lost like any datagram.
             let _ = connection.quic.datagrams().send(datagram.clone(), true);
+            self.renew_stream(now, index);
             self.mark_dirty(index);
         }
     }
@@ -75,6 +76,7 @@ impl Engine {
                         host.deliver(from, to, Signal::Message(body));
                     }
                 }
+                Datagram::Relayed(hop) => self.hop_received(connection, hop)?,
                 Datagram::Skipped => self.stats.unknown_received += 1,
             }
         }

@@ -81,7 +81,10 @@ impl Engine {
         self.detector.connection_up(&peer, connection.id.generation, now);
         self.heartbeat_due.get_or_insert_with(|| now + self.limits.heartbeat_interval);
         self.end_earlier_incarnation(now, &peer, host);
-        self.members.connection_up(&peer, connection.id.generation, connection.addr, now);
+        self.members.connection_up(&peer, connection.id.generation, connection.addr_to_dial(), now);
+        if self.me.is_client() && connection.is_relay() {
+            self.members.reach_all_families();
+        }
         if let Some(wanted) = connection.wanted.take() {
             // Another node may have its address now.
             self.members.dial_ended(&wanted, wanted != peer.name, now);
@@ -168,17 +171,15 @@ impl Engine {
             }
         }
         while let Some((name, addr)) = self.members.next_dial(now) {
-            match self.dial(now, addr, Dial::Member) {
-                Ok(index) => {
-                    let connection = self.connections[index as usize].as_mut().expect("just added");
-                    connection.wanted = Some(name);
-                    connection.open_by = Some(now + self.limits.redial_timeout);
-                }
-                // The socket cannot use this address, which is as lasting as a refusal.
-                Err(detail) => {
-                    self.members.dial_ended(&name, true, now);
-                    host.event(Event::DialFailed { addr, error: ConnectError::Address { addr, detail } });
-                }
+            if let Err(detail) = self.dial(now, addr, Dial::Member, Some(name.clone())) {
+                self.dial_failed(
+                    now,
+                    addr,
+                    Dial::Member,
+                    Some(name),
+                    ConnectError::Address { addr, detail },
+                    host,
+                );
             }
         }
     }

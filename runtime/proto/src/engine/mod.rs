@@ -32,12 +32,15 @@ mod memory;
 mod names;
 mod path;
 mod queries;
+mod race;
 #[cfg(feature = "hostile")]
 mod raw;
 mod receive;
+mod relay;
 mod send;
 mod shutdown;
 mod state;
+mod tcp;
 
 pub use self::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 pub use self::confirmed::{ConfirmRequest, Voters};

@@ -1,7 +1,8 @@
 //! Follows a peer whose address changes, as behind a NAT that gives its flow another port (RFC 9000, section 9).
 //!
 //! QUIC lets only the dialer move. It switches to the new address at the first authentic packet from there, challenges
-//! that address, and switches back unless the peer answers. This file adds three rules:
+//! that address, and switches back unless the peer answers. This file adds four rules:
+//! - A connection stays on its kind of path, which decides the size of its datagrams.
 //! - A connection stays at its address until it is live, because the limits on handshakes count by address.
 //! - The node reports and gossips the new address only once the peer has answered there.
 //! - Packets from other addresses have a budget. QUIC answers each with a full datagram, so a member that forges its
@@ -16,6 +17,7 @@ use super::connection::{PeerConnection, Phase};
 use super::heartbeats::frames;
 use super::state::Engine;
 use crate::host::{Event, Host};
+use crate::route::{PathKind, Route};
 
 /// Authentic packets from other addresses that a connection takes at once.
 const BUDGET_PACKETS: u32 = 8;
@@ -66,8 +68,10 @@ impl PeerConnection {
 
         let full_at = self.path.full_at.map_or(now, |full_at| full_at.max(now)) + REFILL;
         // The way back to the proven address is always open.
-        let is_allowed = from == self.addr || full_at <= now + BUDGET_PACKETS * REFILL;
-        if self.phase != Phase::Live || !is_allowed {
+        let is_proven = from == self.route.encoded();
+        let is_allowed = is_proven || full_at <= now + BUDGET_PACKETS * REFILL;
+        let kind = Route::decode(from).kind();
+        if self.phase != Phase::Live || !is_allowed || kind != self.route.kind() {
             return;
         }
 
@@ -76,7 +80,7 @@ impl PeerConnection {
         // Only authentic packets count, so that a stranger cannot use up the budget.
         if frames(&self.quic.stats().frame_rx) != frames_before {
             self.arrived = Some(now);
-            if from != self.addr {
+            if !is_proven {
                 self.path.full_at = Some(full_at);
             }
         }
@@ -91,7 +95,10 @@ impl Engine {
         connection: &mut PeerConnection,
         host: &mut impl Host,
     ) {
-        if connection.quic.remote_address() == connection.addr || connection.quic.is_closed() {
+        if connection.route.kind() == PathKind::Tcp {
+            self.follow_stream(connection);
+        }
+        if connection.quic.remote_address() == connection.route.encoded() || connection.quic.is_closed() {
             connection.path.trial = None;
             return;
         }
@@ -99,9 +106,10 @@ impl Engine {
         let sent = Sent::by(&connection.quic);
         let before = connection.path.trial.replace(sent);
         if before.is_some_and(|before| sent.is_validated_since(before)) {
-            connection.addr = sent.to;
+            connection.route = Route::decode(sent.to);
+            connection.addr = connection.route.peer();
             self.stats.paths_changed += 1;
-            self.members.moved(&connection.peer_id().name, sent.to, now);
+            self.members.moved(&connection.peer_id().name, connection.addr_to_dial(), now);
             host.event(Event::ViewChanged);
         }
     }

@@ -20,6 +20,8 @@ impl Engine {
         if self.shut_down {
             return;
         }
+        // A dial that is between two attempts gets its next one, and so ends below like all others.
+        self.run_races(now, host);
         let actions = self.claimant.leave();
         self.apply_actions(now, actions, host);
         self.send_ballots(now, host);
@@ -38,6 +40,9 @@ impl Engine {
     /// Whether the peer has received everything, so that the connection can be closed.
     pub(super) fn is_flushed(&self, connection: &mut PeerConnection) -> bool {
         if !self.shut_down || connection.phase != Phase::Live {
+            return false;
+        }
+        if self.carried_by(connection.id).any(|relayed| relayed.phase == Phase::Live || relayed.sending) {
             return false;
         }
         let written = connection.sender.end(&mut connection.quic);

@@ -11,12 +11,14 @@ use quinn_proto::{Endpoint, ServerConfig, Transmit};
 use super::access::Access;
 use super::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 use super::connection::{PeerConnection, Side};
+use super::race::Race;
+use super::relay::Relay;
 use crate::cluster::calls::PendingCalls;
 use crate::cluster::confirmed::claimant::Claimant;
 use crate::cluster::confirmed::voter::Voter;
 use crate::cluster::detector::Detector;
 use crate::cluster::health::LocalHealth;
-use crate::cluster::members::Members;
+use crate::cluster::members::{AddressFamilies, Members};
 use crate::cluster::names::Names;
 use crate::cluster::peers::{ConnectionIndex, PeerTable};
 use crate::cluster::topology::Topology;
@@ -24,6 +26,7 @@ use crate::cluster::watch::PendingSpawns;
 use crate::connection::buffers::BodyBuffers;
 use crate::id::{ClusterName, NodeId, NodeName};
 use crate::limits::{Limits, MTU_MAX};
+use crate::route::{PathKind, Route, StreamCommand, TcpMode};
 use crate::wire::control;
 use crate::wire::features::{Feature, Features};
 
@@ -81,6 +84,13 @@ pub struct Engine {
     pub(super) pending_spawns: PendingSpawns,
     /// Dials that ended in favour of another connection to the same peer, which is about to be live.
     pub(super) superseded_dials: BTreeMap<u64, SupersededDial>,
+    /// Dials that have several paths, by the generation of their first attempt.
+    pub(super) races: BTreeMap<u64, Race>,
+    /// The address families that the socket can send to.
+    pub(super) families: AddressFamilies,
+    pub(super) tcp: TcpMode,
+    pub(super) stream_commands: VecDeque<(Route, StreamCommand)>,
+    pub(super) relay: Relay,
     pub(super) next_generation: u64,
     pub(super) stats: NodeStats,
     pub(super) shut_down: bool,
@@ -176,6 +186,11 @@ impl Engine {
             calls: PendingCalls::default(),
             pending_spawns: PendingSpawns::default(),
             superseded_dials: BTreeMap::new(),
+            races: BTreeMap::new(),
+            families,
+            tcp: TcpMode::Off,
+            stream_commands: VecDeque::new(),
+            relay: Relay::default(),
             next_generation: 1,
             stats: NodeStats::default(),
             shut_down: false,
@@ -227,6 +242,12 @@ impl Engine {
                 lanes: connection.lane_count.lanes(),
             })
         })
+    }
+
+    /// What carries the live connection to a peer.
+    #[must_use]
+    pub fn path_to(&self, peer: &str) -> Option<PathKind> {
+        Some(self.connections[self.peers.live(peer)? as usize].as_deref()?.route.kind())
     }
 
     /// Whether nothing is waiting to be sent.

@@ -3,16 +3,19 @@
 //! ```text
 //! 1  heartbeat   protobuf, see `heartbeat`
 //! 2  message     a message frame, see `frame`
+//! 3  relayed     protobuf, see `relay`
 //! ```
 //!
 //! Unknown kinds are skipped, so that later versions can add some.
 
 use bytes::{Bytes, BytesMut};
+use prost::Message as _;
 use thiserror::Error;
 
 use super::codec::LENGTH_BYTES;
 use super::frame::{self, Frame, FrameBody, FrameError};
 use super::heartbeat::{DATAGRAM_HEARTBEAT, Heartbeat};
+use super::relay::{DATAGRAM_RELAYED, Relayed};
 use crate::limits::{DATAGRAM_BYTES_MAX, TooLarge};
 use crate::signal::{Signal, TargetRef};
 
@@ -28,6 +31,7 @@ pub(crate) enum Datagram<'a> {
         to: TargetRef<'a>,
         body: Bytes,
     },
+    Relayed(Relayed),
     /// A kind that this version does not know.
     Skipped,
 }
@@ -37,6 +41,8 @@ pub(crate) enum Datagram<'a> {
 pub(crate) enum DatagramError {
     #[error("malformed heartbeat: {0}")]
     Heartbeat(#[from] prost::DecodeError),
+    #[error("malformed relayed datagram: {0}")]
+    Relayed(prost::DecodeError),
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("a datagram contains a frame that is not a message")]
@@ -76,6 +82,9 @@ pub(crate) fn read(datagram: &Bytes) -> Result<Datagram<'_>, DatagramError> {
                 FrameBody::Skipped => Ok(Datagram::Skipped),
                 _ => Err(DatagramError::NoMessage),
             }
+        }
+        [DATAGRAM_RELAYED, hop @ ..] => {
+            Relayed::decode(hop).map(Datagram::Relayed).map_err(DatagramError::Relayed)
         }
         _ => Ok(Datagram::Skipped),
     }

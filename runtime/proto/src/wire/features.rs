@@ -23,11 +23,13 @@ pub enum Feature {
     /// The peer reads [marks](super::mark) on requests and replies, and bodies in CBOR. Without it, the peer is sent
     /// postcard, and no cause of a refusal.
     Encodings = 4,
+    /// The peer reads [relayed datagrams](super::relay). Without it, clients cannot reach the peer through a relay.
+    Relay = 5,
 }
 
 impl Feature {
-    const ALL: [Self; 5] =
-        [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate, Self::Encodings];
+    const ALL: [Self; 6] =
+        [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate, Self::Encodings, Self::Relay];
 
     const fn bit(self) -> u64 {
         1 << self as u32
@@ -42,6 +44,7 @@ impl fmt::Display for Feature {
             Self::BoundSpawns => "bound spawns",
             Self::FirstUpdate => "the first update of names",
             Self::Encodings => "encodings",
+            Self::Relay => "relayed connections",
         })
     }
 }
@@ -125,7 +128,7 @@ mod tests {
         let bits: Vec<_> = Features::ALL.iter().map(|feature| (feature, feature.bit())).collect();
         assert_eq!(
             format!("{bits:?}"),
-            "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16)]"
+            "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16), (Relay, 32)]"
         );
     }
 }

@@ -13,4 +13,5 @@ pub mod frame;
 pub mod heartbeat;
 pub mod mark;
 pub mod query;
+pub mod relay;
 mod varint;

@@ -14,10 +14,12 @@ use crate::cluster::core::Core;
 use crate::cluster::life::readiness::NotReady;
 use crate::cluster::state::concerns;
 use crate::cluster::state::name_table::hash;
+use crate::net::PathKind;
 
 /// Members of a group that its entry lists.
 const MEMBERS_MAX: usize = 8;
 const HOMES_MAX: usize = 256;
+const OVER_TCP_MAX: usize = 4_096;
 
 impl Core {
     pub(super) fn status(&self) -> Status {
@@ -80,6 +82,11 @@ impl Core {
             gauges,
             advertised: self.addresses.advertised.iter().map(ToString::to_string).collect(),
             version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),
+            over_tcp: self.read_engine(|engine| {
+                let members = engine.members().filter(|member| !member.hidden).map(|member| member.id);
+                let over_tcp = members.filter(|id| engine.path_to(id.name.as_str()) == Some(PathKind::Tcp));
+                over_tcp.map(|id| id.incarnation.raw()).take(OVER_TCP_MAX).collect()
+            }),
         }
     }
 

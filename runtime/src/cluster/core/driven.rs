@@ -11,8 +11,8 @@ use super::shared::Core;
 use crate::actor::foreign;
 use crate::cluster::state::reporters::Blocked;
 use crate::cluster::state::work::Work;
-use crate::net::Received;
 use crate::net::driven::Driven;
+use crate::net::{Received, Route, StreamCommand, StreamEvent};
 
 /// Polls of woken processes that one turn makes at most, and how long they may take.
 const WOKEN_POLLS: u32 = 256;
@@ -110,6 +110,21 @@ impl Driven for DrivenNode {
         buffer: &mut Vec<u8>,
     ) -> Option<quinn_proto::Transmit> {
         self.0.engine.lock().poll_transmit(now, max_segments, buffer)
+    }
+
+    fn stream_command(&self) -> Option<(Route, StreamCommand)> {
+        self.0.engine.lock().poll_stream_command()
+    }
+
+    fn stream_event(&self, now: Instant, route: Route, event: StreamEvent) {
+        let ((), work) = self.0.drive(now, &mut self.0.engine.lock(), |now, engine, host| {
+            engine.handle_stream_event(now, route, event, host);
+        });
+        self.defer(work);
+    }
+
+    fn streams_refused(&self, count: u64) {
+        self.0.engine.lock().count_refused_streams(count);
     }
 
     fn timeout(&self) -> Option<Instant> {

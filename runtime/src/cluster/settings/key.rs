@@ -12,6 +12,7 @@ pub(super) enum Key {
     Name,
     Address,
     Advertise,
+    Tcp,
     Seeds,
     Identity,
     Issuer,
@@ -24,10 +25,11 @@ pub(super) enum Key {
 }
 
 impl Key {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::Name,
         Self::Address,
         Self::Advertise,
+        Self::Tcp,
         Self::Seeds,
         Self::Identity,
         Self::Issuer,
@@ -45,6 +47,7 @@ impl Key {
             Self::Name => "name",
             Self::Address => "address",
             Self::Advertise => "advertise",
+            Self::Tcp => "tcp",
             Self::Seeds => "seeds",
             Self::Identity => "identity",
             Self::Issuer => "issuer",
@@ -78,6 +81,7 @@ impl Key {
                 .map(|number| number.to_string())
                 .ok_or("a whole number"),
             Self::Development => value.as_bool().map(|yes| yes.to_string()).ok_or("true or false"),
+            Self::Tcp => value.as_str().map(str::to_owned).ok_or(r#""off", "fallback" or "prefer""#),
             _ => value.as_str().map(str::to_owned).ok_or("a string"),
         };
         text.map_err(|expected| format!("`{}` takes {expected}, not this {}", self.name(), value.type_str()))

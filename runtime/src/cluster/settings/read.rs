@@ -91,6 +91,7 @@ impl NodeSettings {
             Key::Name => self.name = Some(text.parse().map_err(|error| format!("{error}"))?),
             Key::Address => self.address = address(text)?,
             Key::Advertise => self.advertise.push(text.parse()?),
+            Key::Tcp => self.tcp = text.parse().map_err(|error| format!("{error}"))?,
             Key::Seeds => self.seeds.push(text.parse()?),
             Key::Identity => self.identity = Some(path(text, folder)?),
             Key::Issuer => self.issuer = text.parse().map_err(|error| format!("{error}"))?,

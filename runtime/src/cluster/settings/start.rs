@@ -55,7 +55,7 @@ impl NodeSettings {
         let name = self.name(&identity)?;
         let advertised = self.advertised().await.map_err(|why| StartNodeError::Advertise { why })?;
 
-        let mut builder = ClusterNode::builder(name.as_str(), runtime, &identity);
+        let mut builder = ClusterNode::builder(name.as_str(), runtime, &identity).tcp(self.tcp);
         builder = advertised.into_iter().fold(builder, ClusterNodeBuilder::advertise);
         builder = seeds::add(&self.seeds, builder);
         if let Some(count) = self.expect_nodes {

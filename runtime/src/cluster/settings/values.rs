@@ -16,6 +16,7 @@ use super::key::{FILE_VARIABLE, Key};
 use super::seeds::Seed;
 use super::variables::bare;
 use crate::cluster::trust::Issuer;
+use crate::net::TcpMode;
 
 /// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/SETTINGS.md` lists them.
 ///
@@ -40,6 +41,7 @@ pub struct NodeSettings {
     pub(super) name: Option<NodeName>,
     pub(super) address: SocketAddr,
     pub(super) advertise: Vec<HostPort>,
+    pub(super) tcp: TcpMode,
     pub(super) seeds: Vec<Seed>,
     pub(super) identity: Option<PathBuf>,
     pub(super) issuer: Issuer,
@@ -153,6 +155,7 @@ impl NodeSettings {
             name: None,
             address: (Ipv4Addr::LOCALHOST, 0).into(),
             advertise: Vec::new(),
+            tcp: TcpMode::Off,
             seeds: Vec::new(),
             identity: None,
             issuer: Issuer::default(),

@@ -37,7 +37,7 @@ impl AddressFamilies {
         Self { v4: addr.is_ipv4() || addr.ip().is_unspecified(), v6: addr.is_ipv6() }
     }
 
-    pub(super) fn has(self, addr: &SocketAddr) -> bool {
+    pub(crate) fn has(self, addr: &SocketAddr) -> bool {
         if addr.is_ipv4() { self.v4 } else { self.v6 }
     }
 }

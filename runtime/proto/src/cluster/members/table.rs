@@ -102,9 +102,9 @@ impl Members {
         })
     }
 
-    /// Whether this node's socket can send to this address.
-    pub(crate) fn reaches(&self, addr: &SocketAddr) -> bool {
-        self.families.has(addr)
+    /// Lets members be dialled at any address, because a relay needs only their names.
+    pub(crate) fn reach_all_families(&mut self) {
+        self.families = AddressFamilies { v4: true, v6: true };
     }
 
     /// A member's connection is established.

@@ -81,6 +81,16 @@ impl Sender {
         self.control.push(message);
     }
 
+    /// Queues a relayed datagram. All of them together take turns like one sender. Returns `false` if there is no room.
+    pub(crate) fn relay(&mut self, datagram: Bytes) -> bool {
+        let has_room = self.backlog.bytes_of(RELAYED) + datagram.len() <= DATAGRAMS_QUEUED_BYTES_MAX;
+        if has_room {
+            self.budget.add(datagram.len());
+            self.backlog.push(RELAYED, 0, Item::Datagram(datagram));
+        }
+        has_room
+    }
+
     pub(crate) fn control_waiting_bytes(&self) -> usize {
         self.control.waiting_bytes()
     }
@@ -310,3 +320,6 @@ fn take_run(frames: &mut Bytes, goes_on: impl Fn(&[u8]) -> bool) -> Bytes {
     }
     frames.split_to(frames.len() - rest.len())
 }
+
+/// The flow of relayed datagrams. No process has this serial.
+const RELAYED: Flow = Flow::Datagrams(u64::MAX);

@@ -1,0 +1,144 @@
+//! A dial that has several paths tries them in order, and keeps the first whose handshake completes.
+//!
+//! Each attempt is a connection. The next begins after [`NEXT_PATH_AFTER`](crate::limits::NEXT_PATH_AFTER), or when all earlier
+//! ones have failed. The host and the member table see one dial, with the result of the winner or of the last attempt to fail.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use super::connection::{Dial, PeerConnection};
+use super::state::Engine;
+use crate::cluster::members::lacks_scope;
+use crate::cluster::peers::ConnectionIndex;
+use crate::host::{ConnectError, Host};
+use crate::id::NodeName;
+use crate::route::{Route, TcpMode};
+
+/// A dial that no attempt has won yet.
+#[derive(Debug)]
+pub(super) struct Race {
+    pub(super) id: u64,
+    pub(super) dial: Dial,
+    pub(super) wanted: Option<NodeName>,
+    /// Those that have not been tried.
+    pub(super) routes: VecDeque<Route>,
+    pub(super) began: Instant,
+    pub(super) next_at: Instant,
+}
+
+impl Race {
+    /// When the next attempt begins.
+    pub(super) fn due(&self) -> Option<Instant> {
+        (!self.routes.is_empty()).then_some(self.next_at)
+    }
+}
+
+impl Engine {
+    /// The routes to an address, best first; at least one. A stream or circuit gets `number`.
+    pub(super) fn routes_to(
+        &self,
+        addr: SocketAddr,
+        member: Option<&NodeName>,
+        number: u32,
+    ) -> Result<VecDeque<Route>, String> {
+        let relay = member.and_then(|member| self.relay_to(member));
+        let relayed = relay.map(|relay| Route::relayed(addr, relay.id.generation, number));
+        // Behind a forwarded port, the addresses of the members belong to another network.
+        let is_forwarded =
+            relay.is_some_and(|relay| relay.addr.ip().is_loopback() && !addr.ip().is_loopback());
+
+        let udp = Route::udp(addr);
+        let tcp = Route::dialed(addr, number);
+        let direct: &[Route] = match (self.obstacle(addr), self.tcp) {
+            (Some(obstacle), _) if relayed.is_none() => return Err(obstacle),
+            (Some(_), _) => &[],
+            _ if is_forwarded => &[],
+            (None, TcpMode::Off) => &[udp],
+            (None, TcpMode::Fallback) => &[udp, tcp],
+            (None, TcpMode::Prefer) => &[tcp, udp],
+        };
+        Ok(direct.iter().copied().chain(relayed).collect())
+    }
+
+    /// Why the socket cannot dial an address.
+    fn obstacle(&self, addr: SocketAddr) -> Option<String> {
+        if !self.families.has(&addr) {
+            Some(
+                "this node's socket does not support the address family; bind it to [::] for both".to_owned(),
+            )
+        } else if lacks_scope(&addr) {
+            Some("a link-local address needs the number of its interface, as in [fe80::1%2]:4000".to_owned())
+        } else {
+            (addr.port() == 0 || addr.ip().is_unspecified())
+                .then(|| format!("invalid remote address: {addr}"))
+        }
+    }
+
+    /// Begins the attempts that are due.
+    pub(super) fn run_races(&mut self, now: Instant, host: &mut impl Host) {
+        let due = self.races.extract_if(.., |_, race| race.due().is_some_and(|due| due <= now));
+        for (id, mut race) in due.collect::<Vec<_>>() {
+            let addr = race.routes[0].peer();
+            match self.attempt(now, &mut race) {
+                Err(detail) if self.attempts(id).next().is_none() => {
+                    self.dial_failed(
+                        now,
+                        addr,
+                        race.dial,
+                        race.wanted,
+                        ConnectError::Address { addr, detail },
+                        host,
+                    );
+                }
+                _ => drop(self.races.insert(id, race)),
+            }
+        }
+    }
+
+    /// An attempt has failed. Returns whether others take its place, and then removes it.
+    pub(super) fn race_goes_on(
+        &mut self,
+        now: Instant,
+        index: ConnectionIndex,
+        error: &ConnectError,
+    ) -> bool {
+        let Some(Some(failed)) = self.connections.get_mut(index as usize) else { return false };
+        let Some(id) = failed.race.take() else { return false };
+
+        // A node that has refused the connection would do so on every path.
+        let is_of_path = matches!(error, ConnectError::Timeout(_) | ConnectError::Lost(_));
+        let has_others = self.attempts(id).next().is_some();
+        let has_routes = self.races.get(&id).is_some_and(|race| !race.routes.is_empty());
+        if !is_of_path || !(has_others || has_routes) {
+            self.end_race(id);
+            return false;
+        }
+
+        self.discard(index);
+        if !has_others && let Some(race) = self.races.get_mut(&id) {
+            race.next_at = now;
+        }
+        true
+    }
+
+    /// The handshake of a connection is complete, so it is the only attempt of its dial from here on.
+    pub(super) fn race_won(&mut self, connection: &mut PeerConnection) {
+        if let Some(id) = connection.race.take() {
+            self.end_race(id);
+        }
+    }
+
+    fn end_race(&mut self, id: u64) {
+        if self.races.remove(&id).is_some() {
+            for index in self.attempts(id).collect::<Vec<_>>() {
+                self.discard(index);
+            }
+        }
+    }
+
+    fn attempts(&self, id: u64) -> impl Iterator<Item = ConnectionIndex> {
+        let all = self.connections.iter().flatten();
+        all.filter(move |connection| connection.race == Some(id)).map(|connection| connection.id.index)
+    }
+}

@@ -1,0 +1,162 @@
+//! Connections whose datagrams travel in a TCP stream. The socket has the streams; the engine decides when each opens and closes.
+//!
+//! - **A full stream holds its connection back.** Nothing is dropped, so QUIC does not repeat what TCP is about to deliver. The backlog
+//!   waits in the senders' queues, where heartbeats and small messages pass it.
+//! - **A connection outlives its stream.** The dialer opens another when that ends or falls silent: TCP doubles its pauses, and would
+//!   stretch a short cut into a lost connection. To the acceptor's QUIC, the dialer has [moved](super::path).
+
+use std::io;
+use std::time::Instant;
+
+use super::connection::{Dial, PeerConnection, Phase, Side};
+use super::state::Engine;
+use crate::cluster::peers::ConnectionIndex;
+use crate::host::{ConnectError, Host};
+use crate::route::{PathKind, Route, StreamCommand, StreamEvent, TcpMode};
+
+/// What a connection knows of its stream.
+#[derive(Debug)]
+pub(crate) struct TcpState {
+    /// Whether the stream takes nothing for now.
+    pub(super) is_blocked: bool,
+    /// The stream that the socket keeps for this connection.
+    kept: Option<Route>,
+    /// When the dialer last asked for a stream.
+    asked_at: Instant,
+    /// When its present stream was opened.
+    opened_at: Option<Instant>,
+}
+
+impl TcpState {
+    pub(super) fn new(route: Route, side: Side, now: Instant) -> Self {
+        let opens = route.kind() == PathKind::Tcp && side != Side::Acceptor;
+        Self { is_blocked: opens, kept: opens.then_some(route), asked_at: now, opened_at: None }
+    }
+}
+
+impl Engine {
+    /// Sets whether later dials use TCP. If they do, or if the socket accepts streams, the driver has to serve
+    /// [`poll_stream_command`](Self::poll_stream_command) and [`handle_stream_event`](Self::handle_stream_event).
+    pub fn set_tcp(&mut self, mode: TcpMode) {
+        self.tcp = mode;
+    }
+
+    /// What the socket has to do next with its streams. Call it after [`poll_transmit`](Self::poll_transmit).
+    pub fn poll_stream_command(&mut self) -> Option<(Route, StreamCommand)> {
+        self.stream_commands.pop_front()
+    }
+
+    /// Adds to [`NodeStats::tcp_refused`](super::NodeStats::tcp_refused).
+    pub fn count_refused_streams(&mut self, count: u64) {
+        self.stats.tcp_refused += count;
+    }
+
+    /// Handles news of a stream. Its end must come after the datagrams that it has carried.
+    pub fn handle_stream_event(
+        &mut self,
+        now: Instant,
+        route: Route,
+        event: StreamEvent,
+        host: &mut impl Host,
+    ) {
+        // Only a stranger has several connections on one stream.
+        for index in 0..self.connections.len() as ConnectionIndex {
+            let Some(connection) = self.connections[index as usize].as_deref_mut() else { continue };
+            if connection.quic.remote_address() != route.encoded() {
+                continue;
+            }
+
+            connection.tcp.is_blocked = matches!(event, StreamEvent::Full | StreamEvent::Ended(_));
+            match event {
+                StreamEvent::Full => continue,
+                StreamEvent::Writable => {}
+                StreamEvent::Opened => self.stream_opened(now, index),
+                StreamEvent::Ended(cause) => self.stream_ended(now, index, cause, host),
+            }
+            self.mark_dirty(index);
+        }
+    }
+
+    fn stream_opened(&mut self, now: Instant, index: ConnectionIndex) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        connection.tcp.opened_at = Some(now);
+
+        if connection.phase == Phase::Live {
+            // The acceptor learns of the new stream only from a packet.
+            connection.loss_probe.ping_now();
+            self.stats.tcp_reopened += 1;
+        } else if connection.phase == Phase::Handshaking
+            && connection.side == (Side::Dialer { dial: Dial::Member })
+        {
+            // The first packet leaves only now.
+            connection.open_by = Some(now + self.limits.redial_timeout);
+        }
+    }
+
+    fn stream_ended(
+        &mut self,
+        now: Instant,
+        index: ConnectionIndex,
+        cause: io::ErrorKind,
+        host: &mut impl Host,
+    ) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        let has_worked = connection.has_heard_on_stream();
+        connection.tcp.opened_at = None;
+
+        match connection.phase {
+            Phase::Live if connection.is_dialed() && has_worked => {
+                connection.tcp.asked_at = now;
+                self.stream_commands.push_back((connection.route, StreamCommand::Open));
+            }
+            Phase::Live | Phase::Ended => {}
+            Phase::Handshaking | Phase::Opening | Phase::Confirming => {
+                let error = ConnectError::Lost(format!("TCP: {cause}"));
+                self.open_failed(now, index, error, Some("closed_by_peer"), host);
+                self.discard(index);
+            }
+        }
+    }
+
+    /// At each heartbeat: asks for another stream if that of a dialled connection has ended or fallen silent.
+    pub(super) fn renew_stream(&mut self, now: Instant, index: ConnectionIndex) {
+        let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
+        if connection.route.kind() != PathKind::Tcp || !connection.is_dialed() {
+            return;
+        }
+
+        let heartbeat = self.limits.heartbeat_interval;
+        let patience = 2 * connection.quic.rtt();
+        let is_silent = connection.arrived.is_some_and(|at| now >= at + 2 * heartbeat + patience);
+        // If a new stream is silent too, the peer is, and more streams would only pile up there.
+        let wants_one = connection.tcp.opened_at.is_none() || is_silent && connection.has_heard_on_stream();
+
+        if wants_one && now >= connection.tcp.asked_at + patience {
+            connection.tcp.asked_at = now;
+            self.stream_commands.push_back((connection.route, StreamCommand::Open));
+        }
+    }
+
+    /// Has the socket keep the stream that a live connection uses, in place of the one before.
+    pub(super) fn follow_stream(&mut self, connection: &mut PeerConnection) {
+        let route = Route::decode(connection.quic.remote_address());
+        if connection.tcp.kept == Some(route) {
+            return;
+        }
+
+        self.close_stream(connection);
+        self.stream_commands.push_back((route, StreamCommand::Keep));
+        connection.tcp.kept = Some(route);
+        connection.tcp.is_blocked = false;
+    }
+
+    pub(super) fn close_stream(&mut self, connection: &PeerConnection) {
+        self.stream_commands.extend(connection.tcp.kept.map(|route| (route, StreamCommand::Close)));
+    }
+}
+
+impl PeerConnection {
+    fn has_heard_on_stream(&self) -> bool {
+        self.tcp.opened_at.is_some() && self.arrived > self.tcp.opened_at
+    }
+}

@@ -1,0 +1,93 @@
+//! Which path a dial takes. The streams themselves are tested in `cluster::tcp`, and under faults in `scenarios/tcp`.
+
+use std::time::Duration;
+
+use regatta::Limits;
+use regatta::net::{PathKind, TcpMode};
+use regatta_proto::host::{ConnectError, Event};
+use regatta_proto::limits::NEXT_PATH_AFTER;
+use regatta_proto::testing::{Mesh, Path};
+
+use super::world::{SOON, ca, certified, connect, dial, engine, issue, rejected};
+
+fn nodes(names: &[&str], mode: TcpMode) -> Mesh {
+    let mut mesh = certified(1, names, &Limits::default());
+    mesh.nodes.iter_mut().for_each(|node| node.engine.set_tcp(mode));
+    mesh
+}
+
+fn dials_ended(mesh: &Mesh) -> usize {
+    mesh.nodes[0].host.events.iter().filter(|event| matches!(event, Event::DialEnded { .. })).count()
+}
+
+#[test]
+fn the_first_path_is_kept_if_it_answers_however_far_the_peer_is() {
+    for (mode, path) in [(TcpMode::Fallback, PathKind::Udp), (TcpMode::Prefer, PathKind::Tcp)] {
+        for latency_ms in [1, 300] {
+            let mut mesh = nodes(&["a", "b"], mode);
+            mesh.path = Path { latency: Duration::from_millis(latency_ms), ..Path::default() };
+            connect(&mut mesh, 0, 1);
+            mesh.run_for(2 * SOON);
+
+            assert_eq!(
+                [mesh.nodes[0].engine.path_to("b"), mesh.nodes[1].engine.path_to("a")],
+                [Some(path); 2]
+            );
+            assert_eq!((dials_ended(&mesh), mesh.nodes[0].downs()), (1, 0));
+        }
+    }
+}
+
+#[test]
+fn only_the_pairs_without_udp_fall_back() {
+    let mut mesh = nodes(&["a", "b", "c"], TcpMode::Fallback);
+    mesh.drop_udp(0);
+    connect(&mut mesh, 0, 1);
+    assert!(mesh.elapsed() < NEXT_PATH_AFTER + Duration::from_millis(5));
+
+    connect(&mut mesh, 2, 1);
+    mesh.run_for(SOON);
+    assert_eq!(
+        ["a", "b"].map(|peer| mesh.nodes[2].engine.path_to(peer)),
+        [Some(PathKind::Tcp), Some(PathKind::Udp)]
+    );
+    assert_eq!(mesh.nodes.iter().map(rejected).sum::<usize>(), 0);
+}
+
+#[test]
+fn one_lost_packet_does_not_move_a_connection_to_tcp() {
+    let mut mesh = nodes(&["a", "b"], TcpMode::Fallback);
+    mesh.cut(0, 1);
+    mesh.connect(0, 1);
+    mesh.heal();
+    mesh.run_for(SOON);
+    assert_eq!(mesh.nodes[0].engine.path_to("b"), Some(PathKind::Udp));
+}
+
+#[test]
+fn a_dial_without_an_answer_on_any_path_ends_once_and_in_time() {
+    let mut mesh = nodes(&["a", "b"], TcpMode::Fallback);
+    mesh.crash(1);
+    assert_eq!(dial(&mut mesh, 0, 1), Err(ConnectError::Timeout(mesh.nodes[1].addr)));
+    assert_eq!(mesh.elapsed(), Limits::default().handshake_timeout);
+
+    mesh.run_for(2 * SOON);
+    assert_eq!(dials_ended(&mesh), 1);
+    assert!(mesh.nodes[0].engine.is_drained());
+}
+
+#[test]
+fn a_refusal_and_a_shutdown_end_the_dial_on_all_paths() {
+    let mut mesh = nodes(&["a"], TcpMode::Prefer);
+    mesh.add(engine("b", 2, &issue(&ca(), "b"), Limits::default()));
+    assert!(matches!(dial(&mut mesh, 0, 1), Err(ConnectError::NotTrusted(_))));
+    mesh.run_for(SOON);
+    assert_eq!(rejected(&mesh.nodes[1]), 1);
+
+    mesh.crash(1);
+    let token = mesh.connect(0, 1);
+    mesh.run_for(2 * NEXT_PATH_AFTER);
+    mesh.act(0, |now, engine, host| engine.shutdown(now, host));
+    mesh.run_for(SOON);
+    assert_eq!((mesh.nodes[0].dialed(token), dials_ended(&mesh)), (Some(&Err(ConnectError::Shutdown)), 2));
+}

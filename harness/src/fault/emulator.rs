@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use regatta::net::{PathKind, Route};
 use regatta_scenario::model::{Effect, PacketKind};
 use regatta_scenario::random::Random;
 use serde::{Deserialize, Serialize};
@@ -150,6 +151,13 @@ impl NetworkEmulator {
     /// The node at an address, if one is or was there.
     pub(crate) fn node_at(&self, addr: SocketAddr) -> Option<NodeIndex> {
         self.nodes.get(&addr).copied()
+    }
+
+    /// The node at the end of a route. A TCP stream leaves from any port of a node's address.
+    pub(crate) fn node_by(&self, route: Route) -> Option<NodeIndex> {
+        let peer = route.peer();
+        let at_host = || self.nodes.iter().find(|(addr, _)| addr.ip() == peer.ip()).map(|(_, node)| *node);
+        self.node_at(peer).or_else(|| if route.kind() == PathKind::Tcp { at_host() } else { None })
     }
 
     /// What the faults have done.

@@ -2,6 +2,8 @@
 //!
 //! Only the sender applies them, so each datagram meets them exactly once, wherever the two nodes run. While there is no
 //! fault, a call costs one relaxed load more.
+//!
+//! Over TCP, faults meet whole datagrams before these enter the stream.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -15,13 +17,25 @@ use std::time::Instant;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use regatta::net::{EcnCodepoint, Received, Socket, Transmit, UdpSocket};
+use regatta::net::{DualSocket, EcnCodepoint, Received, Route, Socket, Streams, Transmit, UdpSocket};
+use regatta_scenario::model::Tcp;
 use regatta_scenario::random::Random;
 use tokio::time::Sleep;
 
 use super::capture::{Capture, Captured};
 use super::emulator::{Counts, NetworkEmulator, PacketFate};
 use super::network::{Key, Network, NodeIndex};
+
+/// A socket of the system.
+pub(crate) trait RealSocket: Socket + std::fmt::Debug {}
+
+impl RealSocket for UdpSocket {}
+impl RealSocket for DualSocket {}
+
+/// Binds the socket that a node with this setting would bind itself.
+pub(crate) fn bind_socket(addr: SocketAddr, tcp: Tcp) -> io::Result<Box<dyn RealSocket>> {
+    Ok(if tcp == Tcp::Off { Box::new(UdpSocket::bind(addr)?) } else { Box::new(DualSocket::bind(addr)?) })
+}
 
 /// The harness's control of one node's socket.
 #[derive(Debug)]
@@ -30,6 +44,7 @@ pub(crate) struct Tap {
     busy: AtomicBool,
     inner: Mutex<Inner>,
     node: NodeIndex,
+    tcp: Tcp,
     started: Instant,
 }
 
@@ -39,7 +54,7 @@ struct Inner {
     /// Whether the node is paused: nothing leaves, and nothing is read.
     paused: bool,
     /// The socket that replaces the present one.
-    next: Option<UdpSocket>,
+    next: Option<Box<dyn RealSocket>>,
     addr: SocketAddr,
     /// The IP address that peers see, if the socket is bound to all.
     known_as: Option<IpAddr>,
@@ -53,6 +68,7 @@ impl Tap {
     pub(crate) fn new(
         node: NodeIndex,
         addr: SocketAddr,
+        tcp: Tcp,
         random: Random,
         started: Instant,
         capture: Option<Capture>,
@@ -67,7 +83,7 @@ impl Tap {
             capture,
             waker: None,
         };
-        Arc::new(Self { busy, inner: Mutex::new(inner), node, started })
+        Arc::new(Self { busy, inner: Mutex::new(inner), node, tcp, started })
     }
 
     fn change(&self, change: impl FnOnce(&mut Inner)) {
@@ -104,7 +120,7 @@ impl Tap {
     /// The operating system's error.
     pub(crate) fn rebind(&self) -> io::Result<SocketAddr> {
         let ip = self.inner.lock().addr.ip();
-        let next = UdpSocket::bind(SocketAddr::new(ip, 0))?;
+        let next = bind_socket(SocketAddr::new(ip, 0), self.tcp)?;
         let addr = next.local_addr()?;
         self.change(|inner| {
             inner.next = Some(next);
@@ -133,12 +149,14 @@ impl Tap {
         let mut inner = self.inner.lock();
         let Inner { emulator, capture, addr, known_as, paused, .. } = &mut *inner;
         let source = known_as.map_or(*addr, |ip| SocketAddr::new(ip, addr.port()));
-        let (since, to) = (now - self.started, emulator.node_at(destination));
+        let since = now - self.started;
+        let route = Route::decode(destination);
+        let to = emulator.node_by(route);
         let judge = |datagram: &[u8]| {
             let fate = to.map_or(PacketFate::Pass, |to| emulator.judge(since, self.node, to, datagram));
             if let Some(capture) = capture.as_mut() {
                 let at_ns = since.as_nanos() as u64;
-                capture.keep(at_ns, source, destination, datagram, fate.dropped_by());
+                capture.keep(at_ns, source, route.peer(), datagram, fate.dropped_by());
             }
             fate
         };
@@ -156,7 +174,7 @@ struct Late {
 
 /// A node's socket with faults.
 pub(crate) struct FaultSocket {
-    socket: UdpSocket,
+    socket: Box<dyn RealSocket>,
     tap: Arc<Tap>,
     /// Datagrams that leave later, by time and then in order.
     late: BTreeMap<(Instant, u64), Late>,
@@ -170,7 +188,7 @@ pub(crate) struct FaultSocket {
 
 impl FaultSocket {
     /// Wraps a bound socket. Runs inside a tokio runtime.
-    pub(crate) fn new(socket: UdpSocket, tap: Arc<Tap>) -> Self {
+    pub(crate) fn new(socket: Box<dyn RealSocket>, tap: Arc<Tap>) -> Self {
         let sleep = Box::pin(tokio::time::sleep_until(Instant::now().into()));
         Self { socket, tap, late: BTreeMap::new(), count: 0, sleep, registered: false }
     }
@@ -309,6 +327,10 @@ impl Socket for FaultSocket {
 
     fn may_fragment(&self) -> bool {
         self.socket.may_fragment()
+    }
+
+    fn streams(&mut self) -> Option<&mut dyn Streams> {
+        self.socket.streams()
     }
 }
 

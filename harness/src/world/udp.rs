@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use regatta::cluster::ClusterNodeBuilder;
-use regatta::net::{Socket, UdpSocket};
 use regatta::{ClusterNode, Identity, Runtime};
 use regatta_scenario::model::Trust;
 use regatta_scenario::random::Random;
@@ -18,7 +17,7 @@ use super::context::RunContext;
 use super::error::StartError;
 use crate::fault::capture::Capture;
 use crate::fault::network::{Network, NodeIndex};
-use crate::fault::socket::{FaultSocket, Tap};
+use crate::fault::socket::{FaultSocket, Tap, bind_socket};
 
 /// Bytes of a node's last datagrams that are kept for a report.
 pub(crate) const CAPTURE_BYTES: usize = 8 << 20;
@@ -98,11 +97,11 @@ fn bind(
     if !context.settings.faults {
         return Ok((builder.bind(addr)?, None));
     }
-    let socket = UdpSocket::bind(addr).map_err(|error| format!("{addr}: {error}"))?;
+    let socket = bind_socket(addr, node.tcp).map_err(|error| format!("{addr}: {error}"))?;
     let random = Random::apart(context.settings.seed, &format!("wire {} {}", node.name, launch.before));
     let capture = context.settings.records.then(|| Capture::new(CAPTURE_BYTES));
     let started = context.shared.recorder.started;
-    let tap = Tap::new(launch.index, socket.local_addr()?, random, started, capture);
+    let tap = Tap::new(launch.index, socket.local_addr()?, node.tcp, random, started, capture);
     Ok((builder.start(FaultSocket::new(socket, tap.clone()))?, Some(tap)))
 }
 
@@ -120,6 +119,7 @@ pub(super) fn node_builder(
         .limits(node.limits.applied())
         .connect_all(node.connect_all)
         .expect_nodes(node.expect_nodes.unwrap_or(0) as usize)
+        .tcp(node.tcp.into())
         .hidden(node.hidden);
     if let Trust::Issued { claims: Some(name), .. } = &context.scenario.trust[&node.trust] {
         builder = builder.announce(name);

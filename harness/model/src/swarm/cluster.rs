@@ -36,7 +36,7 @@ pub(super) struct Role {
 }
 
 impl Cluster {
-    pub(super) fn draw(dice: &mut Dice, topics: &Topics, paths: Paths) -> Self {
+    pub(super) fn draw(seed: u64, dice: &mut Dice, topics: &Topics, paths: Paths) -> Self {
         // Small clusters are faster, and show most bugs. Those of majorities need more nodes.
         let is_local = paths == Paths::Unlimited && !topics.need_agreement() && dice.happens(0.2);
         let count = match (is_local, topics.need_agreement()) {
@@ -54,7 +54,7 @@ impl Cluster {
             text: String::new(),
         };
 
-        cluster.add_nodes(dice, paths);
+        cluster.add_nodes(dice, paths, &tcp_modes(seed, count));
         cluster.add_network(dice, paths);
         let has_small_mailboxes = topics.has(Topic::Mailboxes) || dice.happens(0.25);
         cluster.add_roles(dice, topics.has(Topic::Calls), has_small_mailboxes);
@@ -67,7 +67,7 @@ impl Cluster {
         dice.pick(&roles.collect::<Vec<_>>())
     }
 
-    fn add_nodes(&mut self, dice: &mut Dice, paths: Paths) {
+    fn add_nodes(&mut self, dice: &mut Dice, paths: Paths, tcp: &[Option<&str>]) {
         let mut limits = Vec::new();
         if paths != Paths::Long && dice.happens(0.6) {
             limits.push(format!("queue_bytes_high = {}", dice.pick(&[2_048, 8_192, 65_536])));
@@ -87,13 +87,14 @@ impl Cluster {
         // Nodes that dial only the first one have to learn of the others.
         let dials_one = dice.happens(0.5);
 
-        for (name, oddity) in self.nodes.iter().zip(oddities) {
+        for ((name, oddity), tcp) in self.nodes.iter().zip(oddities).zip(tcp) {
             let mut limits = limits.clone();
             let size = self.message_bytes_max.filter(|_| dice.happens(0.7));
             limits.extend(size.map(|bytes| format!("message_bytes_max = {bytes}")));
 
             let mut lines = vec![format!("[[node]]\nname = \"{name}\"\nexpect_nodes = {voters}")];
             lines.extend(oddity.map(str::to_owned));
+            lines.extend(tcp.map(|mode| format!("tcp = \"{mode}\"")));
             lines.extend(
                 (dials_one && *name != self.nodes[0]).then(|| format!("connect = {:?}", &self.nodes[..1])),
             );
@@ -151,4 +152,15 @@ impl Cluster {
             self.roles.push(Role { name: letter.to_string(), node, is_server });
         }
     }
+}
+
+/// The setting `tcp` of each node. One file in five has any: the same on all nodes, or mixed.
+fn tcp_modes(seed: u64, nodes: usize) -> Vec<Option<&'static str>> {
+    let mut dice = Dice::apart(seed, "tcp");
+    let modes: &[_] = match dice.below(10) {
+        0 => &[Some("prefer")],
+        1 => &[None, Some("fallback"), Some("prefer"), Some("prefer")],
+        _ => &[None],
+    };
+    (0..nodes).map(|_| dice.pick(modes)).collect()
 }

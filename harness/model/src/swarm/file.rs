@@ -29,7 +29,7 @@ pub(crate) fn write(seed: u64) -> String {
     let acts = Acts::draw(&mut dice);
     let floods = Floods::draw(seed);
     let paths = floods.as_ref().map_or(Paths::Unlimited, |floods| floods.paths);
-    let cluster = Cluster::draw(&mut dice, &acts.topics, paths);
+    let cluster = Cluster::draw(seed, &mut dice, &acts.topics, paths);
     let faults = Faults::draw(&mut dice, &cluster, acts.topics.has(Topic::Nodes));
 
     // A seeded order could put flooding processes before a witness for longer than the moment that it has to record a change.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use regatta_proto::access::Acl;
 use regatta_proto::limits::Limits;
+use regatta_proto::route::TcpMode;
 use serde::{Deserialize, Serialize};
 
 use crate::words::words;
@@ -51,10 +52,34 @@ pub struct Node {
     pub connect_all: bool,
     /// Whether it is a hidden node.
     pub hidden: bool,
+    /// Whether it uses TCP besides UDP.
+    pub tcp: Tcp,
     /// How many voting nodes it expects the cluster to have; not known if absent.
     pub expect_nodes: Option<u64>,
     /// Its limits, where they are not the runtime's.
     pub limits: NodeLimits,
+}
+
+words! {
+    /// Whether a node uses TCP besides UDP.
+    pub enum Tcp {
+        /// Only UDP.
+        Off = "off",
+        /// TCP when UDP gets no answer.
+        Fallback = "fallback",
+        /// UDP when TCP gets no answer.
+        Prefer = "prefer",
+    }
+}
+
+impl From<Tcp> for TcpMode {
+    fn from(tcp: Tcp) -> Self {
+        match tcp {
+            Tcp::Off => Self::Off,
+            Tcp::Fallback => Self::Fallback,
+            Tcp::Prefer => Self::Prefer,
+        }
+    }
 }
 
 /// The limits that a file can set for a node, in bytes. Each replaces the one of [`Limits`] with its name.

@@ -17,7 +17,7 @@ mod scenario;
 mod step;
 
 pub use cell::Cell;
-pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Trust};
+pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, StartMode, Tcp, Trust};
 pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{

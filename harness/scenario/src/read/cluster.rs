@@ -78,6 +78,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         spin: f.duration("spin").optional(),
         connect_all: f.flag("connect_all").or(true),
         hidden: f.flag("hidden").or(false),
+        tcp: f.word("tcp").about("Whether it uses TCP: after UDP has got no answer, or first.").or_default(),
         expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
         limits: f.table("limits", limits).or_default(),
     };

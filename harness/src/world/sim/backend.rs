@@ -11,7 +11,7 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta::actor::Spawner;
 use regatta::{Clock, Identity, Incarnation, Runtime};
-use regatta_scenario::model::ProcessOrder;
+use regatta_scenario::model::{ProcessOrder, Tcp};
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
 
@@ -63,6 +63,10 @@ impl SimBackend {
         let name = context.scenario.nodes[launch.index].name.clone();
         let owner = sim.executor.add_owner(&name);
         let socket = sim.network.lock().open(launch.index, launch.addr);
+        let has_tcp = context.scenario.nodes[launch.index].tcp != Tcp::Off;
+        if has_tcp {
+            sim.network.lock().listen(socket);
+        }
         let purpose = format!("node {name} {}", launch.before);
         let mut random = Random::apart(context.settings.seed, &purpose);
         let clock = NodeClock::new(context.clock.clone());
@@ -85,7 +89,7 @@ impl SimBackend {
         let node = {
             let _entered = enter(Some(name.as_str().into()));
             spawner.loops.store(true, Relaxed);
-            let node = builder.start(SimSocket { sim: sim.clone(), id: socket });
+            let node = builder.start(SimSocket { sim: sim.clone(), id: socket, has_tcp });
             spawner.loops.store(false, Relaxed);
             node
         };

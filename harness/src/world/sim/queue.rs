@@ -4,12 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::task::Waker;
 
-use super::network::InFlight;
+use super::network::{InFlight, TcpEvent};
 
 /// What happens at a moment.
 pub(super) enum SimEvent {
     /// A datagram arrives.
     Arrival(InFlight),
+    /// A segment arrives, or something else happens to a TCP stream.
+    Tcp(TcpEvent),
     /// A timer is due for which this task waits.
     Timer(Waker),
 }

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use regatta::net::{Received, Socket, Transmit};
+use regatta::net::{PathKind, Received, Route, Socket, StreamCommand, StreamEvent, Streams, Transmit};
 use regatta::{Clock, Timer};
 use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, Handle};
@@ -21,7 +21,7 @@ use tokio::time::sleep_until;
 use super::blocking;
 use super::crypto::SeededCrypto;
 use super::executor::{Executor, Kind, OwnerId, Turn};
-use super::network::{Network, SocketId};
+use super::network::{Network, SocketId, Timeline};
 use super::queue::{EventKey, EventQueue, SimEvent};
 use super::system::{START_UNIX_US, SimSystem};
 use crate::fault::capture::Capture;
@@ -207,10 +207,24 @@ impl Sim {
     fn happen(&self, event: Option<SimEvent>) {
         let waker = match event {
             Some(SimEvent::Arrival(datagram)) => self.network.lock().arrive(self.now_ns(), datagram),
+            Some(SimEvent::Tcp(event)) => {
+                return self.with_streams(|network, time| network.happen(time, event));
+            }
             Some(SimEvent::Timer(waker)) => Some(waker),
             None => None,
         };
         waker.into_iter().for_each(Waker::wake);
+    }
+
+    /// Acts on TCP streams, and schedules what follows from that.
+    fn with_streams(&self, act: impl FnOnce(&mut Network, &mut Timeline)) {
+        let mut time = Timeline::at(self.now_ns());
+        act(&mut self.network.lock(), &mut time);
+
+        for (at_ns, event) in time.events {
+            self.queue.lock().add(at_ns, SimEvent::Tcp(event));
+        }
+        time.woken.into_iter().for_each(Waker::wake);
     }
 
     fn now_ns(&self) -> u64 {
@@ -306,6 +320,7 @@ impl Drop for SimTimer {
 pub(super) struct SimSocket {
     pub(super) sim: Arc<Sim>,
     pub(super) id: SocketId,
+    pub(super) has_tcp: bool,
 }
 
 impl Drop for SimSocket {
@@ -334,6 +349,11 @@ impl Socket for SimSocket {
     }
 
     fn try_send(&mut self, transmit: &Transmit<'_>) -> io::Result<()> {
+        if Route::decode(transmit.destination).kind() == PathKind::Tcp {
+            self.sim.with_streams(|network, time| network.send_on_stream(time, self.id, transmit));
+            return Ok(());
+        }
+
         let mut queue = self.sim.queue.lock();
         self.sim.network.lock().send(self.sim.now_ns(), self.id, transmit, |at_ns, datagram| {
             queue.add(at_ns, SimEvent::Arrival(datagram));
@@ -351,6 +371,24 @@ impl Socket for SimSocket {
 
     fn may_fragment(&self) -> bool {
         false
+    }
+
+    fn streams(&mut self) -> Option<&mut dyn Streams> {
+        if self.has_tcp { Some(self) } else { None }
+    }
+}
+
+impl Streams for SimSocket {
+    fn command(&mut self, route: Route, command: StreamCommand) {
+        self.sim.with_streams(|network, time| network.command(time, self.id, route, command));
+    }
+
+    fn next_event(&mut self) -> Option<(Route, StreamEvent)> {
+        self.sim.network.lock().next_stream_event(self.id)
+    }
+
+    fn has_event(&self) -> bool {
+        self.sim.network.lock().has_stream_event(self.id)
     }
 }
 

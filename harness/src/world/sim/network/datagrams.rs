@@ -1,4 +1,4 @@
-//! The virtual network: sockets, and what becomes of each datagram.
+//! The sockets of the virtual network, and what becomes of each datagram.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -7,8 +7,9 @@ use std::task::Waker;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use regatta::net::{EcnCodepoint, Received, Transmit};
+use regatta::net::{EcnCodepoint, Received, Route, StreamEvent, Transmit};
 
+use super::streams::StreamTable;
 use crate::fault::capture::Capture;
 use crate::fault::emulator::{NetworkEmulator, PacketFate};
 use crate::fault::network::{NodeIndex, OWN};
@@ -16,7 +17,7 @@ use crate::history::Digest;
 use crate::load::SocketCounts;
 
 /// The latency without any rule: about that of loopback with a wake-up.
-const LATENCY_NS: u64 = 50_000;
+pub(super) const LATENCY_NS: u64 = 50_000;
 /// The largest datagram: an Ethernet frame without its headers.
 const DATAGRAM_BYTES_MAX: usize = 1_472;
 /// Bytes that a socket buffers.
@@ -27,7 +28,7 @@ const BATCH: usize = 32;
 const PORT_BEFORE_FIRST: u16 = 4_000;
 
 /// A datagram on its way.
-pub(super) struct InFlight {
+pub(crate) struct InFlight {
     from: SocketAddr,
     to: SocketAddr,
     ecn: Option<EcnCodepoint>,
@@ -35,32 +36,43 @@ pub(super) struct InFlight {
 }
 
 /// A socket.
-pub(super) type SocketId = u64;
+pub(crate) type SocketId = u64;
 
 /// All sockets, and the rules between them.
-pub(super) struct Network {
-    pub(super) emulator: NetworkEmulator,
-    pub(super) capture: Option<Capture>,
+pub(crate) struct Network {
+    pub(crate) emulator: NetworkEmulator,
+    pub(crate) capture: Option<Capture>,
     /// Over every datagram: time, sender, receiver, size, content and fate.
-    pub(super) digest: Digest,
-    sockets: BTreeMap<SocketId, SocketState>,
-    by_address: BTreeMap<SocketAddr, SocketId>,
+    pub(crate) digest: Digest,
+    pub(super) sockets: BTreeMap<SocketId, SocketState>,
+    pub(super) by_address: BTreeMap<SocketAddr, SocketId>,
     next_socket: SocketId,
     /// The last port of each host.
     ports: BTreeMap<NodeIndex, u16>,
+    pub(super) tcp: StreamTable,
 }
 
-struct SocketState {
-    addr: SocketAddr,
-    node: NodeIndex,
-    received: VecDeque<Received>,
+pub(super) struct SocketState {
+    pub(super) addr: SocketAddr,
+    pub(super) node: NodeIndex,
+    pub(super) received: VecDeque<Received>,
     received_bytes: usize,
-    counts: SocketCounts,
-    waker: Option<Waker>,
+    pub(super) counts: SocketCounts,
+    pub(super) waker: Option<Waker>,
+    /// Whether it accepts TCP.
+    pub(super) listens: bool,
+    pub(super) stream_events: VecDeque<(Route, StreamEvent)>,
+}
+
+impl SocketState {
+    pub(super) fn push(&mut self, datagram: Received) {
+        self.received_bytes += datagram.data.len();
+        self.received.push_back(datagram);
+    }
 }
 
 impl Network {
-    pub(super) fn new(emulator: NetworkEmulator, capture: Option<Capture>) -> Self {
+    pub(crate) fn new(emulator: NetworkEmulator, capture: Option<Capture>) -> Self {
         Self {
             emulator,
             capture,
@@ -69,6 +81,7 @@ impl Network {
             by_address: BTreeMap::new(),
             next_socket: 0,
             ports: BTreeMap::new(),
+            tcp: StreamTable::default(),
         }
     }
 
@@ -81,7 +94,7 @@ impl Network {
     }
 
     /// Opens a socket on a node's host, at its last address if that is free.
-    pub(super) fn open(&mut self, node: NodeIndex, last: Option<SocketAddr>) -> SocketId {
+    pub(crate) fn open(&mut self, node: NodeIndex, last: Option<SocketAddr>) -> SocketId {
         let free = last.filter(|addr| !self.by_address.contains_key(addr));
         let addr = free.unwrap_or_else(|| self.fresh_address(node));
         let id = self.next_socket;
@@ -94,13 +107,15 @@ impl Network {
             received_bytes: 0,
             counts: SocketCounts::default(),
             waker: None,
+            listens: false,
+            stream_events: VecDeque::new(),
         };
         self.sockets.insert(id, socket);
         id
     }
 
     /// Gives a socket another address. Datagrams to the old one are lost.
-    pub(super) fn rebind(&mut self, id: SocketId) -> io::Result<SocketAddr> {
+    pub(crate) fn rebind(&mut self, id: SocketId) -> io::Result<SocketAddr> {
         let node = self.socket(id)?.node;
         let addr = self.fresh_address(node);
         let before = std::mem::replace(&mut self.socket(id)?.addr, addr);
@@ -110,13 +125,13 @@ impl Network {
     }
 
     /// Closes a socket: nothing leaves or reaches it any more.
-    pub(super) fn close(&mut self, id: SocketId) {
+    pub(crate) fn close(&mut self, id: SocketId) {
         if let Some(socket) = self.sockets.remove(&id) {
             self.by_address.remove(&socket.addr);
         }
     }
 
-    pub(super) fn open_sockets(&self) -> usize {
+    pub(crate) fn open_sockets(&self) -> usize {
         self.sockets.len()
     }
 
@@ -124,17 +139,17 @@ impl Network {
         self.sockets.get_mut(&id).ok_or_else(|| io::ErrorKind::NotConnected.into())
     }
 
-    pub(super) fn address(&mut self, id: SocketId) -> io::Result<SocketAddr> {
+    pub(crate) fn address(&mut self, id: SocketId) -> io::Result<SocketAddr> {
         Ok(self.socket(id)?.addr)
     }
 
     /// What went through a socket, in both directions.
-    pub(super) fn counts(&self, id: SocketId) -> Option<SocketCounts> {
+    pub(crate) fn counts(&self, id: SocketId) -> Option<SocketCounts> {
         self.sockets.get(&id).map(|socket| socket.counts)
     }
 
     /// Takes received datagrams. If there are none, returns `false` and wakes `waker` when one arrives.
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         id: SocketId,
         received: &mut VecDeque<Received>,
@@ -159,7 +174,7 @@ impl Network {
     }
 
     /// Sends datagrams, and calls `arrives` with each one that arrives and its time.
-    pub(super) fn send(
+    pub(crate) fn send(
         &mut self,
         now_ns: u64,
         id: SocketId,
@@ -216,7 +231,7 @@ impl Network {
     }
 
     /// A datagram arrives. Returns the task that waits for it.
-    pub(super) fn arrive(&mut self, now_ns: u64, datagram: InFlight) -> Option<Waker> {
+    pub(crate) fn arrive(&mut self, now_ns: u64, datagram: InFlight) -> Option<Waker> {
         let InFlight { from, to, ecn, data } = datagram;
         let id = self.by_address.get(&to)?;
         let socket = self.sockets.get_mut(id)?;
@@ -225,8 +240,7 @@ impl Network {
         }
         self.digest.mix(now_ns);
         self.digest.mix(data.len() as u64);
-        socket.received_bytes += data.len();
-        socket.received.push_back(Received { from, to: Some(to.ip()), ecn, data });
+        socket.push(Received { from, to: Some(to.ip()), ecn, data });
         socket.waker.take()
     }
 }

@@ -1,4 +1,4 @@
-//! What looking into a node costs: the figures of `docs/ATTACH.md`.
+//! What looking into a node costs: the figures of `docs/PERFORMANCE.md`.
 //!
 //! `cargo run --release -p regatta-benches --example attach`. The node has one worker. With `taskset -c 0`, the thread
 //! that answers and the client share its core, and all their work counts.

@@ -45,6 +45,14 @@ pub(crate) enum Layout {
     #[value(name = "two-processes-shaped")]
     #[serde(rename = "two-processes-shaped")]
     TwoProcessesShaped,
+    /// Like `two-processes-shaped`, with a round trip of 10 ms.
+    #[value(name = "two-processes-distant")]
+    #[serde(rename = "two-processes-distant")]
+    TwoProcessesDistant,
+    /// Like `two-processes-distant`, and 1 % of the packets are lost in each direction.
+    #[value(name = "two-processes-lossy")]
+    #[serde(rename = "two-processes-lossy")]
+    TwoProcessesLossy,
 }
 
 impl Layout {
@@ -57,7 +65,14 @@ impl Layout {
             Self::TwoProcesses1w => "two-processes-1w",
             Self::TwoProcessesMtu1500 => "two-processes-mtu1500",
             Self::TwoProcessesShaped => "two-processes-shaped",
+            Self::TwoProcessesDistant => "two-processes-distant",
+            Self::TwoProcessesLossy => "two-processes-lossy",
         }
+    }
+
+    /// Whether a router with a bottleneck lies between the nodes.
+    pub(crate) const fn is_shaped(self) -> bool {
+        matches!(self, Self::TwoProcessesShaped | Self::TwoProcessesDistant | Self::TwoProcessesLossy)
     }
 
     /// The name, with the number of connections if that is not 1.
@@ -107,7 +122,11 @@ impl<S: System> Nodes<S> {
                 let far = FarSide::start(network.far, identities, single_threaded)?;
                 (single_threaded(NEAR)?, Far::Here(far), Vec::new())
             }
-            Layout::TwoProcesses | Layout::TwoProcessesMtu1500 | Layout::TwoProcessesShaped => {
+            Layout::TwoProcesses
+            | Layout::TwoProcessesMtu1500
+            | Layout::TwoProcessesShaped
+            | Layout::TwoProcessesDistant
+            | Layout::TwoProcessesLossy => {
                 let far = FarProcess::fork(|| {
                     network.move_to_far_end()?;
                     let runtime = workers()?;

@@ -11,6 +11,7 @@ mod erlang;
 mod far_process;
 mod hydra;
 mod layout;
+mod line;
 mod machine;
 mod network;
 mod pem;
@@ -54,9 +55,12 @@ struct Options {
     /// Run fewer and shorter rounds, in less than two minutes.
     #[arg(long)]
     quick: bool,
-    /// Measure what docs/PERFORMANCE.md shows, with Regatta as the base.
+    /// Measure what docs/PERFORMANCE.md shows besides the headline, with Regatta as the base.
     #[arg(long, conflicts_with_all = ["systems", "base", "connections", "layouts", "measures"])]
     published: bool,
+    /// Measure what the README shows: UDP and TCP at MTU 1,500, with Regatta over UDP as the base.
+    #[arg(long, conflicts_with_all = ["published", "systems", "base", "connections", "layouts", "measures"])]
+    headline: bool,
     /// Write the result as JSON; `-` is the standard output, and the table then goes to standard error.
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -102,6 +106,9 @@ impl Options {
         if self.published {
             return Plan::published();
         }
+        if self.headline {
+            return Plan::headline();
+        }
         let probes: Vec<Probe> = self.measures.iter().flat_map(|measure| measure.probes()).collect();
         let mut plan = Plan::default();
         for &layout in &self.layouts {
@@ -114,7 +121,7 @@ impl Options {
 
     /// The name of the system that the others are compared with.
     fn base(&self) -> &'static str {
-        let given = if self.published { Some("regatta") } else { self.base.as_deref() };
+        let given = if self.published || self.headline { Some("regatta") } else { self.base.as_deref() };
         given.and_then(systems::named).unwrap_or_else(|| self.systems()[0]).name
     }
 }

@@ -9,7 +9,9 @@ use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd;
 use std::process::Command;
 
+use crate::far_process::FarProcess;
 use crate::layout::Layout;
+use crate::line;
 use crate::workload::Failure;
 
 /// The far end of the shaped path. Its addresses are reserved for documentation (RFC 5737).
@@ -28,20 +30,29 @@ pub(crate) struct Network {
     /// The namespace of the far nodes, if they have their own.
     far_namespace: Option<Namespace>,
     _router: Option<Namespace>,
+    _line: Option<FarProcess>,
 }
 
 impl Network {
     /// Makes the network of `layout`, and moves this process to its near end. The process must have one thread.
     pub(crate) fn enter(layout: Layout) -> Result<Self, Failure> {
         match layout {
-            Layout::TwoProcessesShaped => return Self::shaped(),
+            Layout::TwoProcessesShaped => return Self::shaped(None),
+            Layout::TwoProcessesDistant => return Self::shaped(Some(0.0)),
+            Layout::TwoProcessesLossy => return Self::shaped(Some(0.01)),
             Layout::TwoProcessesMtu1500 => {
                 Namespace::enter_new()?;
                 run("ip link set lo mtu 1500")?;
             }
             _ => {}
         }
-        Ok(Self { near: Ipv4Addr::LOCALHOST, far: Ipv4Addr::LOCALHOST, far_namespace: None, _router: None })
+        Ok(Self {
+            near: Ipv4Addr::LOCALHOST,
+            far: Ipv4Addr::LOCALHOST,
+            far_namespace: None,
+            _router: None,
+            _line: None,
+        })
     }
 
     /// Moves this thread to the far end. Makes at most one system call.
@@ -49,18 +60,30 @@ impl Network {
         self.far_namespace.as_ref().map_or(Ok(()), Namespace::enter)
     }
 
-    fn shaped() -> Result<Self, Failure> {
+    /// With `line_loss`, the far end is behind a long line that loses this share of the packets.
+    fn shaped(line_loss: Option<f64>) -> Result<Self, Failure> {
         let near = Namespace::enter_new()?;
         let far = Namespace::enter_new()?;
         let router = Namespace::enter_new()?;
         fs::write("/proc/sys/net/ipv4/ip_forward", "1")?;
 
+        let mut line = None;
         // The near end is last, so that the process stays there.
         for (port, namespace, address) in [("far", &far, SHAPED_FAR), ("near", &near, SHAPED_NEAR)] {
             let gateway = Ipv4Addr::from_bits(address.to_bits() - 1);
 
-            router.enter()?;
-            run(&format!("ip link add name {port} type veth peer name uplink netns {}", namespace.path()))?;
+            if let Some(loss) = line_loss.filter(|_| address == SHAPED_FAR) {
+                namespace.enter()?;
+                let uplink = line::end("uplink")?;
+                router.enter()?;
+                line = Some(line::join(line::end(port)?, uplink, loss)?);
+            } else {
+                router.enter()?;
+                run(&format!(
+                    "ip link add name {port} type veth peer name uplink netns {}",
+                    namespace.path()
+                ))?;
+            }
             run(&format!("ip address add {gateway}/24 dev {port}"))?;
             run(&format!("tc qdisc add dev {port} root {BOTTLENECK}"))?;
             run(&format!("ip link set dev {port} up"))?;
@@ -70,7 +93,13 @@ impl Network {
             run("ip link set dev uplink up")?;
             run(&format!("ip route add default via {gateway}"))?;
         }
-        Ok(Self { near: SHAPED_NEAR, far: SHAPED_FAR, far_namespace: Some(far), _router: Some(router) })
+        Ok(Self {
+            near: SHAPED_NEAR,
+            far: SHAPED_FAR,
+            far_namespace: Some(far),
+            _router: Some(router),
+            _line: line,
+        })
     }
 }
 

@@ -28,12 +28,12 @@ impl Plan {
         }
     }
 
-    /// What `docs/PERFORMANCE.md` shows.
+    /// What `docs/PERFORMANCE.md` shows besides the [headline](Self::headline).
     ///
     /// # Errors
     /// A system is not in this build, or not installed.
     pub(crate) fn published() -> Result<Self, String> {
-        use Layout::{TwoProcesses, TwoProcessesMtu1500, TwoProcessesShaped};
+        use Layout::{TwoProcesses, TwoProcessesShaped};
         use Probe::{Bulk, Busy, Call, Calls, Flood, Loss, RoundTrip, Spawn};
 
         let single = [RoundTrip, Flood, Bulk, Call, Calls, Spawn];
@@ -59,8 +59,30 @@ impl Plan {
         for layout in [TwoProcesses, TwoProcessesShaped] {
             plan.add(layout, 1, &[Busy(Body::Kib), Busy(Body::Mib)], &peers);
         }
-        let closest = named(&["regatta", "zenoh-quic", "zenoh-tls"])?;
-        plan.add(TwoProcessesMtu1500, 1, &[RoundTrip, Flood, Bulk, SATURATION[2]], &closest);
+        Ok(plan)
+    }
+
+    /// Both of Regatta's paths at MTU 1,500: beside the systems with mutual TLS, and beside each other on narrow, long and lossy paths.
+    ///
+    /// # Errors
+    /// As [`published`](Self::published).
+    pub(crate) fn headline() -> Result<Self, String> {
+        use Layout::{TwoProcessesDistant, TwoProcessesLossy, TwoProcessesMtu1500, TwoProcessesShaped};
+        use Probe::{Bulk, Busy, Call, Calls, Flood, RoundTrip};
+
+        let ours = named(&["regatta", "regatta-tcp"])?;
+        let mut minor = Self::default();
+        for layout in [TwoProcessesShaped, TwoProcessesDistant, TwoProcessesLossy] {
+            minor.add(layout, 1, &[Busy(Body::Kib)], &ours);
+        }
+
+        let mut plan = Self { main: Vec::new(), minor: minor.main };
+        let single = [RoundTrip, Flood, Bulk, Call, Calls, Busy(Body::Kib), Busy(Body::Mib)];
+        let with_few = named(&["zenoh-quic", "zenoh-tls", "rusm-cluster"])?;
+        let with_many = [ours, named(&["erlang-tls"])?].concat();
+        for (systems, in_flight) in [(with_few, &SATURATION[1..3]), (with_many, &SATURATION[2..])] {
+            plan.add(TwoProcessesMtu1500, 1, &[&single, in_flight].concat(), &systems);
+        }
         Ok(plan)
     }
 

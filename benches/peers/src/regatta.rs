@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::regatta::actor::SpawnOptions;
+use ::regatta::net::{PathKind, TcpMode};
 use ::regatta::server::ServerOptions;
 use ::regatta::{
     Bytes, ClusterCa, ClusterNode, Context, ExitReason, Identity, Next, ReplyTo, Runtime, Server, ServerRef,
@@ -20,13 +21,15 @@ pub(crate) const DEFAULT: u8 = 0;
 pub(crate) const SLEEPS: u8 = 1;
 /// Also spins on a runtime with several workers.
 pub(crate) const SPINS: u8 = 2;
+/// Prefers TCP.
+pub(crate) const TCP: u8 = 3;
 
 /// The time that [`SPINS`] spins before it sleeps, as by default.
 const SPIN: Duration = Duration::from_micros(100);
 
-/// A node of Regatta; `IDLE` is one of the constants above.
+/// A node of Regatta; `SETUP` is one of the constants above.
 #[derive(Clone)]
-pub(crate) struct Regatta<const IDLE: u8>(ClusterNode);
+pub(crate) struct Regatta<const SETUP: u8>(ClusterNode);
 
 /// A mailbox of Regatta.
 pub(crate) struct RegattaMailbox(Context);
@@ -58,10 +61,11 @@ impl Server for Store {
     }
 }
 
-impl<const IDLE: u8> System for Regatta<IDLE> {
-    const NAME: &'static str = match IDLE {
+impl<const SETUP: u8> System for Regatta<SETUP> {
+    const NAME: &'static str = match SETUP {
         SLEEPS => "regatta-sleeps",
         SPINS => "regatta-spins",
+        TCP => "regatta-tcp",
         _ => "regatta",
     };
     const FEATURES: Features =
@@ -82,9 +86,10 @@ impl<const IDLE: u8> System for Regatta<IDLE> {
         let address = SocketAddr::from((host, 0));
         // As on the other systems, far nodes are not connected to each other.
         let mut builder = ClusterNode::builder(name, Runtime::new(), identity).connect_all(false);
-        match IDLE {
+        match SETUP {
             SLEEPS => builder = builder.spin(Duration::ZERO),
             SPINS => builder = builder.spin(SPIN),
+            TCP => builder = builder.tcp(TcpMode::Prefer),
             _ => {}
         }
         builder.bind(address).map(Self).map_err(|error| Failure::system("bind", error))
@@ -95,7 +100,11 @@ impl<const IDLE: u8> System for Regatta<IDLE> {
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<(), Failure> {
-        self.0.connect(address).await.map(drop).map_err(|error| Failure::system("connect", error))
+        let far = self.0.connect(address).await.map_err(|error| Failure::system("connect", error))?;
+        if SETUP == TCP && self.0.path_to(far.id().name.as_str()) != Some(PathKind::Tcp) {
+            return Err(Failure::system("connect", "the node has fallen back to UDP"));
+        }
+        Ok(())
     }
 
     fn sees(&self, peer: &str) -> bool {

@@ -6,7 +6,7 @@ use crate::layout::Layout;
 use crate::raw::cipher;
 use crate::raw::quinn::Quinn;
 use crate::raw::udp::{self, Udp};
-use crate::regatta::{DEFAULT, Regatta, SLEEPS, SPINS};
+use crate::regatta::{DEFAULT, Regatta, SLEEPS, SPINS, TCP};
 #[cfg(feature = "remote-actors")]
 use crate::remote::{self, Kameo, Ractor};
 use crate::rusm::Rusm;
@@ -42,6 +42,8 @@ pub(crate) const SYSTEMS: &[Entry] = &[
     entry::<Regatta<DEFAULT>>(),
     entry::<Regatta<SLEEPS>>(),
     entry::<Regatta<SPINS>>(),
+    // The relay that drops datagrams carries only UDP.
+    Entry { only: |probe| probe != Probe::Loss, ..entry::<Regatta<TCP>>() },
     entry::<Quinn<false>>(),
     entry::<Quinn<true>>(),
     Entry { layouts: udp::LAYOUTS, ..entry::<Udp>() },
@@ -131,7 +133,7 @@ impl Entry {
                 Probe::RoundTrip | Probe::Flood => true,
                 Probe::Saturation(in_flight) => in_flight <= self.in_flight_max,
                 // The relay is on loopback.
-                Probe::Loss => self.features.reliable && layout != Layout::TwoProcessesShaped,
+                Probe::Loss => self.features.reliable && !layout.is_shaped(),
                 Probe::Bulk => self.features.bulk,
                 Probe::Busy(_) => self.features.bulk && connections == 1,
                 Probe::Spawn => self.features.spawn,

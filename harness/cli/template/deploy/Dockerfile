@@ -9,7 +9,7 @@ COPY bin/shop /usr/local/bin/shop
 USER 65532:65532
 
 ENV LISTEN=0.0.0.0:3000 REGATTA_ADDRESS=0.0.0.0:4370 REGATTA_HTTP=0.0.0.0:9370
-EXPOSE 3000 4370/udp 9370
+EXPOSE 3000 4370/udp 4370/tcp 9370
 HEALTHCHECK --interval=2s --start-period=30s \
     CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9370 && printf 'GET /ready HTTP/1.1\\r\\n\\r\\n' >&3 && read -r _ code _ <&3 && [ $code = 200 ]"]
 

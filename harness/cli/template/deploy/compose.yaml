@@ -6,6 +6,9 @@
 #   curl localhost:3001/carts/alice --data tea
 # After a change, restart the nodes in turn. A plain `docker compose up` would restart all at once:
 #   for node in shop-0 shop-1 shop-2; do docker compose up --wait $node || break; done
+# To attach to all nodes through shop-0 (from another machine, after `ssh -N -L 4370:127.0.0.1:4370 HOST`):
+#   regatta ca issue --operator alice
+#   regatta attach 127.0.0.1:4370 --identity certs/operators/alice
 
 # Containers and the volume are named after this. The default is the name of this folder, which other services have too.
 name: shop
@@ -17,6 +20,7 @@ x-node: &node
     REGATTA_IDENTITY: /identity
     REGATTA_SEEDS: shop:4370
     REGATTA_EXPECT_NODES: ${NODES:-3}
+    REGATTA_TCP: fallback
   depends_on: { database: { condition: service_healthy } }
   # All nodes have this name, also before they are healthy. None may wait for another with `depends_on`.
   networks: { default: { aliases: [shop] } }
@@ -33,7 +37,7 @@ services:
   shop-0:
     <<: *node
     volumes: [./certs/nodes/shop-0:/identity:ro]
-    ports: ["127.0.0.1:3001:3000"]
+    ports: ["127.0.0.1:3001:3000", "127.0.0.1:4370:4370/tcp"]
   shop-1:
     <<: *node
     volumes: [./certs/nodes/shop-1:/identity:ro]

@@ -5,6 +5,10 @@
 #   kubectl apply --filename kubernetes.yaml && ./roll-out shop-0 shop-1 shop-2
 # To update, give the image a new tag in node.yaml, and repeat the last line.
 # To demand TLS and check PostgreSQL's certificate, end that URL with ?sslmode=verify-full&sslrootcert=FILE.
+# To attach to all nodes through one of them:
+#   regatta ca issue --operator alice
+#   kubectl port-forward pod/shop-0-0 4370 &
+#   regatta attach 127.0.0.1:4370 --identity certs/operators/alice
 
 # The HTTP front of the ready pods.
 apiVersion: v1
@@ -25,6 +29,7 @@ spec:
   selector: { app: shop }
   ports:
     - { name: cluster, port: 4370, protocol: UDP }
+    - { name: cluster-tcp, port: 4370, protocol: TCP }
     - { name: http, port: 9370 }
 ---
 # A drain takes one node at a time, so that a majority stays.

@@ -31,9 +31,12 @@ spec:
             - { name: REGATTA_IDENTITY, value: /identity }
             - { name: REGATTA_SEEDS, value: "shop:4370" }
             - { name: REGATTA_EXPECT_NODES, value: "$COUNT" }
+            # For `kubectl port-forward`, which carries only TCP, and for networks without UDP.
+            - { name: REGATTA_TCP, value: fallback }
           ports:
             - { name: front, containerPort: 3000 }
             - { name: cluster, containerPort: 4370, protocol: UDP }
+            - { name: cluster-tcp, containerPort: 4370, protocol: TCP }
             - { name: http, containerPort: 9370 }
           # The front closes on SIGTERM, so the Service must have dropped the pod by then.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }

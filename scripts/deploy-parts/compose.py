@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import image
-from commands import Failed, require, run, start
+from commands import Failed, require, run, start, step, until
 from drill import drill, names
 
 ADDRESS = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
@@ -32,6 +32,11 @@ class Compose:
 
         volumes = run("docker", "volume", "ls", "--quiet").split()
         require(volumes == ["shop_database"], f"the volume must be named after the service, but there are {volumes}")
+
+        step("attach through the published port")
+        run("regatta", "ca", "issue", "--operator", "alice")
+        attach = ["regatta", "attach", "127.0.0.1:4370", "--identity", "certs/operators/alice"]
+        until("another node lists its processes", lambda: "shop-1#" in run(*attach, "ps", "shop-1"))
 
     def update(self, tag: str) -> None:
         file = Path("compose.yaml")

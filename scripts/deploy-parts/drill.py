@@ -4,12 +4,16 @@ import re
 from typing import Protocol
 
 from buyer import Buyer, fetch
-from commands import require, run, step, until
+from commands import Failed, require, run, step, until
 
 EXPIRY = "regatta_certificate_expiry_timestamp_seconds"
 
 
-class Cluster(Protocol):
+class Addresses(Protocol):
+    def address(self, node: str) -> str: ...
+
+
+class Cluster(Addresses, Protocol):
     """Compose or Kubernetes."""
 
     def up(self) -> None: ...
@@ -19,7 +23,6 @@ class Cluster(Protocol):
     def stop(self, node: str) -> None: ...
     def kill(self, node: str) -> None: ...
     def revive(self, node: str) -> None: ...
-    def address(self, node: str) -> str: ...
     def ready_addresses(self) -> list[str]: ...
     def exit_codes(self) -> list[int]: ...
 
@@ -91,10 +94,11 @@ def works(cluster: Cluster, buyer: Buyer, size: int) -> None:
     until("more requests are answered", lambda: len(buyer.tickets) >= wanted)
 
 
-def metric(cluster: Cluster, node: str, name: str) -> float:
+def metric(cluster: Addresses, node: str, name: str, label: str = "") -> float:
     address = cluster.address(node)
     require(address, f"{node} has no address")
 
-    found = re.search(rf"^{name}(?:{{.*}})? (\S+)$", fetch(f"http://{address}:9370/metrics"), re.MULTILINE)
-    require(found, f"{node} has no metric {name}")
+    found = re.search(rf"^{name}(?:{{.*{label}.*}})? (\S+)$", fetch(f"http://{address}:9370/metrics"), re.MULTILINE)
+    if not found:
+        raise Failed(f"{node} has no metric {name}")
     return float(found[1])

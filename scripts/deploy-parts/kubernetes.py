@@ -7,8 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import image
+import laptop
 import one_node
-from commands import PATIENCE_S, Failed, require, run, start, step, until
+from commands import PATIENCE_S, Failed, refused, require, run, start, step, until
 from drill import drill, names
 from one_node import ctr, kubectl
 
@@ -31,7 +32,7 @@ def test_manifests():
         ("maxUnavailable: 1", "maxUnavailable: -1", "Invalid value"),
         ("runAsNonRoot: true", "runAsNonRoot: false", "PodSecurity"),
     ]:
-        refused(complaint, lambda: check(manifests.replace(right, wrong)))
+        refused(complaint, check, manifests.replace(right, wrong))
 
     for node in names(3):
         volumes = pod_spec(node)["volumes"]
@@ -43,6 +44,8 @@ def test():
     image.build()
     test_manifests()
     start_database()
+    # Before any pod: the first `ip netns add` mounts over /run/netns, and earlier namespaces can then not be removed.
+    laptop.create(one_node.ADDRESS)
     one_node.start_node()
     try:
         drill(Kubernetes())
@@ -64,6 +67,7 @@ class Kubernetes:
         kubectl("apply", "--filename", COMMON)
         roll_out(3)
         default_mode_is_refused()
+        attach_through_port_forward(self)
 
     def update(self, tag: str) -> None:
         one_node.import_image(tag)
@@ -132,6 +136,18 @@ def default_mode_is_refused() -> None:
     kubectl("delete", "pod", "exposed")
 
 
+def attach_through_port_forward(cluster: Kubernetes) -> None:
+    """With the commands at the top of kubernetes.yaml."""
+    step("attach through kubectl port-forward")
+    run("regatta", "ca", "issue", "--operator", "alice")
+    forwarder = laptop.forward("kubectl", "port-forward", "pod/shop-0-0", "4370")
+
+    laptop.look_around(cluster)
+    # It can exit when a pod resets a stream.
+    require(forwarder.poll() is None, "kubectl port-forward has ended")
+    forwarder.terminate()
+
+
 def only_one_pod_is_evicted():
     def evict(pod):
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
@@ -160,15 +176,6 @@ def pod_spec(node: str) -> dict[str, Any]:
 
 def check(manifests):
     kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename", "-", stdin=manifests)
-
-
-def refused(complaint, attempt):
-    try:
-        attempt()
-    except Failed as failure:
-        require(complaint in str(failure), f"expected `{complaint}`, but {failure}")
-    else:
-        raise Failed(f"expected `{complaint}`, but the API server has accepted the request")
 
 
 def field(pod, path):

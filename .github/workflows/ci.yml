@@ -1,5 +1,5 @@
 # On each push and pull request: format, lints, docs, tests, the oldest compiler, and what a message costs in counts that
-# repeat to the last digit. The same commands run locally; README.md and docs/MEASURING.md name them.
+# repeat to the last digit. The same commands run locally; docs/TESTING.md and docs/MEASURING.md name them.
 name: ci
 
 on:
@@ -27,16 +27,13 @@ jobs:
         with:
           components: rustfmt, clippy
       - uses: Swatinem/rust-cache@v2
-      - run: cargo fmt --all --check
-      - run: cargo clippy --workspace --all-targets --locked -- -D warnings
-      - run: cargo doc --workspace --no-deps --locked
-        env:
-          RUSTDOCFLAGS: -D warnings
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run format scripts book lints no-default-features api-docs
       - uses: EmbarkStudios/cargo-deny-action@v2
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 35
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
         with:
@@ -44,10 +41,9 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - uses: taiki-e/install-action@nextest
-      - run: cargo nextest run --workspace --locked --profile ci
-      - run: cargo test --workspace --locked --doc
-      - run: scripts/compat --quick --all
-      - run: cargo nextest run --locked --profile ci -p regatta-harness --features planted --test planted
+      - run: .ci/run tests compat planted-and-ui
+        env:
+          NEXTEST_PROFILE: ci
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
@@ -57,6 +53,26 @@ jobs:
             results/runs
             target/regatta
           if-no-files-found: ignore
+
+  wire:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run wire
+
+  without-udp:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run without-udp
 
   oldest-compiler:
     runs-on: ubuntu-24.04

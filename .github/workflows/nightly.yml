@@ -53,7 +53,41 @@ jobs:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test --release --locked -p regatta-harness --test unique -- --ignored
+      - run: .ci/run unique
+
+  long-protocol:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/run long-protocol
+
+  docker-scenarios:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      - run: .ci/run docker-scenarios
+
+  histories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      - uses: actions/checkout@v4
+        with:
+          repository: anishathalye/porcupine
+          ref: 012101c81a146b6556b7cdfc5d31c16a914edef3
+          path: target/porcupine
+      - run: .ci/run histories
 
   explore:
     runs-on: ubuntu-24.04
@@ -96,9 +130,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: dtolnay/rust-toolchain@stable
       - uses: mamba-org/setup-micromamba@v2
-      - run: cargo build --locked -p regatta-cli
-      - run: scripts/first-service --build
-      - run: sudo env "PATH=$PATH" scripts/deploy-parts/with-tools scripts/deploy kubernetes
+      - run: .ci/run kubernetes
 
   compatibility:
     runs-on: ubuntu-24.04
@@ -141,7 +173,7 @@ jobs:
         run: |
           target/release/regatta run scenarios --long --world process || failed=1
           target/release/regatta run scenarios --long --world inproc || failed=1
-          exit ${failed:-0}
+          exit "${failed:-0}"
       - name: how soon a crash is seen, over fifty runs
         run: target/release/regatta run scenarios/crash/one-of-five.toml --world process --repeat 50 --verbose
       - name: long ones with many seeds

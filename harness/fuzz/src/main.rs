@@ -12,13 +12,17 @@ use std::sync::LazyLock;
 static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("TARGET").as_deref() {
     Ok("frames") => member::frames,
     Ok("control") => member::control,
+    Ok("relay") => member::relay,
+    Ok("stream") => parsers::stream,
     Ok("hello") => parsers::hello,
     Ok("certificate") => parsers::certificate,
     Ok("scenario") => parsers::scenario,
     Ok("cbor") => parsers::cbor,
     Ok("jepsen") => parsers::jepsen,
     other => {
-        panic!("TARGET is {other:?}; expected frames, control, hello, certificate, scenario, cbor or jepsen")
+        panic!(
+            "TARGET is {other:?}; expected frames, control, relay, stream, hello, certificate, scenario, cbor or jepsen"
+        )
     }
 });
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use prost::Message;
 use quinn_proto::Dir;
 use regatta::cluster::{NodeCredentials, TlsConfigs, endpoint_config};
+use regatta::net::TcpMode;
 use regatta::{Bytes, ClusterCa, Identity, Incarnation, Limits, NodeId};
 use regatta_proto::engine::{AddressFamilies, ConfirmRequest, EngineConfig, MembershipConfig, RawConnection};
 use regatta_proto::host::Event;
@@ -15,6 +16,7 @@ use regatta_proto::registry::{ConflictPolicy, Quorum};
 use regatta_proto::signal::{Signal, Target};
 use regatta_proto::testing::Mesh;
 use regatta_proto::wire::control::Control;
+use regatta_proto::wire::relay::Relayed;
 use rustls::time_provider::DefaultTimeProvider;
 
 const NAMES: [&str; 3] = ["a", "x", "b"];
@@ -94,6 +96,32 @@ pub fn control(input: &[u8]) {
     }
 }
 
+/// Relayed datagrams to `a`, from `x` and from a client that reaches the others through `a`. Nothing leaves the cluster, and `a` and `b`
+/// stay connected.
+pub fn relay(input: &[u8]) {
+    let mut mesh = connected(3);
+    let mut client = EngineConfig { id: NodeId::client(Incarnation::from_raw(9)), ..config(X, 9) };
+    client.membership.hidden = true;
+    let client = mesh.add(client);
+    mesh.nodes[client].engine.set_tcp(TcpMode::Prefer);
+    mesh.cut(client, X);
+    mesh.cut(client, B);
+    mesh.outbound = Some(Vec::new());
+    mesh.connect(client, A);
+    assert!(mesh.run_until(4 * LEASE, |mesh| mesh.nodes[client].connections().len() == 3));
+
+    for (action, data) in records(input) {
+        let Ok(hop) = Relayed::decode(data) else { continue };
+        let sender = [client, X][usize::from(action % 2)];
+        mesh.act(sender, |_, engine, _| engine.raw(NAMES[A]).map(|mut raw| raw.datagram(hop.datagram())));
+        mesh.run_for(if action >= 0xf0 { LEASE } else { MOMENT });
+    }
+    assert_eq!(mesh.outbound, Some(Vec::new()));
+    let is_harm =
+        |event: &Event| matches!(event, Event::Disconnected { peer, .. } if peer.name.as_str() == NAMES[A]);
+    assert!(!mesh.nodes[B].host.events.iter().any(is_harm));
+}
+
 fn records(mut input: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     let next = move || {
         let (action, len) = (*input.split_off_first()?, usize::from(*input.split_off_first()?));
@@ -110,6 +138,18 @@ fn attack(mesh: &mut Mesh, node: usize, act: impl FnOnce(&mut RawConnection<'_>)
 
 /// The first `count` nodes, with incarnations from 1.
 fn connected(count: usize) -> Mesh {
+    let mut mesh = Mesh::new(Instant::now(), 1);
+    for (number, node) in (1..).zip(0..count) {
+        mesh.add(config(node, number));
+        (0..node).for_each(|earlier| _ = mesh.connect(node, earlier));
+    }
+    mesh.run_for(MOMENT);
+    assert!(mesh.nodes.iter().all(|node| node.connections().len() == count - 1));
+    mesh
+}
+
+/// An engine with the identity of a node, and `number` as its incarnation and seed.
+fn config(node: usize, number: u8) -> EngineConfig {
     static IDENTITIES: LazyLock<[(Identity, TlsConfigs); 3]> = LazyLock::new(|| {
         let ca = ClusterCa::generate().unwrap();
         let with_tls = |identity: Identity| {
@@ -117,22 +157,18 @@ fn connected(count: usize) -> Mesh {
         };
         NAMES.map(|name| with_tls(ca.issue(name).unwrap()))
     });
-    let mut mesh = Mesh::new(Instant::now(), 1);
-    for (number, (identity, tls)) in (1u8..).zip(&IDENTITIES[..count]) {
-        let (name, seed) = (identity.node_name().unwrap(), Some([number; 32]));
-        let node = mesh.add(EngineConfig {
-            id: NodeId { name: name.clone(), incarnation: Incarnation::from_raw(number.into()) },
-            cluster: identity.cluster().clone(),
-            membership: MembershipConfig::default(),
-            families: AddressFamilies { v4: true, v6: true },
-            limits: Limits { lease: LEASE, ..Limits::default() },
-            endpoint: endpoint_config(identity, name, seed),
-            credentials: Box::new(NodeCredentials::new(tls.clone(), seed)),
-            may_discover_mtu: false,
-        });
-        (0..node).for_each(|earlier| _ = mesh.connect(node, earlier));
+    let (identity, tls) = &IDENTITIES[node];
+    let name = identity.node_name().unwrap();
+    let seed = Some([number; 32]);
+
+    EngineConfig {
+        id: NodeId { name: name.clone(), incarnation: Incarnation::from_raw(number.into()) },
+        cluster: identity.cluster().clone(),
+        membership: MembershipConfig::default(),
+        families: AddressFamilies { v4: true, v6: true },
+        limits: Limits { lease: LEASE, ..Limits::default() },
+        endpoint: endpoint_config(identity, name, seed),
+        credentials: Box::new(NodeCredentials::new(tls.clone(), seed)),
+        may_discover_mtu: false,
     }
-    mesh.run_for(MOMENT);
-    assert!(mesh.nodes.iter().all(|node| node.connections().len() == count - 1));
-    mesh
 }

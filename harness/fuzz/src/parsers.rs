@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 
 use prost::Message;
 use regatta::cluster::{Acl, Principal};
+use regatta::net::Deframer;
 use regatta::server::Codec;
 use regatta::{ClusterCa, Identity, Incarnation, NodeId};
 use regatta_linear::jepsen::{Log, Options};
@@ -15,6 +16,20 @@ use regatta_proto::wire::control::Hello;
 use regatta_scenario::{Vocabulary, load_str};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+
+/// A TCP stream gives the same datagrams and the same verdict, however it is cut. The first byte is the size of the pieces.
+pub fn stream(input: &[u8]) {
+    let Some((piece_bytes, stream)) = input.split_first() else { return };
+    let read = |piece_bytes| {
+        let mut deframer = Deframer::default();
+        let mut datagrams = Vec::new();
+        let verdict = stream
+            .chunks(piece_bytes)
+            .try_for_each(|piece| deframer.push(piece, |it| datagrams.push(it.to_vec())));
+        (verdict, datagrams)
+    };
+    assert_eq!(read(usize::from(*piece_bytes) + 1), read(usize::MAX));
+}
 
 /// A hello makes a member only under the name of a node's certificate, and never under the receiver's own.
 pub fn hello(input: &[u8]) {

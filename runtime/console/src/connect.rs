@@ -5,7 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
 use regatta::attach::LocalNode;
-use regatta::cluster::{Discovery, Found};
+use regatta::cluster::{ClientError, ConnectError, Discovery, Found};
 use regatta::{ClusterClient, Identity, Issuer};
 use regatta_text::diagnostic::suggestion;
 
@@ -40,11 +40,8 @@ impl Destination {
         };
         let identity = identity.map_err(|error| error.to_string())?;
 
-        let client =
-            ClusterClient::discover(Lookup(named), &identity).await.map_err(|error| match folder {
-                Some(_) => error.to_string(),
-                None => format!("{error}; unless the node uses the development identity, give --identity"),
-            })?;
+        let client = ClusterClient::discover(Lookup(named), &identity).await;
+        let client = client.map_err(|error| with_remedy(&error, folder.is_some()))?;
         let (attach, at_address) = (client.attach(), addrs.iter().find_map(|addr| client.member_at(*addr)));
         let node = at_address
             .or_else(|| Some(attach.nodes().first()?.name.to_string()))
@@ -78,6 +75,17 @@ impl Destination {
                 ))
             }
         }
+    }
+}
+
+fn with_remedy(error: &ClientError, has_identity: bool) -> String {
+    let is_silent = |(_, cause): &(_, _)| matches!(cause, ConnectError::Timeout(_));
+    match error {
+        ClientError::NoConnection(causes) if causes.iter().all(is_silent) => {
+            format!("{error}, over UDP or TCP; through a forwarded port, the node needs the setting `tcp`")
+        }
+        _ if has_identity => error.to_string(),
+        _ => format!("{error}; unless the node uses the development identity, give --identity"),
     }
 }
 

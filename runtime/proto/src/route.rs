@@ -181,8 +181,8 @@ impl Route {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamCommand {
-    /// Connect, in place of an attempt that is under way. If the route has a stream, use that until the new one is connected, and give
-    /// the attempt up if data arrives there first.
+    /// Connect, in place of an attempt that is under way. If the route has a stream, use that until the new one is connected, and then
+    /// reset it.
     Open,
     /// The accepted stream belongs to an authenticated peer: the limits on strangers end for it.
     Keep,

@@ -5,10 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use regatta::Limits;
 use regatta::net::{PathKind, TcpMode};
+use regatta_proto::connection::close::DisconnectReason;
 use regatta_proto::engine::EngineConfig;
 use regatta_proto::host::Event;
 use regatta_proto::signal::TargetRef;
-use regatta_proto::testing::Mesh;
+use regatta_proto::testing::{Mesh, Path};
 use regatta_proto::wire::features::{Feature, Features};
 use regatta_proto::wire::relay::{Hop, Relayed};
 
@@ -69,8 +70,8 @@ fn send_raw(mesh: &mut Mesh, from: usize, to: &str, hop: Hop, node: &str, bytes:
     mesh.act(from, |_, engine, _| engine.raw(to).expect("it is connected").datagram(hop.datagram()));
 }
 
-fn last_dial_error(mesh: &Mesh) -> String {
-    let mut events = mesh.nodes[CLIENT].host.events.iter().rev();
+fn first_dial_error(mesh: &Mesh) -> String {
+    let mut events = mesh.nodes[CLIENT].host.events.iter();
     let error =
         events.find_map(|event| if let Event::DialFailed { error, .. } = event { Some(error) } else { None });
     error.expect("a dial has failed").to_string()
@@ -113,7 +114,7 @@ fn relaying_needs_the_right_to_observe_for_as_long_as_it_lasts() {
     grant(&mut mesh, A, "send");
     let mut mesh = joined(mesh);
     assert_eq!(paths(&mesh), [Some(PathKind::Tcp), None, None]);
-    assert!(last_dial_error(&mesh).contains("attach:observe"));
+    assert!(first_dial_error(&mesh).contains("attach:observe"));
     assert_eq!(mesh.nodes[A].engine.stats().datagrams_relayed, 0);
 
     grant(&mut mesh, A, "attach:observe");
@@ -210,4 +211,39 @@ fn a_node_of_an_earlier_release_is_sent_nothing_that_it_does_not_know() {
 
     assert_eq!(paths(&mesh), [Some(PathKind::Tcp), Some(PathKind::Relay), None]);
     assert_eq!(mesh.nodes[C].engine.stats().handshakes_refused, 0);
+}
+
+#[test]
+fn a_denial_of_the_relay_does_not_end_a_direct_dial() {
+    let mut mesh = apart();
+    mesh.heal();
+    mesh.set_path(CLIENT, B, Path { latency: Duration::from_millis(400), ..Path::default() });
+    [A, C].into_iter().for_each(|node| grant(&mut mesh, node, "send"));
+
+    assert_eq!(paths(&joined(mesh)), [Some(PathKind::Tcp); 3]);
+}
+
+#[test]
+fn a_second_relay_stands_in_for_one_that_lacks_the_connection() {
+    let mut mesh = joined(apart());
+    mesh.heal();
+    [(CLIENT, C), (A, B), (B, A), (A, C), (C, A)].into_iter().for_each(|(from, to)| mesh.cut(from, to));
+    mesh.run_for(12 * SOON);
+
+    assert_eq!(paths(&mesh), [PathKind::Tcp, PathKind::Tcp, PathKind::Relay].map(Some));
+}
+
+#[test]
+fn the_last_message_and_the_goodbye_of_a_member_come_before_the_end_of_its_circuit() {
+    let mut mesh = joined(apart());
+    send(&mut mesh, B, NAME, b"last");
+    mesh.act(B, |now, engine, host| engine.shutdown(now, host));
+    // The client then finds both in one batch.
+    assert!(mesh.run_until(SOON, |mesh| mesh.nodes[B].connection(NAME).is_none()));
+    mesh.pause(CLIENT);
+    mesh.run_for(MOMENT);
+    mesh.resume(CLIENT);
+
+    assert_eq!(mesh.nodes[CLIENT].messages().collect::<Vec<_>>(), [b"last"]);
+    assert_eq!(ends(&mesh.nodes[CLIENT]), [&DisconnectReason::PeerShutdown]);
 }

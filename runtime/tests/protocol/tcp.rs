@@ -1,9 +1,10 @@
 //! Which path a dial takes. The streams themselves are tested in `cluster::tcp`, and under faults in `scenarios/tcp`.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use regatta::Limits;
-use regatta::net::{PathKind, TcpMode};
+use regatta::net::{PathKind, Route, TcpMode};
 use regatta_proto::host::{ConnectError, Event};
 use regatta_proto::limits::NEXT_PATH_AFTER;
 use regatta_proto::testing::{Mesh, Path};
@@ -21,21 +22,39 @@ fn dials_ended(mesh: &Mesh) -> usize {
 }
 
 #[test]
-fn the_first_path_is_kept_if_it_answers_however_far_the_peer_is() {
-    for (mode, path) in [(TcpMode::Fallback, PathKind::Udp), (TcpMode::Prefer, PathKind::Tcp)] {
-        for latency_ms in [1, 300] {
-            let mut mesh = nodes(&["a", "b"], mode);
-            mesh.path = Path { latency: Duration::from_millis(latency_ms), ..Path::default() };
-            connect(&mut mesh, 0, 1);
-            mesh.run_for(2 * SOON);
+fn udp_wins_if_it_answers_also_after_tcp_has_begun() {
+    for latency_ms in [1, 300] {
+        let mut mesh = nodes(&["a", "b"], TcpMode::Fallback);
+        mesh.path = Path { latency: Duration::from_millis(latency_ms), ..Path::default() };
+        connect(&mut mesh, 0, 1);
+        mesh.run_for(2 * SOON);
 
-            assert_eq!(
-                [mesh.nodes[0].engine.path_to("b"), mesh.nodes[1].engine.path_to("a")],
-                [Some(path); 2]
-            );
-            assert_eq!((dials_ended(&mesh), mesh.nodes[0].downs()), (1, 0));
-        }
+        assert_eq!(
+            [mesh.nodes[0].engine.path_to("b"), mesh.nodes[1].engine.path_to("a")],
+            [Some(PathKind::Udp); 2]
+        );
+        assert_eq!((dials_ended(&mesh), mesh.nodes[0].downs()), (1, 0));
     }
+}
+
+#[test]
+fn a_stream_gets_one_handshake_and_streams_from_one_address_do_not_lock_it_out() {
+    let mut mesh = nodes(&["a", "b"], TcpMode::Off);
+    mesh.outbound = Some(Vec::new());
+    let nowhere = "192.0.2.1:1".parse().expect("an address");
+    (100..400).for_each(|token| mesh.act(0, |now, engine, host| engine.connect(now, nowhere, token, host)));
+
+    // The last hundred first packets share a stream with an earlier one.
+    let proxy = SocketAddr::new(mesh.nodes[0].addr.ip(), 50_000);
+    for (number, (_, _, first_packet)) in (0..).zip(mesh.outbound.take().expect("it is set")) {
+        let from = Route::accepted(proxy, number.min(199)).encoded();
+        mesh.act(1, |now, engine, host| engine.handle_datagram(now, from, None, None, first_packet, host));
+    }
+    assert_eq!(mesh.nodes[1].engine.stats().handshakes_refused, 100);
+
+    mesh.nodes[0].engine.set_tcp(TcpMode::Prefer);
+    connect(&mut mesh, 0, 1);
+    assert_eq!(mesh.nodes[1].engine.path_to("a"), Some(PathKind::Tcp));
 }
 
 #[test]

@@ -29,6 +29,7 @@ pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (Transpor
     let congestion = ObservedControllerFactory {
         inner: Arc::new(cubic),
         observer: observer.clone(),
+        path,
         flight_bytes_max: limits.flight_bytes_max(),
     };
     // A stream carries datagrams of any size, and a relay only the smallest.

@@ -20,13 +20,20 @@ impl Engine {
     pub(super) fn incoming(&mut self, now: Instant, incoming: Incoming, host: &mut impl Host) {
         let route = Route::decode(incoming.remote_address());
         let addr = route.peer();
+        // A stream or circuit carries one connection, so a single one cannot use up the share of its address.
+        if route.kind() != PathKind::Udp
+            && self.connections.iter().flatten().any(|other| other.route == route)
+        {
+            self.stats.handshakes_refused += 1;
+            return self.endpoint.ignore(incoming);
+        }
+
         let (mut all, mut same_address) = (0, 0);
         for connection in self.connections.iter().flatten() {
             if connection.side == Side::Acceptor && connection.phase < Phase::Live {
                 all += 1;
-                // The clients behind a relay must not use up the share of the relay itself.
-                let is_alike =
-                    (connection.route.kind() == PathKind::Relay) == (route.kind() == PathKind::Relay);
+                // Each path has its share, so that the clients behind a relay do not lock out the relay itself.
+                let is_alike = connection.route.kind() == route.kind();
                 same_address += usize::from(is_alike && connection.addr.ip() == addr.ip());
             }
         }
@@ -43,7 +50,8 @@ impl Engine {
             }
             return;
         }
-        if same_address >= limits.half_open_max_per_address
+        // Behind a proxy, all streams have one address. The socket bounds those, and displaces old ones where this would refuse new ones.
+        if same_address >= limits.half_open_max_per_address && route.kind() != PathKind::Tcp
             || all >= limits.half_open_max && !self.evict_half_open(now, host)
         {
             let transmit = self.endpoint.refuse(incoming, &mut response);

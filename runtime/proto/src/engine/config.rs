@@ -118,7 +118,7 @@ pub struct NodeStats {
     pub socket_drops: u64,
     /// TCP streams that were closed because their peer had proven nothing within the limits, or did not follow the format.
     pub tcp_refused: u64,
-    /// Times that a connection went on over a new TCP stream, because its last one had ended or fallen silent.
+    /// Times that a connection went on over a new TCP stream, because its last one had ended or fallen behind.
     pub tcp_reopened: u64,
     /// Datagrams that this node has passed between clients and other nodes.
     pub datagrams_relayed: u64,

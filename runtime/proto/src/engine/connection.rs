@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::access::PeerAccess;
 use super::path::PathChange;
+use super::relay::Carrier;
 use super::tcp::TcpState;
 use crate::cluster::names::Key;
 use crate::cluster::watch::Watches;
@@ -118,8 +119,7 @@ pub(crate) struct PeerConnection {
     pub(crate) tcp: TcpState,
     /// The [race](super::race) that this dial is part of.
     pub(crate) race: Option<u64>,
-    /// The first half of a relayed datagram that this connection carries.
-    pub(crate) relayed_half: Option<Bytes>,
+    pub(crate) carrier: Carrier,
     pub(crate) path: PathChange,
     pub(crate) side: Side,
     pub(crate) phase: Phase,
@@ -202,9 +202,9 @@ impl PeerConnection {
             quic,
             addr: route.peer(),
             route,
-            tcp: TcpState::new(route, side, now),
+            tcp: TcpState::new(route, side, observer.clone(), now),
             race: None,
-            relayed_half: None,
+            carrier: Carrier::default(),
             path: PathChange::default(),
             side,
             phase: Phase::Handshaking,

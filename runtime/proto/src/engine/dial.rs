@@ -41,8 +41,8 @@ impl Engine {
         wanted: Option<NodeName>,
     ) -> Result<(), String> {
         let id = self.next_generation;
-        let routes = self.routes_to(Route::udp(addr).peer(), wanted.as_ref(), id as u32)?;
-        let mut race = Race { id, dial, wanted, routes, began: now, next_at: now };
+        let routes = self.routes_to(now, Route::udp(addr).peer(), wanted.as_ref(), id as u32)?;
+        let mut race = Race { id, dial, wanted, routes, began: now, next_at: now, relay_error: None };
 
         self.attempt(now, &mut race)?;
         if !race.routes.is_empty() {
@@ -124,6 +124,10 @@ impl Engine {
 
     /// The peer keeps another connection instead of this one: the dial succeeds once that one is live.
     pub(super) fn dial_superseded(&mut self, now: Instant, index: ConnectionIndex, host: &mut impl Host) {
+        if let Some(race) = self.connections.get_mut(index as usize).and_then(|it| it.as_mut()?.race.take()) {
+            self.end_race(race);
+        }
+
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
         connection.phase = Phase::Ended;
         let by = connection.open_by.take().unwrap_or(now);
@@ -159,9 +163,7 @@ impl Engine {
         rejection: Option<&'static str>,
         host: &mut impl Host,
     ) {
-        if self.race_goes_on(now, index, &error) {
-            return;
-        }
+        let Some(error) = self.attempt_failed(now, index, error) else { return };
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
         connection.phase = Phase::Ended;
         (connection.open_by, connection.contest) = (None, None);

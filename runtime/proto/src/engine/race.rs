@@ -1,7 +1,7 @@
 //! A dial that has several paths tries them in order, and keeps the first whose handshake completes.
 //!
 //! Each attempt is a connection. The next begins after [`NEXT_PATH_AFTER`](crate::limits::NEXT_PATH_AFTER), or when all earlier
-//! ones have failed. The host and the member table see one dial, with the result of the winner or of the last attempt to fail.
+//! ones have failed. The host and the member table see one dial, with the result of the winner, of a refusal, or of the last attempt.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::cluster::members::lacks_scope;
 use crate::cluster::peers::ConnectionIndex;
 use crate::host::{ConnectError, Host};
 use crate::id::NodeName;
-use crate::route::{Route, TcpMode};
+use crate::route::{PathKind, Route, TcpMode};
 
 /// A dial that no attempt has won yet.
 #[derive(Debug)]
@@ -25,6 +25,8 @@ pub(super) struct Race {
     pub(super) routes: VecDeque<Route>,
     pub(super) began: Instant,
     pub(super) next_at: Instant,
+    /// Why a relay has passed nothing on. That says more than the silence of an address in another network.
+    pub(super) relay_error: Option<ConnectError>,
 }
 
 impl Race {
@@ -38,27 +40,29 @@ impl Engine {
     /// The routes to an address, best first; at least one. A stream or circuit gets `number`.
     pub(super) fn routes_to(
         &self,
+        now: Instant,
         addr: SocketAddr,
         member: Option<&NodeName>,
         number: u32,
     ) -> Result<VecDeque<Route>, String> {
-        let relay = member.and_then(|member| self.relay_to(member));
-        let relayed = relay.map(|relay| Route::relayed(addr, relay.id.generation, number));
-        // Behind a forwarded port, the addresses of the members belong to another network.
-        let is_forwarded =
-            relay.is_some_and(|relay| relay.addr.ip().is_loopback() && !addr.ip().is_loopback());
-
+        let relay = member.and_then(|member| self.relay_to(now, member, number));
         let udp = Route::udp(addr);
         let tcp = Route::dialed(addr, number);
-        let direct: &[Route] = match (self.obstacle(addr), self.tcp) {
-            (Some(obstacle), _) if relayed.is_none() => return Err(obstacle),
-            (Some(_), _) => &[],
-            _ if is_forwarded => &[],
-            (None, TcpMode::Off) => &[udp],
-            (None, TcpMode::Fallback) => &[udp, tcp],
-            (None, TcpMode::Prefer) => &[tcp, udp],
+        let mut routes: VecDeque<Route> = match (self.obstacle(addr), self.tcp) {
+            (Some(obstacle), _) if relay.is_none() => return Err(obstacle),
+            (Some(_), _) => [].into(),
+            (None, TcpMode::Off) => [udp].into(),
+            (None, TcpMode::Fallback) => [udp, tcp].into(),
+            (None, TcpMode::Prefer) => [tcp, udp].into(),
         };
-        Ok(direct.iter().copied().chain(relayed).collect())
+
+        if let Some(relay) = relay {
+            // Behind a forwarded port, the addresses of the members probably belong to another network.
+            let is_forwarded = relay.addr.ip().is_loopback() && !addr.ip().is_loopback();
+            let place = if is_forwarded { 0 } else { routes.len() };
+            routes.insert(place, Route::relayed(addr, relay.id.generation, number));
+        }
+        Ok(routes)
     }
 
     /// Why the socket cannot dial an address.
@@ -96,30 +100,36 @@ impl Engine {
         }
     }
 
-    /// An attempt has failed. Returns whether others take its place, and then removes it.
-    pub(super) fn race_goes_on(
+    /// An attempt has failed. Returns the error of the dial, or `None` if others take its place: then it is removed.
+    pub(super) fn attempt_failed(
         &mut self,
         now: Instant,
         index: ConnectionIndex,
-        error: &ConnectError,
-    ) -> bool {
-        let Some(Some(failed)) = self.connections.get_mut(index as usize) else { return false };
-        let Some(id) = failed.race.take() else { return false };
+        error: ConnectError,
+    ) -> Option<ConnectError> {
+        let failed = self.connections.get_mut(index as usize)?.as_deref_mut()?;
+        let path = failed.route.kind();
+        let Some(id) = failed.race.take() else { return Some(error) };
+        let has_others = self.attempts(id).next().is_some();
+        let Some(race) = self.races.get_mut(&id) else { return Some(error) };
 
         // A node that has refused the connection would do so on every path.
-        let is_of_path = matches!(error, ConnectError::Timeout(_) | ConnectError::Lost(_));
-        let has_others = self.attempts(id).next().is_some();
-        let has_routes = self.races.get(&id).is_some_and(|race| !race.routes.is_empty());
-        if !is_of_path || !(has_others || has_routes) {
+        if !matches!(error, ConnectError::Timeout(_) | ConnectError::Lost(_)) {
             self.end_race(id);
-            return false;
+            return Some(error);
+        }
+        if !has_others && race.routes.is_empty() {
+            return self.races.remove(&id)?.relay_error.or(Some(error));
         }
 
-        self.discard(index);
-        if !has_others && let Some(race) = self.races.get_mut(&id) {
+        if !has_others {
             race.next_at = now;
         }
-        true
+        if path == PathKind::Relay {
+            race.relay_error = Some(error);
+        }
+        self.discard(index);
+        None
     }
 
     /// The handshake of a connection is complete, so it is the only attempt of its dial from here on.
@@ -129,7 +139,7 @@ impl Engine {
         }
     }
 
-    fn end_race(&mut self, id: u64) {
+    pub(super) fn end_race(&mut self, id: u64) {
         if self.races.remove(&id).is_some() {
             for index in self.attempts(id).collect::<Vec<_>>() {
                 self.discard(index);

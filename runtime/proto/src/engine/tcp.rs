@@ -2,16 +2,21 @@
 //!
 //! - **A full stream holds its connection back.** Nothing is dropped, so QUIC does not repeat what TCP is about to deliver. The backlog
 //!   waits in the senders' queues, where heartbeats and small messages pass it.
-//! - **A connection outlives its stream.** The dialer opens another when that ends or falls silent: TCP doubles its pauses, and would
-//!   stretch a short cut into a lost connection. To the acceptor's QUIC, the dialer has [moved](super::path).
+//! - **A connection outlives its stream.** The dialer opens another when that ends, or when a heartbeat is not acknowledged within two
+//!   more. TCP doubles its pauses after a cut, and insists on old data when the path narrows; on a new stream, QUIC repeats the urgent
+//!   data first. To the acceptor, the dialer has [moved](super::path).
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::connection::{Dial, PeerConnection, Phase, Side};
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
+use crate::connection::congestion::PathObserver;
 use crate::host::{ConnectError, Host};
+use crate::limits::NEXT_PATH_AFTER;
 use crate::route::{PathKind, Route, StreamCommand, StreamEvent, TcpMode};
 
 /// What a connection knows of its stream.
@@ -25,12 +30,38 @@ pub(crate) struct TcpState {
     asked_at: Instant,
     /// When its present stream was opened.
     opened_at: Option<Instant>,
+    path: Arc<PathObserver>,
+    /// The first packet after an earlier heartbeat, and the heartbeats since.
+    awaited: Option<(u64, u32)>,
+    /// Whether this stream has ever been in time. If a new one is late too, the peer or the path is, and another would not help.
+    was_timely: bool,
 }
 
 impl TcpState {
-    pub(super) fn new(route: Route, side: Side, now: Instant) -> Self {
+    pub(super) fn new(route: Route, side: Side, path: Arc<PathObserver>, now: Instant) -> Self {
         let opens = route.kind() == PathKind::Tcp && side != Side::Acceptor;
-        Self { is_blocked: opens, kept: opens.then_some(route), asked_at: now, opened_at: None }
+        Self {
+            is_blocked: opens,
+            kept: opens.then_some(route),
+            asked_at: now,
+            opened_at: None,
+            path,
+            awaited: None,
+            was_timely: true,
+        }
+    }
+
+    /// Counts a heartbeat. Returns whether the stream has fallen behind.
+    fn is_late(&mut self) -> bool {
+        if let Some((packet, heartbeats)) = &mut self.awaited {
+            *heartbeats += 1;
+            if self.path.acknowledged.load(Relaxed) <= *packet {
+                return self.was_timely && *heartbeats >= LATE_HEARTBEATS;
+            }
+            self.was_timely |= *heartbeats == 1;
+        }
+        self.awaited = Some((self.path.sent.load(Relaxed) + 1, 0));
+        false
     }
 }
 
@@ -59,7 +90,7 @@ impl Engine {
         event: StreamEvent,
         host: &mut impl Host,
     ) {
-        // Only a stranger has several connections on one stream.
+        // A hostile member can move several connections to one stream.
         for index in 0..self.connections.len() as ConnectionIndex {
             let Some(connection) = self.connections[index as usize].as_deref_mut() else { continue };
             if connection.quic.remote_address() != route.encoded() {
@@ -84,12 +115,17 @@ impl Engine {
         if connection.phase == Phase::Live {
             // The acceptor learns of the new stream only from a packet.
             connection.loss_probe.ping_now();
+            connection.tcp.awaited = None;
+            connection.tcp.was_timely = false;
             self.stats.tcp_reopened += 1;
-        } else if connection.phase == Phase::Handshaking
-            && connection.side == (Side::Dialer { dial: Dial::Member })
-        {
+        } else if connection.phase == Phase::Handshaking {
             // The first packet leaves only now.
-            connection.open_by = Some(now + self.limits.redial_timeout);
+            if connection.side == (Side::Dialer { dial: Dial::Member }) {
+                connection.open_by = Some(now + self.limits.redial_timeout);
+            }
+            if let Some(race) = connection.race.and_then(|id| self.races.get_mut(&id)) {
+                race.next_at = now + NEXT_PATH_AFTER;
+            }
         }
     }
 
@@ -101,8 +137,7 @@ impl Engine {
         host: &mut impl Host,
     ) {
         let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
-        let has_worked = connection.has_heard_on_stream();
-        connection.tcp.opened_at = None;
+        let has_worked = connection.tcp.opened_at.take().is_some_and(|at| connection.arrived > Some(at));
 
         match connection.phase {
             Phase::Live if connection.is_dialed() && has_worked => {
@@ -118,20 +153,15 @@ impl Engine {
         }
     }
 
-    /// At each heartbeat: asks for another stream if that of a dialled connection has ended or fallen silent.
+    /// At each heartbeat: asks for another stream if that of a dialled connection has ended or fallen behind.
     pub(super) fn renew_stream(&mut self, now: Instant, index: ConnectionIndex) {
         let Some(connection) = self.connections[index as usize].as_deref_mut() else { return };
         if connection.route.kind() != PathKind::Tcp || !connection.is_dialed() {
             return;
         }
 
-        let heartbeat = self.limits.heartbeat_interval;
-        let patience = 2 * connection.quic.rtt();
-        let is_silent = connection.arrived.is_some_and(|at| now >= at + 2 * heartbeat + patience);
-        // If a new stream is silent too, the peer is, and more streams would only pile up there.
-        let wants_one = connection.tcp.opened_at.is_none() || is_silent && connection.has_heard_on_stream();
-
-        if wants_one && now >= connection.tcp.asked_at + patience {
+        let wants_one = connection.tcp.is_late() || connection.tcp.opened_at.is_none();
+        if wants_one && now >= connection.tcp.asked_at + 2 * connection.quic.rtt() {
             connection.tcp.asked_at = now;
             self.stream_commands.push_back((connection.route, StreamCommand::Open));
         }
@@ -155,8 +185,5 @@ impl Engine {
     }
 }
 
-impl PeerConnection {
-    fn has_heard_on_stream(&self) -> bool {
-        self.tcp.opened_at.is_some() && self.arrived > self.tcp.opened_at
-    }
-}
+/// Early enough to renew a lease, and to be heard before the peer suspects this node.
+const LATE_HEARTBEATS: u32 = 2;

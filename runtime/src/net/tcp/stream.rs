@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice, Read, Write};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use mio::net::TcpStream;
@@ -96,6 +97,11 @@ impl Stream {
 
     pub(super) fn unwritten_bytes(&self) -> usize {
         self.unwritten.len()
+    }
+
+    /// Closes the stream, and drops what both kernels still hold for it.
+    pub(super) fn reset(self) {
+        let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
     }
 
     /// Closes the stream so that its last datagrams can still arrive. With unread bytes, the system would reset it instead.

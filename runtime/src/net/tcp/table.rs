@@ -171,7 +171,9 @@ impl StreamTable {
             Some(_) => {}
             None if attempt.peer_addr().is_err() => entry.attempt = Some(attempt),
             None => {
-                entry.stream = Some(Stream::new(attempt));
+                if let Some(replaced) = entry.stream.replace(Stream::new(attempt)) {
+                    replaced.reset();
+                }
                 self.events.push_back((entry.route, StreamEvent::Opened));
             }
         }
@@ -208,7 +210,7 @@ impl StreamTable {
 
     /// Reads a stream once, and returns the number of bytes.
     fn read(&mut self, token: Token, bytes_max: usize, received: &mut VecDeque<Received>) -> usize {
-        let Some(Entry { route, stream: Some(stream), attempt, is_readable }) = self.entries.get_mut(&token)
+        let Some(Entry { route, stream: Some(stream), is_readable, .. }) = self.entries.get_mut(&token)
         else {
             return 0;
         };
@@ -230,7 +232,6 @@ impl StreamTable {
                 self.refuse(token, io::ErrorKind::QuotaExceeded)
             }
             Ok(&bytes) => {
-                *attempt = None;
                 // A short read has drained the stream: this saves the call that would return `WouldBlock`.
                 if bytes == bytes_max || stream.is_closing {
                     self.mark_readable(token);

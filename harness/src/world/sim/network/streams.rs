@@ -174,12 +174,11 @@ impl Network {
             Item::Syn => {
                 self.tcp.attempts.remove(&(socket, route));
                 if let Some(replaced) = self.tcp.open.insert((socket, route), id) {
-                    self.write(time, replaced, Item::Fin, HEADER_BYTES);
+                    self.tcp.ends.remove(&replaced);
                 }
                 self.report(time, socket, route, StreamEvent::Opened);
             }
             Item::Datagram(data) if self.tcp.open.get(&(socket, route)) == Some(&id) => {
-                self.abandon_attempt(socket, route);
                 let Some(socket) = self.sockets.get_mut(&socket) else { return };
                 socket.push(Received { from: route.encoded(), to: None, ecn: None, data });
                 time.woken.extend(socket.waker.take());

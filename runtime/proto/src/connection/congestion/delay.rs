@@ -16,6 +16,7 @@
 use std::time::{Duration, Instant};
 
 use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD};
+use crate::route::PathKind;
 
 /// The packets that one acknowledgement has covered.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +33,8 @@ pub(super) struct Ack {
 pub(super) struct DelayLimit {
     bytes: u64,
     mtu: u64,
+    /// The datagrams that the limit always has room for.
+    floor_datagrams: u64,
     /// The least round trip; [`Duration::MAX`] before the first.
     base: Duration,
     allowance: Duration,
@@ -87,10 +90,12 @@ enum Phase {
 }
 
 impl DelayLimit {
-    pub(super) fn new(now: Instant, bytes: u64, mtu: u16) -> Self {
+    pub(super) fn new(now: Instant, bytes: u64, mtu: u16, path: PathKind) -> Self {
         Self {
             bytes,
             mtu: mtu.into(),
+            // The large datagrams of a stream are no sign of a fast path.
+            floor_datagrams: if path == PathKind::Tcp { 0 } else { FLOOR_DATAGRAMS },
             base: Duration::MAX,
             allowance: ALLOWANCE_MIN,
             capacity: 0.0,
@@ -245,7 +250,7 @@ impl DelayLimit {
     }
 
     fn floor(&self) -> u64 {
-        (FLOOR_DATAGRAMS * self.mtu).max(FLOOR_BYTES)
+        (self.floor_datagrams * self.mtu).max(FLOOR_BYTES)
     }
 }
 

@@ -1,6 +1,6 @@
 //! The client and the member: connections whose route is a circuit.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use quinn_proto::Transmit;
@@ -15,13 +15,23 @@ use crate::route::Route;
 use crate::wire::relay::{Hop, Relayed};
 
 impl Engine {
-    /// The connection through which this client can dial a member.
-    pub(in crate::engine) fn relay_to(&self, member: &NodeName) -> Option<&PeerConnection> {
+    /// A connection through which this client can dial a member. Dials with different numbers spread over all that there are.
+    pub(in crate::engine) fn relay_to(
+        &self,
+        now: Instant,
+        member: &NodeName,
+        number: u32,
+    ) -> Option<&PeerConnection> {
         if !self.me.is_client() {
             return None;
         }
-        let mut all = self.connections.iter().filter_map(Option::as_deref);
-        all.find(|connection| connection.is_relay() && connection.peer_id().name != *member)
+
+        let relays = self.connections.iter().filter_map(Option::as_deref).filter(|it| {
+            it.is_relay()
+                && it.peer_id().name != *member
+                && it.carrier.denied_at.is_none_or(|at| now >= at + DENIED_PAUSE)
+        });
+        fastrand::Rng::with_seed(number.into()).choice(relays.collect::<Vec<_>>())
     }
 
     /// The connections whose circuits go through a carrier.
@@ -96,6 +106,9 @@ impl Engine {
         host: &mut impl Host,
     ) {
         let hop = notice.map(Relayed::hop);
+        if let Some(relay) = live(&mut self.connections, carrier).filter(|_| hop == Some(Hop::Denied)) {
+            relay.carrier.denied_at = Some(now);
+        }
         let detail = match hop {
             Some(Hop::Denied) => {
                 "the relay has denied the connection; it needs the right attach:observe there"
@@ -117,13 +130,12 @@ impl Engine {
             match connection.phase {
                 Phase::Ended => {}
                 Phase::Live => self.end(now, index, DisconnectReason::ClosedByPeer(detail), None, host),
-                _ if hop == Some(Hop::Denied) => {
-                    let error = ConnectError::Address { addr: connection.addr, detail };
-                    self.open_failed(now, index, error, None, host);
-                }
                 _ => self.open_failed(now, index, ConnectError::Lost(detail), None, host),
             }
             self.discard(index);
         }
     }
 }
+
+/// How long a client leaves a relay alone that has denied it. Each denial is a line in that node's audit log.
+const DENIED_PAUSE: Duration = Duration::from_secs(30);

@@ -19,25 +19,25 @@ impl Engine {
     /// No honest peer sends it.
     pub(in crate::engine) fn hop_received(
         &mut self,
-        carrier: &mut PeerConnection,
+        connection: &mut PeerConnection,
         mut hop: Relayed,
     ) -> Result<(), CloseReason> {
         let bytes_max = if hop.part() == Part::Whole { MTU } else { MTU / 2 };
-        if hop.data.len() > bytes_max.into() || hop.circuit > NUMBER || !carrier.may_carry() {
+        if hop.data.len() > bytes_max.into() || hop.circuit > NUMBER || !connection.may_carry() {
             return Err(CloseReason::protocol("an invalid relayed datagram"));
         }
 
         // Halves that do not belong together fail to decrypt, and so count as a loss.
-        match (hop.part(), carrier.relayed_half.take()) {
+        match (hop.part(), connection.carrier.first_half.take()) {
             (Part::Whole, _) => {}
             (Part::Second, Some(first)) => hop.data = [first, hop.data].concat().into(),
             (Part::Second, None) => return Ok(()),
             (Part::First, _) => {
-                carrier.relayed_half = Some(hop.data);
+                connection.carrier.first_half = Some(hop.data);
                 return Ok(());
             }
         }
-        self.relay.news.push_back((carrier.id, News::Received(hop)));
+        self.relay.news.push_back((connection.id, News::Received(hop)));
         Ok(())
     }
 
@@ -49,7 +49,10 @@ impl Engine {
     /// Handles what has happened on carriers. No connection may be out of the table.
     #[inline]
     pub(in crate::engine) fn run_relay(&mut self, now: Instant, host: &mut impl Host) {
-        while let Some((carrier, news)) = self.relay.news.pop_front() {
+        // A connection reads its last datagrams before it hears that their circuit has ended.
+        while self.dirty.is_empty()
+            && let Some((carrier, news)) = self.relay.news.pop_front()
+        {
             self.handle_news(now, carrier, news, host);
         }
     }

@@ -21,6 +21,9 @@ mod hops;
 mod middle;
 
 use std::collections::VecDeque;
+use std::time::Instant;
+
+use bytes::Bytes;
 
 use self::circuits::Circuits;
 use crate::host::PeerConnectionId;
@@ -32,6 +35,15 @@ pub(super) struct Relay {
     circuits: Circuits,
     /// What has happened on carriers. It concerns other connections, so it waits until none is being serviced.
     news: VecDeque<(PeerConnectionId, News)>,
+}
+
+/// A connection's state as a carrier.
+#[derive(Debug, Default)]
+pub(crate) struct Carrier {
+    /// The start of a datagram whose second half comes next.
+    first_half: Option<Bytes>,
+    /// When the peer last denied this client its relay.
+    denied_at: Option<Instant>,
 }
 
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Makes a value of items.
 
 use cbor4ii::core::{major, marker};
-use serde::de::value::{BorrowedStrDeserializer, U8Deserializer};
+use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{
     DeserializeOwned, DeserializeSeed, EnumAccess, Error as _, Expected, MapAccess, SeqAccess, VariantAccess,
     Visitor,
@@ -151,7 +151,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             Item::F64(value) => visitor.visit_f64(value),
             Item::Text(text) => visitor.visit_borrowed_str(text),
             Item::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
-            Item::Packed(bytes) => visit_packed(bytes, visitor),
+            Item::Packed(bytes) => visit_packed(bytes, self.depth, visitor),
             Item::Some => self.nested(|decoder| visitor.visit_some(decoder)),
             Item::List(len) | Item::Fields(len) => {
                 self.content(Shape::Any, len, |list| visitor.visit_seq(list))
@@ -232,7 +232,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.input.item()? {
             Item::List(len) => self.content(Shape::Any, len, |list| visitor.visit_seq(list)),
-            Item::Packed(bytes) | Item::Bytes(bytes) => visit_packed(bytes, visitor),
+            Item::Packed(bytes) | Item::Bytes(bytes) => visit_packed(bytes, self.depth, visitor),
             item => Err(mismatch(item, &visitor)),
         }
     }
@@ -382,26 +382,70 @@ impl<'de> MapAccess<'de> for Content<'_, 'de> {
 }
 
 /// The elements of a list of `u8`.
-struct Packed<'de>(std::slice::Iter<'de, u8>);
+struct Packed<'de> {
+    bytes: std::slice::Iter<'de, u8>,
+    /// That of the elements.
+    depth: usize,
+}
 
 impl<'de> SeqAccess<'de> for Packed<'de> {
     type Error = Error;
 
     #[inline]
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        self.0.next().map(|byte| seed.deserialize(U8Deserializer::new(*byte))).transpose()
+        self.bytes.next().map(|&value| seed.deserialize(Byte { value, depth: self.depth })).transpose()
     }
 
     #[inline]
     fn size_hint(&self) -> Option<usize> {
-        Some(self.0.len())
+        Some(self.bytes.len())
     }
 }
 
-fn visit_packed<'de, V: Visitor<'de>>(bytes: &'de [u8], visitor: V) -> Result<V::Value> {
-    let mut list = Packed(bytes.iter());
+fn visit_packed<'de, V: Visitor<'de>>(bytes: &'de [u8], depth: usize, visitor: V) -> Result<V::Value> {
+    let mut list = Packed { bytes: bytes.iter(), depth: depth + 1 };
     let value = visitor.visit_seq(&mut list)?;
-    if list.0.len() == 0 { Ok(value) } else { Err(left_over()) }
+    if list.bytes.len() == 0 { Ok(value) } else { Err(left_over()) }
+}
+
+/// An element of a list of `u8`. Like any number, it can be read into newtypes and options.
+struct Byte {
+    value: u8,
+    depth: usize,
+}
+
+impl Byte {
+    #[inline]
+    fn nested(self) -> Result<Self> {
+        if self.depth >= DEPTH_MAX {
+            return Err(Error::too_deep());
+        }
+        Ok(Self { depth: self.depth + 1, ..self })
+    }
+}
+
+impl<'de> Deserializer<'de> for Byte {
+    type Error = Error;
+
+    #[inline]
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_u8(self.value)
+    }
+
+    #[inline]
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        visitor.visit_some(self.nested()?)
+    }
+
+    #[inline]
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value> {
+        visitor.visit_newtype_struct(self.nested()?)
+    }
+
+    forward_to_deserialize_any! {
+        bool u8 u16 u32 u64 u128 i8 i16 i32 i64 i128 f32 f64 char str string bytes byte_buf
+        unit unit_struct seq tuple tuple_struct map struct enum identifier ignored_any
+    }
 }
 
 /// A variant of an enum.
@@ -478,4 +522,64 @@ fn mismatch(found: Item<'_>, expected: &dyn Expected) -> Error {
 #[cold]
 fn left_over() -> Error {
     Error::new("found more elements or unnamed fields than expected")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Debug;
+
+    use serde::{Deserialize, Serialize};
+
+    use super::super::encode;
+    use super::*;
+
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    struct Wrapped<T>(T);
+
+    fn convert<T: DeserializeOwned>(value: &impl Serialize) -> Result<T> {
+        decode(&encode(value)?, Source::Value)
+    }
+
+    /// Checks both directions, with lists that are packed and lists that are too short for that.
+    fn check_change<T: Debug + PartialEq + Serialize + DeserializeOwned>(change: fn(u8) -> T) {
+        for len in [0, 7, 8, 255] {
+            let old: Vec<u8> = (0..len).collect();
+            let new: Vec<T> = (0..len).map(change).collect();
+            assert_eq!(convert::<Vec<T>>(&old).expect("the new build reads it"), new);
+            assert_eq!(convert::<Vec<u8>>(&new).expect("the old build reads it"), old);
+        }
+    }
+
+    #[test]
+    fn the_bytes_of_a_list_can_become_newtypes() {
+        check_change(Wrapped);
+        check_change(|byte| Wrapped(Wrapped(i128::from(byte))));
+    }
+
+    #[test]
+    fn the_bytes_of_a_list_can_become_options() {
+        check_change(Some);
+        check_change(|byte| Some(Wrapped(Some(u16::from(byte)))));
+    }
+
+    #[test]
+    fn each_byte_of_an_array_or_tuple_can_change_by_itself() {
+        let new = (Wrapped(1_u8), Some(2_u8), 3_u8, 4_i8, 5_u64, 6_u128, 7_f32, 8_f64);
+        assert_eq!(convert(&[1_u8, 2, 3, 4, 5, 6, 7, 8]).ok(), Some(new));
+    }
+
+    #[test]
+    fn a_byte_that_does_not_fit_is_refused() {
+        assert!(convert::<Vec<Wrapped<i8>>>(&[200_u8; 8]).is_err());
+        assert!(convert::<Vec<Option<String>>>(&[200_u8; 8]).is_err());
+    }
+
+    #[test]
+    fn endless_wrappers_around_a_byte_are_refused() {
+        #[derive(Debug, PartialEq, Deserialize)]
+        struct Endless(Option<Box<Self>>);
+
+        let error = convert::<Vec<Endless>>(&[1_u8; 8]).expect_err("no level holds a number");
+        assert_eq!(error.to_string(), Error::too_deep().to_string());
+    }
 }

@@ -50,7 +50,7 @@ impl Encoder {
     /// Writes the only content of an option, a struct or a variant.
     #[inline]
     fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        // A `u8` in a wrapper is not read as a bare one.
+        // A `u8` in a wrapper is not packed, because older nodes could not read that.
         self.element_at = None;
         self.enter()?;
         value.serialize(&mut *self)?;

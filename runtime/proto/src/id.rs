@@ -130,7 +130,7 @@ fn unusual_name(text: &str) -> Result<(), ParseIdError> {
 }
 
 /// The bytes as text, if they are UTF-8. For a short name in ASCII, this is much faster than `from_utf8`.
-#[inline]
+#[inline(always)]
 pub(crate) fn name_text(bytes: &[u8]) -> Option<&str> {
     if !is_plain(bytes) {
         return str::from_utf8(bytes).ok();
@@ -140,7 +140,7 @@ pub(crate) fn name_text(bytes: &[u8]) -> Option<&str> {
 }
 
 /// Whether all bytes are printable ASCII (0x20 to 0x7e). Checks eight bytes at a time.
-#[inline]
+#[inline(always)]
 fn is_plain(bytes: &[u8]) -> bool {
     const EACH: u64 = u64::from_le_bytes([1; 8]);
     const TOPS: u64 = EACH << 7;

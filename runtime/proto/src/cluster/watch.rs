@@ -20,8 +20,8 @@ pub(crate) struct Watches {
     unlinking: BTreeMap<(u64, u64), u64>,
     /// Monitors of local processes on remote ones: watcher and target.
     monitoring: BTreeMap<Reference, (u64, Pid)>,
-    /// Requests of local processes without a reply: caller and target.
-    asking: BTreeMap<Reference, (u64, Pid)>,
+    /// Requests of local processes without a reply: caller and target. Sorted only when the connection is lost.
+    asking: FxHashMap<Reference, (u64, Pid)>,
     /// Monitors of remote processes on local ones: target, watcher, reference.
     watched: BTreeSet<(u64, u64, Reference)>,
     /// Remote spawns that ended without a reply. If a child starts after all, it must be told.
@@ -72,7 +72,7 @@ impl Watches {
             }
             Track::Demonitored { reference, .. } => {
                 self.monitoring.remove(reference);
-                self.asking.remove(reference);
+                self.end_call(*reference);
             }
             Track::Asking { caller, reference, target } => {
                 self.asking.insert(*reference, (*caller, *target));
@@ -115,8 +115,8 @@ impl Watches {
                 self.watched.remove(&(to, from, *reference));
             }
             // A reply to an abandoned or unknown call is dropped.
-            Signal::Reply { reference, .. } => return self.asking.remove(reference).is_some(),
-            Signal::Down { reference, .. } if self.asking.remove(reference).is_some() => {}
+            Signal::Reply { reference, .. } => return self.end_call(*reference),
+            Signal::Down { reference, .. } if self.end_call(*reference) => {}
             // Ignored unless this very monitor exists.
             Signal::Down { reference, .. } => {
                 let ours = self.monitoring.get(reference);
@@ -130,6 +130,15 @@ impl Watches {
             Signal::Message(_) | Signal::Request { .. } | Signal::Exit(_) | Signal::TraceMark { .. } => {}
         }
         true
+    }
+
+    /// Forgets a call. Returns whether it was waiting for its reply.
+    fn end_call(&mut self, reference: Reference) -> bool {
+        let was_waiting = self.asking.remove(&reference).is_some();
+        if self.asking.capacity() > CALLS_KEPT.max(8 * self.asking.len()) {
+            self.asking.shrink_to(2 * self.asking.len());
+        }
+        was_waiting
     }
 
     /// Notes a child that was started with a link or a monitor.
@@ -162,7 +171,7 @@ impl Watches {
         let monitoring = self
             .monitoring
             .into_iter()
-            .chain(self.asking)
+            .chain(BTreeMap::from_iter(self.asking))
             .map(|(reference, (watcher, target))| LostWatch::Monitor { watcher, target, reference });
         let watched = self.watched.into_iter().map(|(target, watcher, reference)| LostWatch::Watcher {
             target,
@@ -194,6 +203,9 @@ impl PendingSpawns {
         self.0.remove(&call)
     }
 }
+
+/// The calls for which a connection keeps room after a burst.
+const CALLS_KEPT: usize = 1_024;
 
 #[cfg(test)]
 mod tests {
@@ -265,6 +277,19 @@ mod tests {
         let lost: Vec<LostWatch> = watches.lost().collect();
         let ends = |reference| LostWatch::Monitor { watcher: 1, target: remote(0), reference };
         assert_eq!(lost, [ends(calls[3]), ends(calls[4])]);
+    }
+
+    #[test]
+    fn a_burst_of_calls_gives_its_room_back_and_the_rest_is_lost_in_order() {
+        let mut watches = Watches::default();
+        for reference in (1..10_000).map(Reference::from_raw) {
+            watches.sent(&Track::Asking { caller: 1, reference, target: remote(5) });
+        }
+        assert!((50..10_000).all(|raw| watches.end_call(Reference::from_raw(raw))));
+        assert!(watches.asking.capacity() <= CALLS_KEPT);
+
+        let ends = |reference| LostWatch::Monitor { watcher: 1, target: remote(5), reference };
+        assert!(watches.lost().eq((1..50).map(Reference::from_raw).map(ends)));
     }
 
     #[test]

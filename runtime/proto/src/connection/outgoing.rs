@@ -4,6 +4,7 @@
 //! allocation. The runtime keeps one queue per connection behind a lock, and the engine takes everything at
 //! once. A frame is written completely or not at all: killing a sender cannot truncate one.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -115,6 +116,7 @@ impl Outgoing {
     }
 
     /// Whether the peer is known to have a feature.
+    #[inline]
     fn peer_has(&self, feature: Feature) -> bool {
         let has =
             |budget: &SendBudget| budget.peer_features().is_some_and(|features| features.contains(feature));
@@ -208,6 +210,23 @@ impl Outgoing {
         reference: Option<Reference>,
         body: Bytes,
     ) -> Result<usize, TooLarge> {
+        self.request_with(encoding, from, to, at, reference, body)
+    }
+
+    /// [`request_in`](Self::request_in) for any body. A small one is copied, and only a large one becomes [`Bytes`].
+    ///
+    /// # Errors
+    /// [`TooLarge`] if the peer does not accept a body of this size.
+    #[inline]
+    pub fn request_with(
+        &mut self,
+        encoding: Option<Encoding>,
+        from: u64,
+        to: TargetRef<'_>,
+        at: Incarnation,
+        reference: Option<Reference>,
+        body: impl Deref<Target = [u8]> + Into<Bytes>,
+    ) -> Result<usize, TooLarge> {
         self.fits(body.len())?;
         if let Some(reference) = reference {
             let serial = if let TargetRef::Serial(serial) = to { serial } else { 0 };
@@ -215,13 +234,42 @@ impl Outgoing {
         }
         if body.len() > BULK_BYTES_MIN {
             let marked = encoding.map(|encoding| BulkKind::MarkedRequest(reference, encoding));
-            return self.bulk(from, to, body, marked.unwrap_or(BulkKind::Request(reference)));
+            return self.bulk(from, to, body.into(), marked.unwrap_or(BulkKind::Request(reference)));
         }
         let key = match to {
             TargetRef::Serial(server) if planted!(LaneOfTheServer) => server,
             _ => from,
         };
         Ok(self.put(key, |lane| frame::put_request(lane, from, to, reference, encoding, &body)))
+    }
+
+    /// Queues a reply to the process with the serial `to`, as [`request_with`](Self::request_with) does a request. The encoding
+    /// is left out if the peer lacks [`Feature::Encodings`].
+    ///
+    /// # Errors
+    /// [`TooLarge`] if the peer does not accept a body of this size.
+    #[inline]
+    pub fn reply_with(
+        &mut self,
+        encoding: Option<Encoding>,
+        from: u64,
+        to: u64,
+        reference: Reference,
+        body: impl Deref<Target = [u8]> + Into<Bytes>,
+    ) -> Result<usize, TooLarge> {
+        self.fits(body.len())?;
+        let encoding = encoding.filter(|_| self.peer_has(Feature::Encodings));
+
+        if body.len() > BULK_BYTES_MIN {
+            let marked = encoding.map(|encoding| BulkKind::MarkedReply(reference, encoding));
+            return self.bulk(
+                from,
+                TargetRef::Serial(to),
+                body.into(),
+                marked.unwrap_or(BulkKind::Reply(reference)),
+            );
+        }
+        Ok(self.put(from, |lane| frame::put_reply(lane, from, to, reference, encoding, &body)))
     }
 
     /// Queues a reply with a mark. Returns the number of queued bytes. The mark is left out if it does not go with this
@@ -240,14 +288,7 @@ impl Outgoing {
         match (reply, mark) {
             (reply, _) if !self.peer_has(Feature::Encodings) => self.signal(from, to, reply),
             (Signal::Reply { reference, result: Ok(body) }, &Mark::Encoding(encoding)) => {
-                if body.len() > BULK_BYTES_MIN {
-                    let bulk_kind = BulkKind::MarkedReply(reference, encoding);
-                    return self.bulk(from, TargetRef::Serial(serial), body, bulk_kind);
-                }
-                self.fits(body.len())?;
-                Ok(self.put(from, |lane| {
-                    frame::put_marked_reply(lane, from, serial, reference, encoding, &body);
-                }))
+                self.reply_with(Some(encoding), from, serial, reference, body)
             }
             (Signal::Reply { reference, result: Err(ReplyError::BadRequest) }, Mark::Cause(cause)) => {
                 Ok(self.put(from, |lane| frame::put_refusal(lane, from, serial, reference, cause)))
@@ -352,12 +393,7 @@ impl Outgoing {
                 );
             }
             Signal::Reply { reference, result: Ok(body) } => {
-                self.fits(body.len())?;
-                if body.len() > BULK_BYTES_MIN {
-                    let bulk_kind = BulkKind::Reply(*reference);
-                    return self.bulk(from, TargetRef::Serial(to.serial()), body.clone(), bulk_kind);
-                }
-                None
+                return self.reply_with(None, from, to.serial(), *reference, body.clone());
             }
             Signal::Reply { .. } => None,
             Signal::Link => Some(Track::Linked { local: from, remote: to }),

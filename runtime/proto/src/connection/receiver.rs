@@ -15,7 +15,7 @@ use super::streams::{STREAM_BULK, STREAM_LANE, STREAM_UNORDERED};
 use crate::limits::{BULK_BYTES_MIN, FRAME_OVERHEAD_BYTES_MAX, LANES};
 use crate::signal::TargetRef;
 use crate::wire::codec::{self, Deframer, TooLong};
-use crate::wire::frame::{self, Frame, FrameBody, FrameError};
+use crate::wire::frame::{self, Frame, FrameBody, FrameError, TypedHead};
 
 const BULK_PREFACE_BYTES: usize = 17;
 
@@ -99,8 +99,10 @@ pub(crate) enum Ready<'a> {
         /// Whether it is in order with the sender's other signals.
         ordered: bool,
     },
-    /// Any other frame, and messages that were held; always in order. The stub of a large body comes with the
-    /// body.
+    /// A typed request, or a reply with a body; always in order.
+    Typed { head: TypedHead<'a>, body: Bytes },
+    /// Any other frame, and those above if they were held or split; always in order. The stub of a large body
+    /// comes with the body.
     Frame { frame: Bytes, body: Option<Bytes> },
 }
 
@@ -185,6 +187,10 @@ impl Receiver {
                     && let Some(frame) = codec::whole(&chunk, &mut at, max)?
                 {
                     let bytes = &chunk[frame.clone()];
+                    if let Some((head, start)) = frame::read_typed(bytes) {
+                        ready(Ready::Typed { head, body: chunk.slice(frame.start + start..frame.end) })?;
+                        continue;
+                    }
                     match frame::read_message(bytes) {
                         Some((from, to, start)) => {
                             let body = chunk.slice(frame.start + start..frame.end);

@@ -22,6 +22,7 @@ fn wire(outgoing: &mut Outgoing, lane: usize) -> (Bytes, Vec<(Bytes, Bytes)>) {
 fn describe(ready: &Ready<'_>) -> (u64, usize) {
     let (frame, whole) = match ready {
         Ready::Message { from, body, .. } => return (*from, body.len()),
+        Ready::Typed { head, body } => return (head.from, body.len()),
         Ready::Frame { frame, body } => (frame, body),
     };
     let Frame { from, body } = frame::read(frame).expect("a frame");

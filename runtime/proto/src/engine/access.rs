@@ -63,6 +63,7 @@ impl Authorizer<'_> {
     }
 
     /// Checks the right that a request needs, and then counts the request against a rate limit.
+    #[inline(always)]
     pub(super) fn check_with_rate(
         &mut self,
         request: Request,

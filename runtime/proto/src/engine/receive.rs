@@ -20,7 +20,7 @@ use crate::limits::{FORGERIES_MAX, MTU_MAX, PENDING_ACKS_MAX, SKIPPED_BYTES_MAX,
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
-use crate::wire::frame::{self, Frame, FrameBody};
+use crate::wire::frame::{self, Frame, FrameBody, TypedHead};
 use crate::wire::mark::Mark;
 
 impl Engine {
@@ -197,8 +197,18 @@ impl<H: Host> Inbox<'_, H> {
                 self.message(from, to, body, ordered);
                 Ok(())
             }
+            Ready::Typed { head, body } => {
+                self.typed(&head, body);
+                Ok(())
+            }
             Ready::Frame { frame, body } => self.frame(&frame, body),
         }
+    }
+
+    #[inline(never)]
+    fn typed(&mut self, head: &TypedHead<'_>, body: Bytes) {
+        let from = Pid::new(self.peer.incarnation, head.from);
+        self.signal(from, head.to, head.with(body), head.encoding.map(Mark::Encoding));
     }
 
     #[inline(never)]
@@ -252,6 +262,7 @@ impl<H: Host> Inbox<'_, H> {
         }
     }
 
+    #[inline(always)]
     fn signal(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Option<Mark>) {
         if let Signal::Message(body) = signal {
             return self.message(from, to, body, true);

@@ -41,10 +41,14 @@ pub(super) fn take(data: &mut &[u8]) -> Option<u64> {
         *data = rest;
         return Some(u64::from(u16::from_be_bytes(*bytes) & 0x3fff));
     }
-    let len = 1usize << (first >> 6);
-    let (bytes, rest) = data.split_at_checked(len)?;
+    if first < 0xc0 {
+        let (bytes, rest) = data.split_first_chunk()?;
+        *data = rest;
+        return Some(u64::from(u32::from_be_bytes(*bytes) & 0x3fff_ffff));
+    }
+    let (bytes, rest) = data.split_first_chunk()?;
     *data = rest;
-    Some(bytes[1..].iter().fold(u64::from(first & 0x3f), |value, byte| value << 8 | u64::from(*byte)))
+    Some(u64::from_be_bytes(*bytes) & MAX)
 }
 
 #[cfg(test)]

@@ -23,6 +23,12 @@ pub(crate) fn is_bulk(kind: u8) -> bool {
     kind & !(OPTIONAL | NAMED | GROUP) == kind::BULK
 }
 
+/// Whether this is the kind of a typed request or reply.
+#[inline]
+fn is_typed(kind: u8) -> bool {
+    matches!(kind & !NAMED, kind::REQUEST | kind::MARKED_REQUEST | kind::REPLY)
+}
+
 /// Whether the frame is a fence: the rest of the lane waits until all lanes have reached their fences.
 pub(crate) fn is_fence(frame: &[u8]) -> bool {
     matches!(frame, [kind, 0, 0] if kind & !OPTIONAL == kind::FENCE)
@@ -44,6 +50,51 @@ pub(crate) fn read_message(frame: &[u8]) -> Option<(u64, TargetRef<'_>, usize)> 
     let (kind, from, to) = take_head(&mut data).ok()?;
     let is_message = kind & !(OPTIONAL | target_flags(to)) == kind::MESSAGE;
     is_message.then_some((from, to, frame.len() - data.len()))
+}
+
+/// What comes before the body of a typed request or reply.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TypedHead<'a> {
+    pub(crate) from: u64,
+    pub(crate) to: TargetRef<'a>,
+    pub(crate) encoding: Option<Encoding>,
+    reference: Reference,
+    is_reply: bool,
+}
+
+impl TypedHead<'_> {
+    /// The signal with this head and body.
+    #[inline(always)]
+    pub(crate) fn with(&self, body: Bytes) -> Signal {
+        if self.is_reply {
+            Signal::Reply { reference: self.reference, result: Ok(body) }
+        } else {
+            Signal::Request { reference: non_zero(self.reference), body }
+        }
+    }
+}
+
+/// The head of a request or of a reply with a body, and the offset of that body in the frame. With `None`, [`read`] tells
+/// what the frame is.
+#[inline(always)]
+pub(crate) fn read_typed(frame: &[u8]) -> Option<(TypedHead<'_>, usize)> {
+    if !is_typed(*frame.first()?) {
+        return None;
+    }
+
+    let mut data = frame;
+    let (kind, from, to) = take_head(&mut data).ok()?;
+    let reference = Reference::from_raw(varint::take(&mut data)?);
+
+    let is_reply = kind == kind::REPLY;
+    let (encoding, body) = match (kind & !NAMED, data) {
+        (kind::REQUEST, body) => (None, body),
+        (kind::MARKED_REQUEST, [encoding, body @ ..]) => (Some(Encoding::from_byte(*encoding)?), body),
+        (_, [0, body @ ..]) if is_reply => (None, body),
+        (_, [9, encoding, body @ ..]) if is_reply => (Some(Encoding::from_byte(*encoding)?), body),
+        _ => return None,
+    };
+    Some((TypedHead { from, to, encoding, reference, is_reply }, frame.len() - body.len()))
 }
 
 /// [`read`] for a frame that begins at offset `start`.

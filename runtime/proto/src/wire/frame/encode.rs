@@ -19,10 +19,7 @@ pub fn put_message(out: &mut BytesMut, from: u64, to: TargetRef<'_>, body: &[u8]
     let mut head = Head::new(kind::MESSAGE, from, to);
     head.set_length(name.len() + body.len());
     out.reserve(head.bytes.len() + name.len() + body.len());
-    // Copying a constant length and truncating is faster than copying a variable length.
-    let end = out.len() + head.len;
-    out.put_slice(&head.bytes);
-    out.truncate(end);
+    head.put(out);
     out.put_slice(name);
     out.put_slice(body);
 }
@@ -65,29 +62,47 @@ pub(crate) fn put_request(
     encoding: Option<Encoding>,
     body: &[u8],
 ) {
-    out.reserve(LENGTH_BYTES + 32 + name_of(to).len() + body.len());
     let kind = if encoding.is_some() { kind::MARKED_REQUEST } else { kind::REQUEST };
-    let start = put_number(out, kind, from, to, reference.map_or(0, Reference::raw));
+    let name = name_of(to);
+    let mut head = Head::new(kind, from, to);
+
+    let mut rest = Head::EMPTY;
+    rest.number(reference.map_or(0, Reference::raw));
     if let Some(encoding) = encoding {
-        out.put_u8(encoding as u8);
+        rest.byte(encoding as u8);
     }
+    head.set_length(name.len() + rest.len + body.len());
+
+    head.put(out);
+    if !name.is_empty() {
+        out.put_slice(name);
+    }
+    rest.put(out);
     out.put_slice(body);
-    end(out, start);
 }
 
-/// Appends a reply with its encoding.
-pub(crate) fn put_marked_reply(
+/// Appends a reply with a body.
+pub(crate) fn put_reply(
     out: &mut BytesMut,
     from: u64,
     to: u64,
     reference: Reference,
-    encoding: Encoding,
+    encoding: Option<Encoding>,
     body: &[u8],
 ) {
-    let start = put_number(out, kind::REPLY, from, TargetRef::Serial(to), reference.raw());
-    out.put_slice(&[9, encoding as u8]);
+    let mut head = Head::new(kind::REPLY, from, TargetRef::Serial(to));
+    head.number(reference.raw());
+    match encoding {
+        Some(encoding) => {
+            head.byte(9);
+            head.byte(encoding as u8);
+        }
+        None => head.byte(0),
+    }
+    head.set_length(body.len());
+
+    head.put(out);
     out.put_slice(body);
-    end(out, start);
 }
 
 /// Appends the reply "bad request" with its cause.
@@ -212,29 +227,30 @@ pub(crate) fn put_fence(out: &mut BytesMut) {
 
 fn begin(out: &mut BytesMut, kind: u8, from: u64, to: TargetRef<'_>) -> usize {
     let start = out.len();
-    out.put_slice(Head::new(kind, from, to).as_slice());
+    Head::new(kind, from, to).put(out);
     out.put_slice(name_of(to));
     start
 }
 
-/// The start of a frame, up to the target's name.
+/// The numbers of a frame before or behind the target's name, collected so that they are appended at once.
 struct Head {
-    bytes: [u8; LENGTH_BYTES + 1 + 8 + 8],
+    bytes: [u8; HEAD_BYTES],
     len: usize,
 }
 
 impl Head {
-    #[inline]
+    const EMPTY: Self = Self { bytes: [0; HEAD_BYTES], len: 0 };
+
+    #[inline(always)]
     fn new(kind: u8, from: u64, to: TargetRef<'_>) -> Self {
-        let mut head = Self { bytes: [0; LENGTH_BYTES + 1 + 8 + 8], len: LENGTH_BYTES + 1 };
+        let mut head = Self { len: LENGTH_BYTES + 1, ..Self::EMPTY };
         head.bytes[LENGTH_BYTES] = kind | target_flags(to);
         head.number(from);
         match to {
             TargetRef::Serial(serial) => head.number(serial),
             TargetRef::Name(name) | TargetRef::Group(name) => {
                 debug_assert!(name.len() <= crate::id::NAME_BYTES_MAX, "names are bounded");
-                head.bytes[head.len] = name.len() as u8;
-                head.len += 1;
+                head.byte(name.len() as u8);
             }
         }
         head
@@ -247,6 +263,12 @@ impl Head {
         self.len += len;
     }
 
+    #[inline]
+    fn byte(&mut self, value: u8) {
+        self.bytes[self.len] = value;
+        self.len += 1;
+    }
+
     /// Sets the length of a frame with `behind` bytes after this head.
     #[inline]
     fn set_length(&mut self, behind: usize) {
@@ -255,8 +277,11 @@ impl Head {
     }
 
     #[inline]
-    fn as_slice(&self) -> &[u8] {
-        &self.bytes[..self.len]
+    fn put(&self, out: &mut BytesMut) {
+        // Copying a constant length and truncating is faster than copying a variable length.
+        let end = out.len() + self.len;
+        out.put_slice(&self.bytes);
+        out.truncate(end);
     }
 }
 
@@ -309,3 +334,6 @@ fn name_of(to: TargetRef<'_>) -> &[u8] {
         TargetRef::Name(name) | TargetRef::Group(name) => name.as_bytes(),
     }
 }
+
+/// Enough for the longest head, that of a reply: the length, three numbers and three single bytes.
+const HEAD_BYTES: usize = 32;

@@ -21,10 +21,12 @@ mod tests;
 
 pub use self::content::{BulkKind, Frame, FrameBody, FrameError};
 pub use self::decode::read;
-pub(crate) use self::decode::{is_bulk, is_fence, is_message, read_from, read_message};
+pub(crate) use self::decode::{
+    TypedHead, is_bulk, is_fence, is_message, read_from, read_message, read_typed,
+};
 pub use self::encode::put_message;
 pub(crate) use self::encode::{
-    put_ack, put_ack_request, put_bulk, put_fence, put_marked_reply, put_refusal, put_request, put_signal,
+    put_ack, put_ack_request, put_bulk, put_fence, put_refusal, put_reply, put_request, put_signal,
     put_spawn, put_spawn_reply,
 };
 pub(crate) use self::queued::{

@@ -33,6 +33,32 @@ fn the_bytes_of_a_group_message_are_stable() {
     assert_eq!(read(&Bytes::from_static(&[0x21, 5, 1, b'g'])), Err(FrameError::Unknown(0x21)));
 }
 
+#[test]
+fn the_fast_path_reads_requests_and_replies_as_the_full_decoder_does() {
+    let alphabet = [0, 1, 2, 9, b'a'];
+    let mut tails = vec![Vec::new()];
+    for len in 0..5 {
+        let longest = tails.iter().filter(|tail: &&Vec<u8>| tail.len() == len);
+        let longer: Vec<_> =
+            longest.flat_map(|tail| alphabet.map(|byte| [&tail[..], &[byte]].concat())).collect();
+        tails.extend(longer);
+    }
+
+    let mut kinds = std::collections::BTreeSet::new();
+    for (kind, tail) in (0..=u8::MAX).flat_map(|kind| tails.iter().map(move |tail| (kind, tail))) {
+        let frame = Bytes::from([&[kind, 5], &tail[..]].concat());
+        let Some((head, start)) = read_typed(&frame) else { continue };
+        let signal = head.with(frame.slice(start..));
+        let body = match head.encoding {
+            Some(encoding) => FrameBody::Marked { to: head.to, signal, mark: Mark::Encoding(encoding) },
+            None => FrameBody::Signal { to: head.to, signal },
+        };
+        assert_eq!(read(&frame), Ok(Frame { from: head.from, body }));
+        kinds.insert(kind);
+    }
+    assert_eq!(kinds.len(), 5, "a reply, and requests with and without a mark and a name");
+}
+
 fn signals() -> Vec<Signal> {
     let reference = Reference::from_raw(70_000);
     vec![
@@ -126,7 +152,7 @@ fn the_bytes_of_marked_requests_and_replies_are_stable() {
         Mark::Encoding(Encoding::Cbor),
     );
     check(
-        &|out| put_marked_reply(out, 5, 6, reference, Encoding::Custom, &body),
+        &|out| put_reply(out, 5, 6, reference, Some(Encoding::Custom), &body),
         "080000000e05060709026869",
         Signal::Reply { reference, result: Ok(body.clone()) },
         Mark::Encoding(Encoding::Custom),

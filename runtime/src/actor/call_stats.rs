@@ -76,8 +76,8 @@ pub(crate) struct CallCounters {
 }
 
 impl CallCounters {
-    pub(crate) fn took(&self, latency: Duration) {
-        let latency_us = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX).div_ceil(1_000);
+    pub(crate) fn took(&self, latency_ns: u64) {
+        let latency_us = latency_ns.div_ceil(1_000);
         self.sum_us.fetch_add(latency_us, Relaxed);
         self.buckets[BOUNDS_US.partition_point(|bound| *bound < latency_us)].fetch_add(1, Relaxed);
     }
@@ -138,7 +138,7 @@ mod tests {
     fn a_latency_counts_for_every_bound_that_it_does_not_exceed() {
         let rt = Runtime::new();
         for nanos in [50_000, 50_001, 20_000_000_000] {
-            rt.inner.calls.took(Duration::from_nanos(nanos));
+            rt.inner.calls.took(nanos);
         }
 
         let stats = rt.call_stats();

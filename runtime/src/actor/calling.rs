@@ -57,12 +57,11 @@ pub(crate) struct Calling {
 impl Calling {
     /// Notes a call, unless another one is noted. Returns whether it did.
     #[inline]
-    pub(crate) fn begin(&self, CallId(id): CallId, since: u64, timeout: Duration) -> bool {
+    pub(crate) fn begin(&self, CallId(id): CallId, since: u64, timeout_ns: u64) -> bool {
         let is_free = self.id.load(Ordering::Relaxed) == 0;
         if is_free {
-            let timeout = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
             self.since.store(since, Ordering::Relaxed);
-            self.timeout.store(timeout, Ordering::Relaxed);
+            self.timeout.store(timeout_ns, Ordering::Relaxed);
             self.id.store(id, Ordering::Release);
         }
         is_free

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use regatta_proto::id::{Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
-use regatta_proto::wire::mark::Mark;
+use regatta_proto::wire::mark::{Encoding, Mark};
 
 use super::cell::{IS_SERVER, ProcessCell};
 use super::error::SendError;
@@ -31,7 +31,7 @@ impl Runtime {
     pub fn deliver(&self, from: Pid, to: u64, signal: Signal) -> Result<(), SendError> {
         match signal {
             Signal::Message(payload) => self.deliver_message(&from, to, payload),
-            signal => self.take(from, to, self.inner.table.find(to), signal, None),
+            signal => self.deliver_typed(from, TargetRef::Serial(to), signal, None),
         }
     }
 
@@ -46,16 +46,15 @@ impl Runtime {
     /// As [`Runtime::deliver`]. If the name is not registered, the sender is notified by serial 0.
     #[inline(always)]
     pub fn deliver_named(&self, from: Pid, to: &str, signal: Signal) -> Result<(), SendError> {
-        let cell = self.inner.registry.find(to);
-        if let Signal::Message(payload) = signal {
-            let Some(cell) = cell else { return self.count(Err(SendError::NoProc)) };
-            return self.count(take_message(&cell, &from, payload));
-        }
-        let serial = cell.as_ref().map_or(0, |cell| cell.serial());
-        self.take(from, serial, cell, signal, None)
+        let Signal::Message(payload) = signal else {
+            return self.deliver_typed(from, TargetRef::Name(to), signal, None);
+        };
+        let Some(cell) = self.inner.registry.find(to) else { return self.count(Err(SendError::NoProc)) };
+        self.count(take_message(&cell, &from, payload))
     }
 
-    /// Delivers a request or reply, which may have a mark.
+    /// Delivers any signal, and requests and replies by the shortest way. Only those may have a mark.
+    #[inline(always)]
     pub(crate) fn deliver_typed(
         &self,
         from: Pid,
@@ -63,15 +62,21 @@ impl Runtime {
         signal: Signal,
         mark: Option<Mark>,
     ) -> Result<(), SendError> {
-        let (serial, cell) = match to {
-            TargetRef::Serial(serial) => (serial, self.inner.table.find(serial)),
-            TargetRef::Name(name) => {
-                let cell = self.inner.registry.find(name);
-                (cell.as_ref().map_or(0, |cell| cell.serial()), cell)
+        match (signal, to) {
+            // A reply goes to its call, so the process is not looked up.
+            (Signal::Reply { reference, result }, TargetRef::Serial(to)) => {
+                self.take_reply(from, to, reference, result, mark)
             }
-            TargetRef::Group(_) => return Err(SendError::NoProc),
-        };
-        self.take(from, serial, cell, signal, mark)
+            (Signal::Request { reference, body }, to) => {
+                let (serial, cell) = self.find_target(to)?;
+                let body = Encoded { encoding: encoding_of(mark.as_ref()), bytes: body };
+                self.take_request(from, serial, cell, reference, body)
+            }
+            (signal, to) => {
+                let (serial, cell) = self.find_target(to)?;
+                self.take(from, serial, cell, signal, mark)
+            }
+        }
     }
 
     /// A remote spawn of the local process `caller` has started `child`, with the child's half of a link or
@@ -123,6 +128,20 @@ impl Runtime {
         }
     }
 
+    /// The serial and the cell of a target. The serial is 0 for a name that is not registered.
+    #[inline(always)]
+    fn find_target(&self, to: TargetRef<'_>) -> Result<(u64, Option<Arc<ProcessCell>>), SendError> {
+        match to {
+            TargetRef::Serial(serial) => Ok((serial, self.inner.table.find(serial))),
+            TargetRef::Name(name) => {
+                let cell = self.inner.registry.find(name);
+                Ok((cell.as_ref().map_or(0, |cell| cell.serial()), cell))
+            }
+            TargetRef::Group(_) => Err(SendError::NoProc),
+        }
+    }
+
+    #[inline(never)]
     fn take(
         &self,
         from: Pid,
@@ -131,7 +150,7 @@ impl Runtime {
         signal: Signal,
         mark: Option<Mark>,
     ) -> Result<(), SendError> {
-        let encoding = if let Some(Mark::Encoding(encoding)) = mark { Some(encoding) } else { None };
+        let encoding = encoding_of(mark.as_ref());
         let signal = match signal {
             Signal::Down { reference, reason } => {
                 match self.inner.pending_calls.end(reference, CallEnd::Down(reason)) {
@@ -146,17 +165,8 @@ impl Runtime {
             (Signal::Request { reference, body }, cell) => {
                 return self.take_request(from, to, cell, reference, Encoded { encoding, bytes: body });
             }
-            // A reply to a call that is over is dropped.
             (Signal::Reply { reference, result }, _) => {
-                if self.is_tracing() {
-                    self.trace_reply(from, to, result.as_deref().unwrap_or_default(), encoding);
-                }
-                let ended = match (result, mark) {
-                    (Ok(bytes), _) => CallEnd::Reply(Encoded { encoding, bytes }),
-                    (Err(_), Some(Mark::Cause(cause))) => CallEnd::Refused(cause),
-                    (Err(why), _) => CallEnd::ReplyError(why),
-                };
-                return self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc);
+                return self.take_reply(from, to, reference, result, mark);
             }
             (Signal::TraceMark { trace, number }, _) => {
                 self.trace_mark(from, to, trace, number);
@@ -208,6 +218,29 @@ impl Runtime {
         if alive { Ok(()) } else { Err(SendError::NoProc) }
     }
 
+    /// A reply to a call that is over is dropped.
+    #[inline(always)]
+    fn take_reply(
+        &self,
+        from: Pid,
+        to: u64,
+        reference: Reference,
+        result: Result<Bytes, ReplyError>,
+        mark: Option<Mark>,
+    ) -> Result<(), SendError> {
+        let encoding = encoding_of(mark.as_ref());
+        if self.is_tracing() {
+            self.trace_reply(from, to, result.as_deref().unwrap_or_default(), encoding);
+        }
+
+        let ended = match (result, mark) {
+            (Ok(bytes), _) => CallEnd::Reply(Encoded { encoding, bytes }),
+            (Err(_), Some(Mark::Cause(cause))) => CallEnd::Refused(cause),
+            (Err(why), _) => CallEnd::ReplyError(why),
+        };
+        self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc)
+    }
+
     fn take_request(
         &self,
         from: Pid,
@@ -248,4 +281,8 @@ impl Runtime {
 #[inline(always)]
 fn take_message(cell: &Arc<ProcessCell>, from: &Pid, payload: Bytes) -> Result<(), SendError> {
     cell.deliver(from, payload, Envelope::Message).map_err(|(error, _)| error)
+}
+
+fn encoding_of(mark: Option<&Mark>) -> Option<Encoding> {
+    if let Some(Mark::Encoding(encoding)) = mark { Some(*encoding) } else { None }
 }

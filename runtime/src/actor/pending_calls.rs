@@ -45,6 +45,7 @@ pub(crate) struct PendingCall {
 }
 
 impl PendingCall {
+    #[inline]
     pub(crate) fn poll(&self, waker: &Waker) -> Poll<CallEnd> {
         let mut slot = self.state.lock();
         if let Some(ended) = slot.0.take() {
@@ -67,6 +68,7 @@ impl PendingCalls {
     }
 
     /// Adds a call. Returns `None` if [`CALLS_MAX`] are pending.
+    #[inline]
     pub(crate) fn begin(
         &self,
         reference: Reference,
@@ -98,6 +100,7 @@ impl PendingCalls {
     }
 
     /// Completes a call. Returns the result if no such call is pending.
+    #[inline]
     pub(crate) fn end(&self, reference: Reference, ended: CallEnd) -> Result<(), CallEnd> {
         if self.len.load(Ordering::Relaxed) == 0 {
             return Err(ended);

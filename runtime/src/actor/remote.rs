@@ -18,7 +18,7 @@ use regatta_proto::connection::flow::Flow;
 use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
-use regatta_proto::wire::mark::Mark;
+use regatta_proto::wire::mark::{Encoding, Mark};
 
 use super::cell::TRACKED;
 use super::error::{AckError, SendError};
@@ -92,6 +92,47 @@ pub trait Remote: Send + Sync + 'static {
         match signal {
             Signal::Request { reference, body } => self.request(from, to, name, reference, body),
             signal => self.signal(from, to, signal),
+        }
+    }
+
+    /// Queues a request whose body is in a buffer that the caller uses again. The buffer may be left empty, except after
+    /// [`SendError::Busy`]. The default passes a copy to [`request`](Self::request) or [`marked`](Self::marked).
+    ///
+    /// # Errors
+    /// [`SendError`]; the request was not queued.
+    fn request_from_buffer(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        reference: Option<Reference>,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+    ) -> Result<(), SendError> {
+        let body = Bytes::copy_from_slice(body);
+        match encoding.map(Mark::Encoding) {
+            Some(mark) => self.marked(from, to, name, Signal::Request { reference, body }, mark),
+            None => self.request(from, to, name, reference, body),
+        }
+    }
+
+    /// Queues a reply whose body is in a buffer that the caller uses again. The buffer may be left empty. The default passes
+    /// its content to [`signal`](Self::signal) or [`marked`](Self::marked).
+    ///
+    /// # Errors
+    /// [`SendError`]; the reply was not queued.
+    fn reply_from_buffer(
+        &self,
+        from: u64,
+        to: Pid,
+        reference: Reference,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+    ) -> Result<(), SendError> {
+        let reply = Signal::Reply { reference, result: Ok(std::mem::take(body).into()) };
+        match encoding.map(Mark::Encoding) {
+            Some(mark) => self.marked(from, to, None, reply, mark),
+            None => self.signal(from, to, reply),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use regatta_proto::id::{Pid, Reference};
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
-use regatta_proto::wire::mark::Mark;
+use regatta_proto::wire::mark::{Encoding, Mark};
 
 use super::cell::{ENDING, ProcessCell, STOP};
 use super::error::SendError;
@@ -63,13 +63,20 @@ impl RemoteRequest {
         self.runtime().is_here(self.from)
     }
 
-    /// Sends the reply. Only the first one counts.
+    /// Sends the reply, and may leave `body` empty. Only the first one counts.
     ///
     /// # Errors
     /// It is too large. The caller was told.
-    pub(crate) fn reply(&self, Encoded { encoding, bytes }: Encoded) -> Result<(), SendError> {
+    pub(crate) fn reply(&self, encoding: Option<Encoding>, body: &mut Vec<u8>) -> Result<(), SendError> {
         let Some(reference) = self.take_reference() else { return Ok(()) };
-        match self.send(reference, Ok(bytes), encoding.map(Mark::Encoding)) {
+        let sent = match self.runtime().remote() {
+            Some(remote) if !self.is_from_operator() => {
+                remote.reply_from_buffer(self.server.serial(), self.from, reference, encoding, body)
+            }
+            _ => self.send(reference, Ok(std::mem::take(body).into()), encoding.map(Mark::Encoding)),
+        };
+
+        match sent {
             Err(error @ SendError::TooLarge { .. }) => {
                 let _lost = self.send(reference, Err(ReplyError::BadReply), None);
                 Err(error)
@@ -145,7 +152,9 @@ impl TypedMessage for RemoteRequest {
 
 impl Drop for RemoteRequest {
     fn drop(&mut self) {
-        self.unanswered(ReplyError::NoReply);
+        if self.is_call() {
+            self.unanswered(ReplyError::NoReply);
+        }
         self.server.runtime().inner.intake.end();
     }
 }

@@ -12,6 +12,7 @@ use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
 use regatta_proto::wire::mark::Mark;
 
+use super::encoding::Unsent;
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reference::{ServerAddress, ServerRef};
 use super::{CallError, CodecError, Server, encoding};
@@ -36,33 +37,36 @@ struct Outbound<'a> {
     to: Pid,
     name: Option<&'a Name>,
     /// Called once, with whether the node reads marks.
-    encode: &'a mut (dyn FnMut(bool) -> Result<Encoded, CodecError> + Send),
+    encode: &'a mut (dyn FnMut(bool) -> Result<Unsent, CodecError> + Send),
     /// Kept while the queue has no room.
-    encoded: Option<Encoded>,
+    encoded: Option<Unsent>,
 }
 
 impl Outbound<'_> {
-    /// Queues the request. Returns `false` if it has to wait for a dial or for room.
-    fn try_send(&mut self, remote: &dyn Remote, reference: Option<Reference>) -> Result<bool, CallError> {
+    /// Queues the request, and returns its size. Returns `None` if it has to wait for a dial or for room.
+    #[inline]
+    fn try_send(
+        &mut self,
+        remote: &dyn Remote,
+        reference: Option<Reference>,
+    ) -> Result<Option<usize>, CallError> {
         let Self { from, to, name, .. } = *self;
-        let encoded = match &mut self.encoded {
+        let mut encoded = match self.encoded.take() {
             Some(encoded) => encoded,
-            empty => match remote.reads_marks(to) {
-                Err(SendError::Busy) => return Ok(false),
-                reads_marks => empty.insert((self.encode)(reads_marks?).map_err(CallError::Encode)?),
+            None => match remote.reads_marks(to) {
+                Err(SendError::Busy) => return Ok(None),
+                reads_marks => (self.encode)(reads_marks?).map_err(CallError::Encode)?,
             },
         };
 
-        let body = encoded.bytes.clone();
-        let sent = match encoded.encoding {
-            Some(encoding) => {
-                remote.marked(from, to, name, Signal::Request { reference, body }, Mark::Encoding(encoding))
+        let len = encoded.body.0.len();
+        match remote.request_from_buffer(from, to, name, reference, encoded.encoding, &mut encoded.body.0) {
+            Ok(()) => Ok(Some(len)),
+            Err(SendError::Busy) => {
+                self.encoded = Some(encoded);
+                Ok(None)
             }
-            None => remote.request(from, to, name, reference, body),
-        };
-        match sent {
-            Err(SendError::Busy) => Ok(false),
-            sent => Ok(sent.map(|()| true)?),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -73,7 +77,7 @@ impl Outbound<'_> {
 
     /// The size of the request; 0 until it is encoded.
     fn len(&self) -> usize {
-        self.encoded.as_ref().map_or(0, |encoded| encoded.bytes.len())
+        self.encoded.as_ref().map_or(0, |encoded| encoded.body.0.len())
     }
 }
 
@@ -192,8 +196,8 @@ impl Runtime {
             Ok(Route::Remote(to, name)) => {
                 let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
                 let mut encode = encoding::encoder::<S, _>(self, request);
-                let request = Outbound { from, to, name, encode: &mut encode, encoded: None };
-                let reply = self.call_remote(caller, request, timeout).await;
+                let mut request = Outbound { from, to, name, encode: &mut encode, encoded: None };
+                let reply = self.call_remote(caller, &mut request, timeout).await;
                 let reply = reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply));
                 if S::DETAILED_ERRORS { reply } else { reply.map_err(CallError::without_cause) }
             }
@@ -248,18 +252,19 @@ impl Runtime {
     async fn call_remote(
         &self,
         caller: Option<&Arc<ProcessCell>>,
-        mut request: Outbound<'_>,
+        request: &mut Outbound<'_>,
         timeout: Duration,
     ) -> Result<Encoded, CallError> {
-        let Outbound { from, to, name, .. } = request;
+        let Outbound { from, to, name, .. } = *request;
         let remote = self.remote().ok_or(SendError::NoConnection)?;
-        let started = self.clock().now();
+        let started = self.age();
         let reference = self.new_reference();
         let slot = self.inner.pending_calls.begin(reference, to, name).ok_or(CallError::TooManyCalls)?;
         let mut guard = PendingGuard { rt: self, from, to, reference, sent: false };
         let mut deadline = pin!(Deadline::of_call(self, caller, timeout, CallId::remote(reference)));
+        deadline.start_at(started);
 
-        while !request.try_send(&**remote, Some(reference))? {
+        while request.try_send(&**remote, Some(reference))?.is_none() {
             let mut room = pin!(request.ready(&**remote));
             let waited = poll_fn(|poller| match room.as_mut().poll(poller) {
                 Poll::Ready(()) => Poll::Ready(Ok(())),
@@ -274,8 +279,12 @@ impl Runtime {
             Poll::Pending => deadline.as_mut().poll(poller).map(|()| None),
         });
         let ended = ended.await;
-        self.inner.calls.took(self.clock().now().saturating_duration_since(started));
-        result_of(ended.ok_or(CallError::Timeout)?)
+        self.inner.calls.took(self.age().saturating_sub(started));
+        let ended = ended.ok_or(CallError::Timeout)?;
+
+        // What has ended the call has also removed it.
+        std::mem::forget(guard);
+        result_of(ended)
     }
 
     /// Calls a local server with an encoded request, as another node would.
@@ -327,11 +336,14 @@ impl Runtime {
 
     async fn cast_remote(&self, mut request: Outbound<'_>) -> Result<(), CallError> {
         let remote = self.remote().ok_or(SendError::NoConnection)?;
-        while !request.try_send(&**remote, None)? {
-            request.ready(&**remote).await;
-        }
+        let len = loop {
+            match request.try_send(&**remote, None)? {
+                Some(len) => break len,
+                None => request.ready(&**remote).await,
+            }
+        };
 
-        send_budget::count_bytes(request.len());
+        send_budget::count_bytes(len);
         Ok(())
     }
 
@@ -348,7 +360,7 @@ impl Runtime {
                 let remote = self.remote().ok_or(SendError::NoConnection)?;
                 let mut encode = encoding::encoder::<S, _>(self, request);
                 let mut request = Outbound { from, to, name, encode: &mut encode, encoded: None };
-                if request.try_send(&**remote, None)? { Ok(()) } else { Err(SendError::Busy.into()) }
+                request.try_send(&**remote, None)?.map(drop).ok_or_else(|| SendError::Busy.into())
             }
         };
         cast().map_err(|error| self.failed(server.address(), error))

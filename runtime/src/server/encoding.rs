@@ -25,20 +25,28 @@ use serde::de::DeserializeOwned;
 
 use super::cbor::{self, Source};
 use super::codec::{Cause, decode_postcard, encode_postcard};
-use super::{CallError, Codec, CodecError, Message, Server, scratch};
+use super::scratch::{self, Scratch};
+use super::{CallError, Codec, CodecError, Message, Server};
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
 use crate::actor::typed_message::{Encoded, TypedMessage};
 use crate::actor::{Runtime, foreign};
 
+/// An encoded request that is not queued yet.
+pub(super) struct Unsent {
+    pub(super) encoding: Option<Encoding>,
+    pub(super) body: Scratch,
+}
+
 /// Encodes a request once it is known whether the server's node reads marks, and drops it.
 pub(super) fn encoder<S: Server, T: Message>(
     rt: &Runtime,
     request: T,
-) -> impl FnMut(bool) -> Result<Encoded, CodecError> + Send {
+) -> impl FnMut(bool) -> Result<Unsent, CodecError> + Send {
     let mut request = Some(request);
     move |reads_marks| {
-        let encoding = if has_override::<S>() {
+        let is_custom = has_override::<S>();
+        let encoding = if is_custom {
             reads_marks.then_some(Encoding::Custom)
         } else if S::CODEC == Codec::Postcard {
             None
@@ -48,7 +56,9 @@ pub(super) fn encoder<S: Server, T: Message>(
             rt.inner.calls.fell_back();
             None
         };
-        encode::<S, T>(&request.take().expect("a request is encoded once"), encoding)
+
+        let body = encode::<S, T>(&request.take().expect("a request is encoded once"), encoding, is_custom)?;
+        Ok(Unsent { encoding, body })
     }
 }
 
@@ -70,8 +80,13 @@ pub(super) fn request<S: Server, T: Message>(request: &RemoteRequest) -> Option<
 
 /// Encodes a reply and sends it.
 pub(super) fn reply<S: Server>(request: &RemoteRequest, reply: &S::Reply) {
-    let encoded = encode::<S, _>(reply, request.body.encoding);
-    if let Err(cause) = encoded.and_then(|reply| request.reply(reply).map_err(CodecError::new)) {
+    let encoding = request.body.encoding;
+    let is_custom = encoding != Some(Encoding::Cbor) && has_override::<S>();
+
+    let encoded = encode::<S, _>(reply, encoding, is_custom);
+    if let Err(cause) =
+        encoded.and_then(|mut body| request.reply(encoding, &mut body.0).map_err(CodecError::new))
+    {
         refuse_reply(request, type_name::<S>(), &cause);
     }
 }
@@ -113,12 +128,18 @@ pub(super) fn default_decode<S: Server, T: DeserializeOwned>(bytes: &[u8]) -> Re
     decode_postcard(bytes)
 }
 
-fn encode<S: Server, T: Serialize>(message: &T, encoding: Option<Encoding>) -> Result<Encoded, CodecError> {
+#[inline]
+fn encode<S: Server, T: Serialize>(
+    message: &T,
+    encoding: Option<Encoding>,
+    is_custom: bool,
+) -> Result<Scratch, CodecError> {
     let bytes = match encoding {
-        Some(Encoding::Cbor) => scratch::encode_cbor(message)?,
-        _ => S::encode(message)?.into(),
+        Some(Encoding::Cbor) => cbor::encode_into(scratch::take(), message).map_err(CodecError::new),
+        _ if is_custom => S::encode(message),
+        _ => postcard::to_extend(message, scratch::take()).map_err(CodecError::new),
     };
-    Ok(Encoded { encoding, bytes })
+    bytes.map(Scratch)
 }
 
 fn decode<S: Server, T: DeserializeOwned>(

@@ -13,7 +13,7 @@
 //! | File | Its job |
 //! |---|---|
 //! | `reference` | [`ServerRef`], and how a server is found |
-//! | `scratch` | the buffers of small encoded bodies |
+//! | `scratch` | the buffer of small encoded bodies |
 //! | `start`, `run` | starting and stopping a server, and its process |
 //! | `call`, `local_call` | the caller's side of calls and casts |
 //! | `timers` | casts that are sent later |

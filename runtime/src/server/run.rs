@@ -1,6 +1,6 @@
 //! The server's process: a loop that handles one mailbox entry after the other.
 
-use std::any::{Any, type_name};
+use std::any::{Any, TypeId, type_name};
 use std::sync::Arc;
 
 use regatta_proto::reason::ExitReason;
@@ -136,25 +136,19 @@ enum Incoming<S: Server> {
 impl<S: Server> Incoming<S> {
     fn of(message: PendingMessage, ctx: &Context) -> Self {
         let message: Arc<dyn TypedMessage> = message.open();
-        let any: Arc<dyn Any + Send + Sync> = Arc::clone(&message) as _;
-        let any = match any.downcast::<LocalCall<S>>() {
-            Ok(call) => return Self::call(call),
-            Err(any) => any,
-        };
-        let any = match any.downcast::<LocalCast<S>>() {
-            Ok(cast) => return cast.request().map_or(Self::Refused, Self::Cast),
-            Err(any) => any,
-        };
-        let any = match any.downcast::<RemoteRequest>() {
-            Ok(request) => return Self::remote(request),
-            Err(any) => any,
-        };
-        match any.downcast::<Stop>() {
-            Ok(stop) => Self::Stop(stop.0.clone()),
-            Err(_) => {
-                refuse_other_type(&*message, ctx, type_name::<S>());
-                Self::Refused
-            }
+        let kind = <dyn Any>::type_id(&*message);
+
+        if kind == TypeId::of::<LocalCall<S>>() {
+            Self::call(downcast(message))
+        } else if kind == TypeId::of::<LocalCast<S>>() {
+            downcast::<LocalCast<S>>(message).request().map_or(Self::Refused, Self::Cast)
+        } else if kind == TypeId::of::<RemoteRequest>() {
+            Self::remote(downcast(message))
+        } else if kind == TypeId::of::<Stop>() {
+            Self::Stop(downcast::<Stop>(message).0.clone())
+        } else {
+            refuse_other_type(&*message, ctx, type_name::<S>());
+            Self::Refused
         }
     }
 
@@ -176,6 +170,10 @@ impl<S: Server> Incoming<S> {
             encoding::request::<S, _>(&request).map_or(Self::Refused, Self::Cast)
         }
     }
+}
+
+fn downcast<T: TypedMessage>(message: Arc<dyn Any + Send + Sync>) -> Arc<T> {
+    message.downcast().expect("its type was checked")
 }
 
 /// Refuses a local request that is meant for a server of another type.

@@ -1,7 +1,6 @@
 //! The alarm of a process: a single timer for all its deadlines.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use super::super::cell::ProcessCell;
 use super::super::runtime::Runtime;
@@ -37,9 +36,10 @@ impl Alarm {
 }
 
 impl Timers {
-    /// Makes sure that the process is woken at `at` or earlier. To be called by the thread that polls it.
-    pub(super) fn set_alarm(&self, rt: &Runtime, cell: &Arc<ProcessCell>, at: Instant) {
-        let at = rt.age_at(at).max(1);
+    /// Makes sure that the process is woken when the runtime is `at` nanoseconds old, or earlier. To be called by the
+    /// thread that polls it.
+    pub(super) fn set_alarm(&self, rt: &Runtime, cell: &Arc<ProcessCell>, at: u64) {
+        let at = at.max(1);
         // If the alarm rings right now, the process is polled again, and a deadline that is left sets it
         // again.
         let is_early_enough = |set: u64| set != 0 && set <= at;

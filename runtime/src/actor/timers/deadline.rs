@@ -11,7 +11,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context as Poller, Poll, Waker};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use regatta_proto::limits::NEVER;
 
@@ -26,13 +26,22 @@ pub(crate) struct Deadline<'a> {
     rt: &'a Runtime,
     /// The process that waits, if known.
     cell: Option<&'a Arc<ProcessCell>>,
-    at: Option<Instant>,
-    timeout: Duration,
+    time: Time,
+    timeout_ns: u64,
     armed: Option<(Key, WakerId)>,
     /// The call that it limits.
     call: Option<CallId>,
     /// Whether the process's cell shows that call.
     is_shown: bool,
+}
+
+/// What a deadline knows of the time, as an age of the runtime in nanoseconds. Arithmetic on an `Instant` costs far more.
+#[derive(Clone, Copy)]
+enum Time {
+    Unread,
+    /// Not polled yet, but its owner has read the clock.
+    StartsAt(u64),
+    EndsAt(u64),
 }
 
 /// Identifies the waker of a timer. Cloning the waker instead would change a reference count for which cores
@@ -48,11 +57,14 @@ impl WakerId {
 
 impl<'a> Deadline<'a> {
     /// Completes `timeout` after the first poll.
+    #[inline]
     pub(crate) fn after(rt: &'a Runtime, cell: Option<&'a Arc<ProcessCell>>, timeout: Duration) -> Self {
-        Self { rt, cell, at: None, timeout, armed: None, call: None, is_shown: false }
+        let timeout_ns = u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX);
+        Self { rt, cell, time: Time::Unread, timeout_ns, armed: None, call: None, is_shown: false }
     }
 
     /// The deadline of a call, which [`ProcessInfo`](crate::actor::ProcessInfo) shows while the process waits.
+    #[inline]
     pub(crate) fn of_call(
         rt: &'a Runtime,
         cell: Option<&'a Arc<ProcessCell>>,
@@ -62,11 +74,17 @@ impl<'a> Deadline<'a> {
         Self { call: Some(call), ..Self::after(rt, cell, timeout) }
     }
 
+    /// Counts the timeout from this age of the runtime, so that the first poll need not read the clock.
+    #[inline]
+    pub(crate) fn start_at(&mut self, age: u64) {
+        self.time = Time::StartsAt(age);
+    }
+
     /// Shows the call in the process's cell.
     #[inline]
-    fn show_call(&mut self, cell: &ProcessCell, now: Instant) {
+    fn show_call(&mut self, cell: &ProcessCell, now: u64) {
         if let (Some(call), false) = (self.call, self.is_shown) {
-            self.is_shown = cell.own.calling.begin(call, self.rt.age_at(now), self.timeout);
+            self.is_shown = cell.own.calling.begin(call, now, self.timeout_ns);
         }
     }
 }
@@ -94,17 +112,18 @@ impl Future for Deadline<'_> {
             return Poll::Pending;
         }
         let own = this.cell.filter(|cell| cell.is_woken_by(poller.waker()));
+        let now = if let Time::StartsAt(now) = this.time { now } else { this.rt.age() };
         // The clock may be behind its own timers. When the alarm has rung, it was at least that late.
-        let rung = own.map(|cell| this.rt.moment(cell.alarm.rung()));
-        let now = this.rt.clock().now();
-        let now = rung.map_or(now, |rung| now.max(rung));
+        let now = own.map_or(now, |cell| now.max(cell.alarm.rung()));
         if let Some(cell) = own {
             this.show_call(cell, now);
         }
-        if this.timeout >= NEVER {
+        if u128::from(this.timeout_ns) >= NEVER.as_nanos() {
             return Poll::Pending;
         }
-        let at = *this.at.get_or_insert(now + this.timeout);
+
+        let at = if let Time::EndsAt(at) = this.time { at } else { now.saturating_add(this.timeout_ns) };
+        this.time = Time::EndsAt(at);
         if at <= now {
             return Poll::Ready(());
         }
@@ -113,13 +132,14 @@ impl Future for Deadline<'_> {
             return Poll::Pending;
         }
         let waker = poller.waker();
-        let key = this.rt.inner.timers.insert(this.rt, at, Due::Wake(waker.clone()));
+        let key = this.rt.inner.timers.insert(this.rt, this.rt.moment(at), Due::Wake(waker.clone()));
         this.armed = Some((key, WakerId::of(waker)));
         Poll::Pending
     }
 }
 
 impl Drop for Deadline<'_> {
+    #[inline]
     fn drop(&mut self) {
         if let (true, Some(cell)) = (self.is_shown, self.cell) {
             cell.own.calling.end();

@@ -73,15 +73,21 @@ impl Core {
     /// # Errors
     /// [`SendError::Busy`] while the dial is under way, and the errors of
     /// [`Peers::find`](crate::cluster::state::peers::Peers::find).
+    #[inline(always)]
     pub(crate) fn outbox_to(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
         match self.peers.find(incarnation) {
-            Err(SendError::NoConnection) if self.dial_member(|id| id.incarnation == incarnation) => {
-                Err(SendError::Busy)
-            }
-            // The connection may have come up in between.
-            Err(SendError::NoConnection) => self.peers.find(incarnation),
+            Err(SendError::NoConnection) => self.dial_or_find(incarnation),
             found => found,
         }
+    }
+
+    #[cold]
+    fn dial_or_find(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
+        if self.dial_member(|id| id.incarnation == incarnation) {
+            return Err(SendError::Busy);
+        }
+        // The connection may have come up in between.
+        self.peers.find(incarnation)
     }
 
     /// The queue to a node, after dialling it if necessary. `None` if it cannot be reached.

@@ -93,6 +93,7 @@ impl Host for NodeHost<'_> {
         }
     }
 
+    #[inline(always)]
     fn deliver_marked(&mut self, from: Pid, to: TargetRef<'_>, signal: Signal, mark: Mark) {
         let may_be_traced = self.core.runtime.is_tracing();
         let _counted = self.core.runtime.deliver_typed(from, to, signal, Some(mark));

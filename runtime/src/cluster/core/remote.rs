@@ -1,6 +1,7 @@
 //! Passes signals of this runtime's processes to the right peer's queue.
 
 use std::future::Future;
+use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -17,7 +18,7 @@ use regatta_proto::wire::mark::{Encoding, Mark};
 use tokio::time::{Instant, timeout_at};
 
 use super::shared::Core;
-use crate::actor::message_kind::Summary;
+use crate::actor::message_kind::{MessageKind, Summary};
 use crate::actor::{AckFuture, DeliveryMode, Remote, SendError};
 
 /// The node as the actor core sees it. The node owns the runtime, so this reference back is weak.
@@ -35,7 +36,7 @@ impl RemoteNodes {
         to: Pid,
         name: Option<&Name>,
         reference: Option<Reference>,
-        body: Bytes,
+        body: impl Deref<Target = [u8]> + Into<Bytes>,
     ) -> Result<(), SendError> {
         let core = self.core()?;
         let outbox = core.outbox_to(to.incarnation())?;
@@ -49,7 +50,7 @@ impl RemoteNodes {
             core.trace_signal(&outbox, from, target, &summary, true);
         }
         core.push(&outbox, |outgoing| {
-            outgoing.request_in(encoding, from, target, to.incarnation(), reference, body)
+            outgoing.request_with(encoding, from, target, to.incarnation(), reference, body)
         })
     }
 }
@@ -132,6 +133,36 @@ impl Remote for RemoteNodes {
             return core.answer(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark));
         }
         core.push(&outbox, |outgoing| outgoing.marked_reply(from, to, signal, &mark))
+    }
+
+    fn request_from_buffer(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        reference: Option<Reference>,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+    ) -> Result<(), SendError> {
+        self.request_in(encoding, from, to, name, reference, Lent(body))
+    }
+
+    fn reply_from_buffer(
+        &self,
+        from: u64,
+        to: Pid,
+        reference: Reference,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+    ) -> Result<(), SendError> {
+        let core = self.core()?;
+        let outbox = core.peers.find(to.incarnation())?;
+
+        if core.runtime.is_tracing() {
+            let summary = Summary::new(MessageKind::Reply, None, body).encoded_as(encoding);
+            core.trace_signal(&outbox, from, TargetRef::Serial(to.serial()), &summary, true);
+        }
+        core.push(&outbox, |outgoing| outgoing.reply_with(encoding, from, to.serial(), reference, Lent(body)))
     }
 
     fn node_name(&self, incarnation: Incarnation) -> Option<NodeName> {
@@ -235,5 +266,22 @@ impl Remote for RemoteNodes {
         if let Ok(core) = self.core() {
             core.process_ended(serial);
         }
+    }
+}
+
+/// A body in its sender's buffer. The queue copies a small one, and takes the memory of a large one.
+struct Lent<'a>(&'a mut Vec<u8>);
+
+impl Deref for Lent<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        self.0
+    }
+}
+
+impl From<Lent<'_>> for Bytes {
+    fn from(body: Lent<'_>) -> Self {
+        std::mem::take(body.0).into()
     }
 }

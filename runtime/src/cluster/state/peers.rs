@@ -171,7 +171,25 @@ impl Peers {
     /// # Errors
     /// [`SendError::StaleIncarnation`] if the node has been restarted since, otherwise
     /// [`SendError::NoConnection`].
+    #[inline(always)]
     pub(crate) fn find(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
+        self.last_used(incarnation).map_or_else(|| self.look_up(incarnation), Ok)
+    }
+
+    /// The queue that this thread has used last, if it leads to this incarnation. Small enough to be inlined.
+    #[inline]
+    fn last_used(&self, incarnation: Incarnation) -> Option<Arc<Outbox>> {
+        let version = self.version.load(Ordering::Acquire);
+        let read = |place: &RefCell<Option<Last>>| {
+            let last = place.try_borrow().ok()?;
+            let Last { version: seen, outbox } = last.as_ref()?;
+            (*seen == version && outbox.peer.incarnation == incarnation).then(|| Arc::clone(outbox))
+        };
+        LAST.try_with(read).ok()?
+    }
+
+    #[inline(never)]
+    fn look_up(&self, incarnation: Incarnation) -> Result<Arc<Outbox>, SendError> {
         let find = || match self.view.load().by_incarnation.get(&incarnation) {
             Some(outbox) => Ok(outbox.clone()),
             None if self.retired.lock().contains(&incarnation) => Err(SendError::StaleIncarnation),

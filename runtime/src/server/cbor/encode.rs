@@ -18,7 +18,7 @@ use super::{DEPTH_MAX, tag};
 
 /// Encodes a value.
 pub(in crate::server) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
-    encode_into(Vec::new(), value)
+    encode_into(Vec::with_capacity(CAPACITY), value)
 }
 
 /// Encodes a value into an empty buffer, and returns that.
@@ -62,7 +62,7 @@ impl Encoder {
     #[inline]
     fn variant(&mut self, name: &str) {
         self.out.head(major::MAP, Some(1));
-        self.out.put(name);
+        self.out.text(name);
     }
 
     /// Starts a list or a map. Its end returns to the depth `outside`.
@@ -106,7 +106,7 @@ impl<'a> Serializer for &'a mut Encoder {
     type SerializeStructVariant = Content<'a>;
 
     scalars! {
-        serialize_bool(bool) serialize_f32(f32) serialize_f64(f64) serialize_str(&str)
+        serialize_bool(bool) serialize_f32(f32) serialize_f64(f64)
         serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
         serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
     }
@@ -118,6 +118,12 @@ impl<'a> Serializer for &'a mut Encoder {
         } else {
             self.out.put(value);
         }
+        Ok(())
+    }
+
+    #[inline]
+    fn serialize_str(self, text: &str) -> Result<()> {
+        self.out.text(text);
         Ok(())
     }
 
@@ -309,7 +315,7 @@ impl Content<'_> {
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<()> {
         self.written += 1;
-        self.encoder.out.put(name);
+        self.encoder.out.text(name);
         value.serialize(&mut *self.encoder).map_err(|error| error.within(name))
     }
 
@@ -397,6 +403,12 @@ impl Output {
         let _infallible = item.encode(self);
     }
 
+    #[inline(always)]
+    fn text(&mut self, text: &str) {
+        self.head(major::STRING, Some(text.len()));
+        self.0.extend_from_slice(text.as_bytes());
+    }
+
     #[inline]
     fn tag(&mut self, tag: u64) {
         self.put(types::Tag(tag, types::Nothing));
@@ -407,6 +419,7 @@ impl Output {
     fn head(&mut self, major: u8, len: Length) {
         let at = self.len();
         match len {
+            Some(len @ ..24) => return self.0.push(major << 5 | len as u8),
             Some(len) => self.put(len as u64),
             None => self.0.push(marker::START),
         }

@@ -108,7 +108,7 @@ impl<'de> Input<'de> {
         let mut ahead = *self;
         let len = usize::try_from(ahead.head(major::STRING)?).ok()?;
         let (bytes, rest) = ahead.0.split_at_checked(len)?;
-        let text = if bytes.is_ascii() {
+        let text = if is_ascii(bytes) {
             // SAFETY: ASCII is UTF-8.
             unsafe { str::from_utf8_unchecked(bytes) }
         } else {
@@ -210,7 +210,44 @@ impl<'de> dec::Read<'de> for Input<'de> {
     }
 }
 
+/// `is_ascii` of the standard library takes a short text byte by byte, and most texts are short names.
+#[inline]
+fn is_ascii(bytes: &[u8]) -> bool {
+    // The last word overlaps those before it, so that no single bytes are left.
+    if let Some(last) = bytes.last_chunk() {
+        let is_good = |word: &[u8; 8]| u64::from_ne_bytes(*word) & 0x8080_8080_8080_8080 == 0;
+        if bytes.len() < 64 {
+            is_good(last) && bytes.as_chunks().0.iter().all(is_good)
+        } else {
+            bytes.is_ascii()
+        }
+    } else if let (Some(first), Some(last)) = (bytes.first_chunk(), bytes.last_chunk()) {
+        (u32::from_ne_bytes(*first) | u32::from_ne_bytes(*last)) & 0x8080_8080 == 0
+    } else {
+        bytes.iter().all(u8::is_ascii)
+    }
+}
+
 #[cold]
 fn malformed() -> Error {
     Error::new("the bytes end too early, or are not the CBOR of a message")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_byte_beyond_ascii_is_found_at_every_place() {
+        for len in 0..70 {
+            let text = vec![0x7f; len];
+            assert!(is_ascii(&text));
+
+            for at in 0..len {
+                let mut text = text.clone();
+                text[at] = 0x80;
+                assert!(!is_ascii(&text), "byte {at} of {len}");
+            }
+        }
+    }
 }

@@ -11,7 +11,7 @@ use super::alarm;
 use super::concerns::Concern;
 use super::cycles::Listed;
 use super::failure::failure;
-use super::job::{Job, Outcome, Resident, Work, bytes_of};
+use super::job::{Job, Outcome, Resident, Responder, Ticket, Work, bytes_of};
 use super::live::{Live, Step, TIMER_RETRY};
 use super::usage::Usage;
 use crate::entity::Entity;
@@ -68,49 +68,63 @@ impl<E: Entity> Handler for Activated<E> {
             if resident.term.is_over() || resident.spoiled().is_some() {
                 return;
             }
-            match listed.as_ref().map_or_else(|| Some(!was_queued || responder.is_awaited()), Listed::begin) {
+            match listed.as_deref().map_or_else(|| Some(!was_queued || responder.is_awaited()), Listed::begin)
+            {
                 Some(true) => {}
                 Some(false) => return host.figures.abandoned.add(1),
                 None => return,
             }
 
             let begun = host.now();
-            let stepped = step(&mut self.live, resident, work).await;
-            host.busiest.note(resident, &mut self.usage, begun, host.now());
+            // The block keeps the step out of this future, which must stay small.
+            let after_commit = {
+                let stepped = step(&mut self.live, resident, work).await;
+                host.busiest.note(resident, &mut self.usage, begun, host.now());
 
-            // The writes of an entity are committed together, so they must not pile up.
-            if stepped.as_ref().is_ok_and(|step| !step.writes.is_empty())
-                && resident.bytes() > UNCOMMITTED_BYTES_MAX
-            {
-                Box::pin(resident.commit(Vec::new())).await;
-            }
-
-            let responder = listed.map_or(responder, |listed| listed.end());
-            match stepped {
-                Ok(Step { reply, change, events, writes }) => {
-                    pass_on(Outcome {
-                        ticket,
-                        responder,
-                        answer: Answer::Reply(reply),
-                        change,
-                        events,
-                        writes,
-                    });
+                // The writes of an entity are committed together, so they must not pile up.
+                let has_writes = stepped.as_ref().is_ok_and(|step| !step.writes.is_empty());
+                if !has_writes || resident.bytes() <= UNCOMMITTED_BYTES_MAX {
+                    return conclude(stepped, ticket, responder, listed);
                 }
-                // It may be due to state that is old, or is never committed.
-                Err(answer @ Answer::Failed(_)) => {
-                    pass_on(Outcome {
-                        ticket,
-                        responder,
-                        answer,
-                        change: None,
-                        events: Vec::new(),
-                        writes: Vec::new(),
-                    });
-                }
-                Err(answer) => responder.answer(answer),
-            }
+                Box::pin(async move {
+                    ticket.resident.commit(Vec::new()).await;
+                    conclude(stepped, ticket, responder, listed);
+                })
+            };
+            after_commit.await;
         })
+    }
+}
+
+/// Answers a job, or passes its outcome on.
+#[inline]
+fn conclude(
+    stepped: Result<Step, Answer>,
+    ticket: Ticket,
+    responder: Responder,
+    listed: Option<Box<Listed>>,
+) {
+    let responder = listed.map_or(responder, |listed| listed.end());
+    match stepped {
+        // Nothing is left to commit or to publish.
+        Ok(step) if ticket.resident.term.host.store().is_none() && step.events.is_empty() => {
+            responder.answer(Answer::Reply(step.reply));
+        }
+        Ok(Step { reply, change, events, writes }) => {
+            pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events, writes });
+        }
+        // It may be due to state that is old, or is never committed.
+        Err(answer @ Answer::Failed(_)) => {
+            pass_on(Outcome {
+                ticket,
+                responder,
+                answer,
+                change: None,
+                events: Vec::new(),
+                writes: Vec::new(),
+            });
+        }
+        Err(answer) => responder.answer(answer),
     }
 }
 
@@ -142,7 +156,7 @@ async fn step<E: Entity>(
         },
     };
     match work {
-        Work::Call(attempt) => live.call(resident, attempt).await,
+        Work::Call(ref attempt) => live.call(resident, attempt).await,
         Work::Wake => Box::pin(wake(live, resident)).await.ok_or(Answer::Moving),
         Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
         Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),

@@ -254,8 +254,8 @@ impl Drop for Responder {
 pub(crate) struct Job {
     pub(super) work: Work,
     pub(super) responder: Responder,
-    /// For a nested call, this has the responder.
-    pub(super) listed: Option<Listed>,
+    /// For a nested call, this has the responder. Boxed, because a job is moved many times.
+    pub(super) listed: Option<Box<Listed>>,
     /// Whether the entity had other jobs when it got this one.
     pub(super) was_queued: bool,
     pub(super) ticket: Ticket,

@@ -76,7 +76,7 @@ impl<E: Entity> Live<E> {
     }
 
     /// Handles a request, unless it has been handled.
-    pub(super) async fn call(&mut self, resident: &Arc<Resident>, attempt: Attempt) -> Result<Step, Answer> {
+    pub(super) async fn call(&mut self, resident: &Arc<Resident>, attempt: &Attempt) -> Result<Step, Answer> {
         let host = &resident.term.host;
         let recall = self.record.requests.recall(attempt.id, attempt.is_retry);
         sometimes!(matches!(recall, Recall::Replied(_)), "a retry gets the reply that was stored");

@@ -209,7 +209,7 @@ impl Shard {
 
         let (responder, listed) = match (&work, from) {
             (Work::Call(attempt), Some(from)) => {
-                (Responder::none(), Some(Listed::new(&slot.resident, *from, attempt.id, responder)))
+                (Responder::none(), Some(Box::new(Listed::new(&slot.resident, *from, attempt.id, responder))))
             }
             _ => (responder, None),
         };

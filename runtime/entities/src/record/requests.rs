@@ -49,7 +49,9 @@ impl Requests {
     }
 
     pub(crate) fn recall(&self, id: RequestId, is_retry: bool) -> Recall<'_> {
-        if let Some(entry) = self.iter().find(|entry| entry.id == id) {
+        if !self.entries.is_empty()
+            && let Some(entry) = self.iter().find(|entry| entry.id == id)
+        {
             return Recall::Replied(entry.reply);
         }
         let horizon_us = if is_retry { self.horizon_us } else { self.retries_horizon_us };

@@ -291,6 +291,7 @@ fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads: bool) -> 
             format!("{error}; this needs the rights `{right}` and `attach:payload`")
         }
         AttachError::Denied => format!("{error}; this needs the right `{right}`"),
+        AttachError::NoConnection => format!("{error}; through a relay, this needs `attach:observe` there"),
         AttachError::Timeout | AttachError::ConnectionLost | AttachError::BadReply
             if kind == QueryKind::Operate =>
         {

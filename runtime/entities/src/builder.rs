@@ -123,8 +123,8 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// The bytes of requests, replies and uncommitted records from which further calls wait. Those that were taken can bring
-    /// it to twice as much. Calls to one entity wait from a sixteenth of it. Default 64 MiB, at least 64 KiB.
+    /// The bytes of requests, replies and uncommitted records from which further calls wait. Calls that are already running can
+    /// raise the total to twice this. Calls to one entity wait from a sixteenth of it. Default 64 MiB, at least 64 KiB.
     pub fn queued_bytes_max(mut self, max: u64) -> Self {
         self.settings.queued_bytes_max = max.max(64 << 10);
         self

@@ -269,6 +269,8 @@ pub struct TooLarge {
 /// Largest datagram that path MTU discovery tries: what a jumbo frame of 9,000 bytes carries over IPv6. Larger ones
 /// are no faster on loopback.
 pub const MTU_MAX: u16 = 8_952;
+/// Largest datagram in a TCP stream. Four fill a transmit. A small message that waits keeps its whole datagram in memory.
+pub const TCP_DATAGRAM_BYTES_MAX: u16 = 16_000;
 
 /// Longest acknowledgement delay of the peer: the minimum that QUIC allows. It bounds how late the loss of a
 /// last packet is noticed.

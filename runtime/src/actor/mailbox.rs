@@ -19,7 +19,7 @@ use super::received::Received;
 use super::typed_message::PendingMessage;
 use crate::sync::atomic::{AtomicU64, Ordering};
 
-/// Entries of a mailbox that may be slices of received packets. Together they keep at most 16 MiB in memory.
+/// Entries of a mailbox that may be slices of received packets. Together they keep at most 16 MiB in memory, or 29 MiB over TCP.
 const PACKET_SLICES_MAX: u64 = (16 << 20) / MTU_MAX as u64;
 /// From this many entries in the inbox on, one in [`SAMPLE_EVERY`] arrivals is noted.
 const BACKLOG_MIN: usize = 8;

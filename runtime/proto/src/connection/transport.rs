@@ -1,13 +1,15 @@
 //! The QUIC transport settings of a connection.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn_proto::congestion::CubicConfig;
 use quinn_proto::{AckFrequencyConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
 
 use super::congestion::{ObservedControllerFactory, PathObserver};
-use crate::limits::{ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD};
+use crate::limits::{
+    ACK_DELAY_MAX, ACK_ELICITING_THRESHOLD, Limits, MTU_MAX, PACKET_THRESHOLD, TCP_DATAGRAM_BYTES_MAX,
+};
 use crate::route::PathKind;
 
 /// The datagram size that every path must carry, used until a larger one is discovered.
@@ -32,10 +34,15 @@ pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (Transpor
         path,
         flight_bytes_max: limits.flight_bytes_max(),
     };
-    // A stream carries datagrams of any size, and a relay only the smallest.
-    let mtu = if path == PathKind::Tcp { MTU_MAX } else { MTU };
     let mut discovery = MtuDiscoveryConfig::default();
     discovery.upper_bound(MTU_MAX);
+    let mut initial_mtu = MTU;
+    if path == PathKind::Tcp {
+        // QUIC may take the losses at the end of a stream for a smaller MTU. A larger `min_mtu` would prevent that, but
+        // handshakes are padded to it.
+        initial_mtu = TCP_DATAGRAM_BYTES_MAX;
+        discovery.upper_bound(initial_mtu).black_hole_cooldown(Duration::from_secs(5));
+    }
     let mut acks = AckFrequencyConfig::default();
     acks.max_ack_delay(Some(ACK_DELAY_MAX))
         .ack_eliciting_threshold(ACK_ELICITING_THRESHOLD.into())
@@ -50,9 +57,9 @@ pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (Transpor
         .packet_threshold(PACKET_THRESHOLD)
         // Otherwise quinn-proto finishes a started stream before any other, whatever their priorities.
         .send_fairness(!planted!(UnfairStreams))
-        .initial_mtu(mtu)
-        .min_mtu(mtu)
-        .mtu_discovery_config((path == PathKind::Udp).then_some(discovery))
+        .initial_mtu(initial_mtu)
+        .min_mtu(MTU)
+        .mtu_discovery_config((path != PathKind::Relay).then_some(discovery))
         .max_idle_timeout(Some(idle))
         .keep_alive_interval((!planted!(NoKeepAlive)).then_some(limits.keep_alive))
         .ack_frequency_config(Some(acks))

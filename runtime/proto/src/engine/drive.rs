@@ -11,7 +11,7 @@ use super::queries;
 use super::state::Engine;
 use crate::cluster::peers::ConnectionIndex;
 use crate::host::{CallError, ConnectError, Event, Host};
-use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX};
+use crate::limits::{MTU_MAX, STATELESS_DATAGRAMS_MAX, TCP_DATAGRAM_BYTES_MAX};
 use crate::route::{PathKind, Route};
 
 /// Maximum size of one transmit. With segmentation offload, systems refuse larger ones, and quinn-udp does
@@ -34,8 +34,11 @@ impl Engine {
         host: &mut impl Host,
     ) {
         self.stats.datagrams_received += 1;
-        // Peers are told this limit. It bounds the memory that a slice of a packet holds.
-        if data.len() > usize::from(MTU_MAX) {
+        // These limits bound the memory that a slice of a packet holds.
+        if data.len() > usize::from(MTU_MAX)
+            && (data.len() > usize::from(TCP_DATAGRAM_BYTES_MAX)
+                || Route::decode(from).kind() != PathKind::Tcp)
+        {
             return;
         }
         self.packet = data.as_ptr().addr()..data.as_ptr().addr() + data.len();

@@ -16,7 +16,9 @@ use crate::connection::close::{CloseCode, CloseReason};
 use crate::connection::receiver::{Ready, ReceiveError, Stream};
 use crate::host::{CallOutcome, Event, Host, PeerConnectionId};
 use crate::id::{NodeId, Pid};
-use crate::limits::{FORGERIES_MAX, MTU_MAX, PENDING_ACKS_MAX, SKIPPED_BYTES_MAX, SKIPPED_BYTES_PER_SIGNAL};
+use crate::limits::{
+    FORGERIES_MAX, PENDING_ACKS_MAX, SKIPPED_BYTES_MAX, SKIPPED_BYTES_PER_SIGNAL, TCP_DATAGRAM_BYTES_MAX,
+};
 use crate::reason::ExitReason;
 use crate::signal::{Delivery, ReplyError, Signal, TargetRef};
 use crate::spawn::SpawnRefusal;
@@ -92,7 +94,7 @@ impl Engine {
             if connection.receiver.is_at_fence(stream) {
                 break Ok(false);
             }
-            match chunks.next(MTU_MAX.into()) {
+            match chunks.next(TCP_DATAGRAM_BYTES_MAX.into()) {
                 Ok(Some(mut chunk)) => {
                     // QUIC merges data that had to wait into buffers as large as a window. A message must
                     // not be a slice of one.

@@ -25,7 +25,7 @@ use crate::cluster::topology::Topology;
 use crate::cluster::watch::PendingSpawns;
 use crate::connection::buffers::BodyBuffers;
 use crate::id::{ClusterName, NodeId, NodeName};
-use crate::limits::{Limits, MTU_MAX};
+use crate::limits::{Limits, TCP_DATAGRAM_BYTES_MAX};
 use crate::route::{PathKind, Route, StreamCommand, TcpMode};
 use crate::wire::control;
 use crate::wire::features::{Feature, Features};
@@ -139,7 +139,7 @@ impl Engine {
         } = config;
         let limits = limits.bounded();
         endpoint.supported_versions(vec![QUIC_V1]);
-        endpoint.max_udp_payload_size(MTU_MAX).expect("QUIC takes datagrams of this size");
+        endpoint.max_udp_payload_size(TCP_DATAGRAM_BYTES_MAX).expect("QUIC takes datagrams of this size");
         let mut server = credentials.server();
         server.migration(true).max_incoming(limits.half_open_max);
         let endpoint =

@@ -2,14 +2,14 @@
 //!
 //! - **A full stream holds its connection back.** Nothing is dropped, so QUIC does not repeat what TCP is about to deliver. The backlog
 //!   waits in the senders' queues, where heartbeats and small messages pass it.
-//! - **A connection outlives its stream.** The dialer opens another when that ends, or when a heartbeat is not acknowledged within two
-//!   more. TCP doubles its pauses after a cut, and insists on old data when the path narrows; on a new stream, QUIC repeats the urgent
+//! - **A connection outlives its stream.** The dialer opens another when that ends, or when a heartbeat is not acknowledged in
+//!   time. TCP doubles its pauses after a cut, and insists on old data when the path narrows; on a new stream, QUIC repeats the urgent
 //!   data first. To the acceptor, the dialer has [moved](super::path).
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::connection::{Dial, PeerConnection, Phase, Side};
 use super::state::Engine;
@@ -31,10 +31,17 @@ pub(crate) struct TcpState {
     /// When its present stream was opened.
     opened_at: Option<Instant>,
     path: Arc<PathObserver>,
-    /// The first packet after an earlier heartbeat, and the heartbeats since.
-    awaited: Option<(u64, u32)>,
+    awaited: Option<Awaited>,
     /// Whether this stream has ever been in time. If a new one is late too, the peer or the path is, and another would not help.
     was_timely: bool,
+}
+
+/// The first packet after an earlier heartbeat.
+#[derive(Debug)]
+struct Awaited {
+    packet: u64,
+    /// What is left of its time. Counted in heartbeats, so that a stall of this node does not use it up.
+    patience: Duration,
 }
 
 impl TcpState {
@@ -52,15 +59,17 @@ impl TcpState {
     }
 
     /// Counts a heartbeat. Returns whether the stream has fallen behind.
-    fn is_late(&mut self) -> bool {
-        if let Some((packet, heartbeats)) = &mut self.awaited {
-            *heartbeats += 1;
+    fn is_late(&mut self, heartbeat: Duration, rtt: Duration) -> bool {
+        if let Some(Awaited { packet, patience }) = &mut self.awaited {
             if self.path.acknowledged.load(Relaxed) <= *packet {
-                return self.was_timely && *heartbeats >= LATE_HEARTBEATS;
+                *patience = patience.saturating_sub(heartbeat);
+                return self.was_timely && patience.is_zero();
             }
-            self.was_timely |= *heartbeats == 1;
+            self.was_timely |= !patience.is_zero();
         }
-        self.awaited = Some((self.path.sent.load(Relaxed) + 1, 0));
+
+        self.awaited =
+            Some(Awaited { packet: self.path.sent.load(Relaxed) + 1, patience: PATIENCE_MIN.max(4 * rtt) });
         false
     }
 }
@@ -75,6 +84,12 @@ impl Engine {
     /// What the socket has to do next with its streams. Call it after [`poll_transmit`](Self::poll_transmit).
     pub fn poll_stream_command(&mut self) -> Option<(Route, StreamCommand)> {
         self.stream_commands.pop_front()
+    }
+
+    /// Whether a peer may still answer a goodbye over TCP. A forwarded port reports an error if the stream is closed before that.
+    #[must_use]
+    pub fn is_draining_streams(&self) -> bool {
+        self.connections.iter().flatten().any(|it| it.peer.is_some() && it.tcp.opened_at.is_some())
     }
 
     /// Adds to [`NodeStats::tcp_refused`](super::NodeStats::tcp_refused).
@@ -160,8 +175,10 @@ impl Engine {
             return;
         }
 
-        let wants_one = connection.tcp.is_late() || connection.tcp.opened_at.is_none();
-        if wants_one && now >= connection.tcp.asked_at + 2 * connection.quic.rtt() {
+        let rtt = connection.quic.rtt();
+        let wants_one =
+            connection.tcp.is_late(self.limits.heartbeat_interval, rtt) || connection.tcp.opened_at.is_none();
+        if wants_one && now >= connection.tcp.asked_at + 2 * rtt {
             connection.tcp.asked_at = now;
             self.stream_commands.push_back((connection.route, StreamCommand::Open));
         }
@@ -185,5 +202,5 @@ impl Engine {
     }
 }
 
-/// Early enough to renew a lease, and to be heard before the peer suspects this node.
-const LATE_HEARTBEATS: u32 = 2;
+/// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
+const PATIENCE_MIN: Duration = Duration::from_millis(500);

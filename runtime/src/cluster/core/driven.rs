@@ -160,7 +160,9 @@ impl Driven for DrivenNode {
         // `shutdown` says goodbye on every connection under the engine's lock. So once there is no connection
         // and nothing to send, all peers have heard it.
         let engine = self.0.engine.lock();
-        engine.connections().next().is_none() && engine.is_idle()
+        engine.connections().next().is_none()
+            && engine.is_idle()
+            && !(self.0.id.is_client() && engine.is_draining_streams())
     }
 
     fn leave(&self) -> Instant {

@@ -2,7 +2,7 @@
 
 #![cfg_attr(not(feature = "hostile"), expect(unreachable_pub, reason = "only fuzz targets need these types"))]
 
-use regatta_proto::limits::MTU_MAX;
+use regatta_proto::limits::TCP_DATAGRAM_BYTES_MAX;
 
 /// Tells a node from a program that has dialled the wrong port. The last byte is the version of the framing.
 pub(super) const PREAMBLE: &[u8] = b"regatta\x01";
@@ -30,7 +30,7 @@ impl Deframer {
     /// Takes the next bytes of the stream, and calls `deliver` with each datagram that they complete.
     ///
     /// # Errors
-    /// The preamble is wrong, or a length is 0 or above [`MTU_MAX`]. The datagrams before that were delivered.
+    /// The preamble is wrong, or a length is 0 or above [`TCP_DATAGRAM_BYTES_MAX`]. The datagrams before that were delivered.
     pub fn push(&mut self, bytes: &[u8], mut deliver: impl FnMut(&[u8])) -> Result<(), Malformed> {
         let expected = &PREAMBLE[self.greeted_bytes..];
         let (greeting, mut bytes) = bytes.split_at(expected.len().min(bytes.len()));
@@ -66,7 +66,7 @@ impl Deframer {
 fn needed(start: &[u8]) -> Result<usize, Malformed> {
     match start.first_chunk().copied().map(u16::from_be_bytes) {
         None => Ok(LENGTH_BYTES),
-        Some(length @ 1..=MTU_MAX) => Ok(LENGTH_BYTES + usize::from(length)),
+        Some(length @ 1..=TCP_DATAGRAM_BYTES_MAX) => Ok(LENGTH_BYTES + usize::from(length)),
         Some(_) => Err(Malformed),
     }
 }
@@ -94,9 +94,9 @@ mod tests {
 
     #[test]
     fn other_protocols_and_impossible_lengths_are_refused_at_once() {
-        for stream in [&b"G"[..], b"regatta\x02", b"regatta\x01\0\0", b"regatta\x01\x22\xf9"] {
+        for stream in [&b"G"[..], b"regatta\x02", b"regatta\x01\0\0", b"regatta\x01\x3e\x81"] {
             assert_eq!([read(stream, 1), read(stream, 99)], [Err(Malformed), Err(Malformed)]);
         }
-        assert_eq!(read(b"regatta\x01\x22\xf8", 1), Ok(Vec::new()));
+        assert_eq!(read(b"regatta\x01\x3e\x80", 1), Ok(Vec::new()));
     }
 }

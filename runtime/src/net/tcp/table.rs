@@ -11,7 +11,7 @@ use foldhash::HashMap;
 use mio::event::Event;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Events, Interest, Poll, Token};
-use regatta_proto::limits::{Limits, MTU_MAX};
+use regatta_proto::limits::{Limits, TCP_DATAGRAM_BYTES_MAX};
 use regatta_proto::route::{Route, StreamCommand, StreamEvent};
 use tokio::time::Instant;
 
@@ -218,7 +218,7 @@ impl StreamTable {
 
         let from = route.encoded();
         let read = stream.read(&mut self.buffer[..bytes_max], |datagram| {
-            let is_full = datagram.len() == usize::from(MTU_MAX);
+            let is_full = datagram.len() == usize::from(TCP_DATAGRAM_BYTES_MAX);
             let data = if is_full { self.segments.copy(datagram) } else { BytesMut::from(datagram) };
             received.push_back(Received { from, to: None, ecn: None, data });
         });

@@ -188,6 +188,8 @@ pub enum StreamCommand {
     Keep,
     /// Close the stream, and forget the route.
     Close,
+    /// The same, and drop what both kernels still hold for it.
+    Reset,
 }
 
 /// What a socket tells the engine about a TCP stream.

@@ -178,7 +178,7 @@ impl Engine {
                 self.dial_failed(now, addr, dial, wanted, error, host);
             }
             (Side::Acceptor, Some(reason)) => {
-                self.rejected(addr, reason, error.to_string(), error.remedy(), host)
+                self.rejected(addr, reason, error.to_string(), error.remedy(), host);
             }
             (Side::Acceptor, None) => {}
         }

@@ -34,6 +34,8 @@ pub(crate) struct TcpState {
     awaited: Option<Awaited>,
     /// Whether this stream has ever been in time. If a new one is late too, the peer or the path is, and another would not help.
     was_timely: bool,
+    /// The bytes that were sent and received as of the last heartbeat.
+    carried_bytes: u64,
 }
 
 /// The first packet after an earlier heartbeat.
@@ -55,6 +57,7 @@ impl TcpState {
             path,
             awaited: None,
             was_timely: true,
+            carried_bytes: 0,
         }
     }
 
@@ -176,9 +179,20 @@ impl Engine {
         }
 
         let rtt = connection.quic.rtt();
-        let wants_one =
-            connection.tcp.is_late(self.limits.heartbeat_interval, rtt) || connection.tcp.opened_at.is_none();
-        if wants_one && now >= connection.tcp.asked_at + 2 * rtt {
+        let stats = connection.quic.stats();
+        let tcp = &mut connection.tcp;
+        let before = std::mem::replace(&mut tcp.carried_bytes, stats.udp_tx.bytes + stats.udp_rx.bytes);
+        let is_late = tcp.is_late(self.limits.heartbeat_interval, rtt);
+
+        // A quiet stream stays until the next is open, in case it recovers. A busy one would crowd the next off the path.
+        let is_busy = tcp.is_blocked || tcp.carried_bytes - before >= BUSY_BYTES;
+        if is_late && is_busy && tcp.opened_at.take().is_some() {
+            tcp.is_blocked = true;
+            self.stream_commands.push_back((connection.route, StreamCommand::Reset));
+        }
+
+        let wants_one = is_late || tcp.opened_at.is_none();
+        if wants_one && now >= connection.tcp.asked_at + rtt + rtt / 4 {
             connection.tcp.asked_at = now;
             self.stream_commands.push_back((connection.route, StreamCommand::Open));
         }
@@ -204,3 +218,5 @@ impl Engine {
 
 /// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
 const PATIENCE_MIN: Duration = Duration::from_millis(500);
+/// More than heartbeats and probes make between two heartbeats.
+const BUSY_BYTES: u64 = 16_000;

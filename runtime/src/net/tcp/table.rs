@@ -229,7 +229,7 @@ impl StreamTable {
             // The end that the selector has reported was that of an attempt.
             Ok(0) => stream.is_closing = false,
             Ok(&bytes) if self.strangers.exceeds(token, bytes) => {
-                self.refuse(token, io::ErrorKind::QuotaExceeded)
+                self.refuse(token, io::ErrorKind::QuotaExceeded);
             }
             Ok(&bytes) => {
                 // A short read has drained the stream: this saves the call that would return `WouldBlock`.
@@ -318,6 +318,11 @@ impl Streams for StreamTable {
         match (command, self.tokens.get(&route).copied()) {
             (StreamCommand::Open, _) => self.open(route),
             (StreamCommand::Keep, Some(token)) => self.strangers.remove(token),
+            (StreamCommand::Reset, Some(token)) => {
+                if let Some(stream) = self.remove(token).and_then(|entry| entry.stream) {
+                    stream.reset();
+                }
+            }
             (StreamCommand::Close, Some(token)) => {
                 if let Some(stream) = self.remove(token).and_then(|entry| entry.stream) {
                     stream.close(&mut self.buffer);

@@ -13,6 +13,8 @@ use regatta::net::{Received, Route, StreamCommand, StreamEvent, Transmit};
 
 use super::datagrams::{LATENCY_NS, Network, SocketId};
 use super::pipe::{Pipe, SEGMENT_BYTES, Transmission};
+use crate::fault::emulator::NetworkEmulator;
+use crate::fault::network::NodeIndex;
 
 /// All streams.
 #[derive(Default)]
@@ -98,7 +100,10 @@ impl Network {
             self.tcp.attempts.insert((socket, route), id);
             self.add_end(time, id, socket, route, route.peer());
         } else if let Some(id) = self.tcp.open.remove(&(socket, route)) {
-            self.write(time, id, Item::Fin, HEADER_BYTES);
+            match command {
+                StreamCommand::Reset => self.reset(time, id),
+                _ => self.write(time, id, Item::Fin, HEADER_BYTES),
+            }
         }
     }
 
@@ -174,7 +179,7 @@ impl Network {
             Item::Syn => {
                 self.tcp.attempts.remove(&(socket, route));
                 if let Some(replaced) = self.tcp.open.insert((socket, route), id) {
-                    self.tcp.ends.remove(&replaced);
+                    self.reset(time, replaced);
                 }
                 self.report(time, socket, route, StreamEvent::Opened);
             }
@@ -206,15 +211,12 @@ impl Network {
         let Some(receiver) = self.emulator.node_at(end.there).or(at_address) else { return };
 
         while let Some(transmission) = end.pipe.transmit(time.now_ns) {
-            let segment = &[0; SEGMENT_BYTES][..transmission.bytes];
-            let fate = self.emulator.judge(Duration::from_nanos(time.now_ns), sender.node, receiver, segment);
-            // The checksum turns damage into loss, and a second copy is ignored.
-            let Some(copy) = fate.copies().find(|copy| copy.flipped.is_none()) else {
+            let Some(at_ns) =
+                arrival_ns(&mut self.emulator, time.now_ns, sender.node, receiver, transmission.bytes)
+            else {
                 end.pipe.lose(transmission);
                 continue;
             };
-
-            let at_ns = time.now_ns + LATENCY_NS + copy.late.as_nanos() as u64;
             self.digest.mix(at_ns);
             time.events.push((at_ns, TcpEvent(id, Happening::Arrival(transmission))));
         }
@@ -247,6 +249,18 @@ impl Network {
         }
     }
 
+    /// Drops an end with all that it holds, and sends the other end one reset, which may be lost.
+    fn reset(&mut self, time: &mut Timeline, id: EndId) {
+        let Some(end) = self.tcp.ends.remove(&id) else { return };
+        let Some((from, to)) = self.emulator.node_at(end.here).zip(self.emulator.node_at(end.there)) else {
+            return;
+        };
+
+        let other = EndId { is_dialer: !id.is_dialer, ..id };
+        let at_ns = arrival_ns(&mut self.emulator, time.now_ns, from, to, HEADER_BYTES);
+        time.events.extend(at_ns.map(|at_ns| (at_ns, TcpEvent(other, Happening::Reset))));
+    }
+
     fn abandon_attempt(&mut self, socket: SocketId, route: Route) {
         if let Some(attempt) = self.tcp.attempts.remove(&(socket, route)) {
             self.tcp.ends.remove(&attempt);
@@ -259,6 +273,19 @@ impl Network {
             time.woken.extend(socket.waker.take());
         }
     }
+}
+
+/// When a segment arrives. The checksum turns damage into loss, and a second copy is ignored.
+fn arrival_ns(
+    emulator: &mut NetworkEmulator,
+    now_ns: u64,
+    from: NodeIndex,
+    to: NodeIndex,
+    bytes: usize,
+) -> Option<u64> {
+    let fate = emulator.judge(Duration::from_nanos(now_ns), from, to, &[0; SEGMENT_BYTES][..bytes]);
+    let copy = fate.copies().find(|copy| copy.flipped.is_none())?;
+    Some(now_ns + LATENCY_NS + copy.late.as_nanos() as u64)
 }
 
 /// A segment without data.

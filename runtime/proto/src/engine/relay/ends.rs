@@ -91,7 +91,7 @@ impl Engine {
         let new = may_begin.then(|| Route::relayed(carrier.addr, id.generation, hop.circuit));
         match known.or(new) {
             Some(route) => {
-                self.handle_datagram(now, route.encoded(), None, None, BytesMut::from(&hop.data[..]), host)
+                self.handle_datagram(now, route.encoded(), None, None, BytesMut::from(&hop.data[..]), host);
             }
             None => self.stats.relayed_dropped += 1,
         }

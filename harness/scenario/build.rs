@@ -17,6 +17,9 @@ fn main() {
     let hash = |bytes: Vec<u8>| format!("{:016x}", fnv::add_all(fnv::EMPTY, bytes));
     let lock = fs::read(&root).map_or_else(|_| "none".to_owned(), hash);
     println!("cargo:rustc-env=REGATTA_LOCK={lock}");
-    println!("cargo:rerun-if-changed={}", root.display());
+    // Cargo takes a missing file for a changed one, and would rebuild a vendored harness each time.
+    if root.exists() {
+        println!("cargo:rerun-if-changed={}", root.display());
+    }
     println!("cargo:rerun-if-changed=build.rs");
 }

@@ -13,8 +13,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 SETTINGS = tomllib.loads((HERE / "releases.toml").read_text())
-# Only Regatta's own tests use these. What any other feature adds is public.
-UNPROMISED_FEATURES = {"model", "planted"}
+# Only Regatta's own tests use `model` and `planted`, and `aws-lc-rs` adds no name. What any other feature adds is public.
+UNPROMISED_FEATURES = {"aws-lc-rs", "model", "planted"}
 
 
 class CannotCheck(Exception):

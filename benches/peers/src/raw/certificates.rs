@@ -49,6 +49,7 @@ impl Authority {
         leaf: &CertificateDer<'static>,
         key: &[u8],
     ) -> Result<Identity, Box<dyn std::error::Error>> {
+        #[expect(deprecated, reason = "the same cryptography as Regatta's default")]
         let provider = Arc::new(ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone())?;

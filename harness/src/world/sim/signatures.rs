@@ -7,7 +7,6 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::{CryptoProvider, KeyProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm,
@@ -20,6 +19,11 @@ use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 pub(super) fn remember(provider: &mut CryptoProvider) {
     provider.key_provider = &Keys;
     provider.signature_verification_algorithms = *ALGORITHMS;
+}
+
+#[expect(deprecated, reason = "a seed gives the same bytes with and without the feature `aws-lc-rs`")]
+fn default_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 /// A signature, its public key and its message.

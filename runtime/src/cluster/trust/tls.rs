@@ -24,8 +24,12 @@ use std::time::{Duration, SystemTime};
 use quinn_proto::crypto::rustls::{NoInitialCipherSuite, QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
+#[cfg(feature = "aws-lc-rs")]
+use rustls::crypto::aws_lc_rs as library;
+#[cfg(not(feature = "aws-lc-rs"))]
+use rustls::crypto::ring as library;
 use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -185,13 +189,24 @@ impl Identity {
 
 /// The default cryptography. Not the process-wide one, so that several nodes of a program can differ.
 pub(in crate::cluster) fn provider() -> CryptoProvider {
-    let mut provider = ring::default_provider();
+    #[cfg_attr(not(feature = "aws-lc-rs"), expect(deprecated, reason = "the feature is the alternative"))]
+    let mut provider = library::default_provider();
+
+    // A handshake also offers the X25519 half of the hybrid by itself, so a peer on ring costs no extra round trip.
+    provider.kx_groups = vec![
+        #[cfg(feature = "aws-lc-rs")]
+        library::kx_group::X25519MLKEM768,
+        library::kx_group::X25519,
+        library::kx_group::SECP256R1,
+        library::kx_group::SECP384R1,
+    ];
+
     // AES-128 comes first: it needs four rounds per block fewer than AES-256, and is just as far out of reach
     // of attacks. ChaCha20 is for machines without AES instructions.
     provider.cipher_suites = vec![
-        ring::cipher_suite::TLS13_AES_128_GCM_SHA256,
-        ring::cipher_suite::TLS13_AES_256_GCM_SHA384,
-        ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
+        library::cipher_suite::TLS13_AES_128_GCM_SHA256,
+        library::cipher_suite::TLS13_AES_256_GCM_SHA384,
+        library::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
     ];
     provider
 }

@@ -49,6 +49,7 @@ pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> 
         ));
     }
 
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but every build has ring")]
     let provider = Arc::new(ring::default_provider());
     let verifier = Verifier {
         roots,

@@ -30,7 +30,12 @@ fn table(header: &str) -> Vec<Vec<String>> {
 fn client(ca: &ClusterCa, identity: Option<&Identity>) -> ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::from_pem_slice(ca.certificate_pem().as_bytes()));
-    let builder = rustls::ClientConfig::builder().with_root_certificates(roots);
+    #[expect(deprecated, reason = "every build has ring")]
+    let provider = rustls::crypto::ring::default_provider();
+    let builder = rustls::ClientConfig::builder_with_provider(provider.into())
+        .with_safe_default_protocol_versions()
+        .expect("ring has TLS 1.3")
+        .with_root_certificates(roots);
     let mut tls = if let Some(identity) = identity {
         let dir = tempfile::tempdir().expect("a folder");
         identity.save(&dir).expect("it is empty");

@@ -95,6 +95,9 @@
 //! `http` adds `ClusterNode::serve_http` and the [setting](NodeSettings) `http`: probes and metrics on an HTTP port.
 //!
 //! `disk` adds the module `disk`: files that survive a restart, which the harness can simulate.
+//!
+//! `aws-lc-rs` makes TLS between nodes use that library, with the post-quantum key exchange X25519MLKEM768. Such a node
+//! still connects to nodes without the feature, with X25519.
 
 /// Whether one of these bugs is planted. Always `false` without the feature `planted`.
 #[cfg(feature = "planted")]

@@ -24,17 +24,17 @@
 //! cli.ui.run(&cli.choice)?;
 //! # Ok::<(), String>(())
 //! ```
-//!
-//! | File or folder | Its one job |
-//! |---|---|
-//! | `verb` | the command line |
-//! | `routes`, `guard` | answers requests; authorizes them |
-//! | `page` | HTML and SVG |
-//! | `app` | the server's state |
-//! | `catalog` | the scenario files, and their last results |
-//! | `run` | runs, each in another OS process |
-//! | `cluster` | the attached cluster |
-//! | `suite` | starts the command `regatta` |
+
+// | File or folder | Its one job |
+// |---|---|
+// | `verb` | the command line |
+// | `routes`, `guard` | answers requests; authorizes them |
+// | `page` | HTML and SVG |
+// | `app` | the server's state |
+// | `catalog` | the scenario files, and their last results |
+// | `run` | runs, each in another OS process |
+// | `cluster` | the attached cluster |
+// | `suite` | starts the command `regatta` |
 
 mod app;
 mod catalog;

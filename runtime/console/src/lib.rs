@@ -17,17 +17,17 @@
 //! # Ok(())
 //! # }
 //! ```
-//!
-//! | File or folder | Its one job |
-//! |---|---|
-//! | `verb` | the command lines of the three verbs |
-//! | `arguments` | values of options that several commands have |
-//! | `node` | a node from a file, with built-in behaviours |
-//! | `top` | the full-screen view (feature `top`) |
-//! | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
-//! | `command`, `trace` | the commands |
-//! | `inquiry` | the requests of one command: their costs and failures |
-//! | `response`, `table`, `payload` | results as text and as JSON |
+
+// | File or folder | Its one job |
+// |---|---|
+// | `verb` | the command lines of the three verbs |
+// | `arguments` | values of options that several commands have |
+// | `node` | a node from a file, with built-in behaviours |
+// | `top` | the full-screen view (feature `top`) |
+// | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
+// | `command`, `trace` | the commands |
+// | `inquiry` | the requests of one command: their costs and failures |
+// | `response`, `table`, `payload` | results as text and as JSON |
 
 pub mod arguments;
 mod command;

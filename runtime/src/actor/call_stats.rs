@@ -45,6 +45,7 @@ impl CallStats {
     }
 }
 
+/// # Statistics of calls
 impl Runtime {
     /// The latency and the errors of this runtime's calls so far. They are not read at the same instant.
     ///

@@ -79,6 +79,7 @@ impl Calling {
     }
 }
 
+/// # Waiting callers
 impl Runtime {
     /// The processes that have waited for the reply to a call for at least `waited`, in order of their start. Each has
     /// [`ProcessInfo::waits_for`].

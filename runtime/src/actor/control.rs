@@ -78,6 +78,7 @@ pub struct ShutdownReport {
     pub tasks_left: usize,
 }
 
+/// # Suspending, statistics and shutdown
 impl Runtime {
     /// Starts a process that was spawned [held](super::SpawnOptions::held). Returns whether it was held.
     pub fn release(&self, pid: Pid) -> bool {

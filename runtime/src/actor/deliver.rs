@@ -19,6 +19,9 @@ use super::runtime::Runtime;
 use super::typed_message::{Encoded, PendingMessage};
 use super::{exit, links, monitors};
 
+/// # Plumbing: signals from other nodes
+///
+/// A node calls these. An application needs them only if it implements [`Remote`](super::Remote).
 impl Runtime {
     /// Delivers a signal of the remote process `from` to the local process with serial `to`.
     ///

@@ -41,6 +41,7 @@ pub struct GroupSendReport {
     pub failed: usize,
 }
 
+/// # Groups
 impl Runtime {
     /// Adds a process of this runtime to a group.
     ///

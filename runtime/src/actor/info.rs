@@ -75,6 +75,7 @@ pub(crate) struct MailboxDepths {
     pub(crate) longest: u64,
 }
 
+/// # Inspecting processes
 impl Runtime {
     /// The pids of all live processes, in order of their start.
     #[must_use]

@@ -67,6 +67,7 @@ pub struct ProcessHandle {
     pub(crate) cell: Arc<ProcessCell>,
 }
 
+/// # Process handles
 impl Runtime {
     /// A handle of a process of this runtime, for example to [wait for its end](ProcessHandle::join). Returns `None` if
     /// it has ended.

@@ -84,6 +84,7 @@ impl Registry {
     }
 }
 
+/// # Local names
 impl Runtime {
     /// Registers a process under a name. A process may have many names. They are free again when it ends.
     ///

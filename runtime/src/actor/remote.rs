@@ -183,6 +183,9 @@ pub trait Remote: Send + Sync + 'static {
     fn ended(&self, serial: u64);
 }
 
+/// # Plumbing: attaching a node
+///
+/// A node calls these. An application needs them only if it implements [`Remote`].
 impl Runtime {
     /// Connects the runtime to its node. Returns `false` if it had one already.
     pub fn attach_remote(&self, remote: Arc<dyn Remote>) -> bool {

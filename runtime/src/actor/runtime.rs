@@ -107,6 +107,7 @@ pub(crate) struct DropCounters {
     pub(crate) abandoned: AtomicU64,
 }
 
+/// # Creating a runtime; links, monitors and exits
 impl Runtime {
     /// Creates a runtime with default options.
     ///

@@ -17,6 +17,7 @@ use super::runtime::Runtime;
 use super::send_budget;
 use crate::sync::atomic::Ordering;
 
+/// # Sending
 impl Runtime {
     /// Sends a message to a process of this or another node, like [`Context::send`](super::Context::send).
     ///

@@ -38,6 +38,7 @@ pub struct SpawnOptions {
     pub parent: Option<Pid>,
 }
 
+/// # Spawning
 impl Runtime {
     /// Spawns a process.
     ///

@@ -30,6 +30,7 @@ impl Intake {
     }
 }
 
+/// # Winding down
 impl Runtime {
     /// Whether its node leaves the cluster, and now only waits for the calls in flight. A process that always has a call under
     /// way, such as a long poll, must stop then, or the node waits until its deadline.

@@ -22,17 +22,17 @@
 //! ```
 //!
 //! Requests and replies are protobuf messages. Texts in replies come from other programs: escape them before you print them.
-//!
-//! | File | Its one job |
-//! |---|---|
-//! | `client`, `error` | sends requests, and why that fails |
-//! | `request` | what all requests share |
-//! | `node`, `names`, `process`, `trace`, `operation`, `entity` | the requests and their replies |
-//! | `pages` | joins the pages of a list |
-//! | `words` | the values that replies carry as text |
-//! | `local` | the nodes of the current user on this machine |
-//!
-//! The answering side is in `cluster/attach`.
+
+// | File | Its one job |
+// |---|---|
+// | `client`, `error` | sends requests, and why that fails |
+// | `request` | what all requests share |
+// | `node`, `names`, `process`, `trace`, `operation`, `entity` | the requests and their replies |
+// | `pages` | joins the pages of a list |
+// | `words` | the values that replies carry as text |
+// | `local` | the nodes of the current user on this machine |
+//
+// The answering side is in `cluster/attach`.
 
 mod client;
 mod entity;

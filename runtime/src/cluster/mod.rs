@@ -1,26 +1,48 @@
 //! A runtime as a member of a cluster: nodes connect over QUIC, and their processes work together across
 //! them.
 //!
-//! Each row uses only rows below it.
+//! Start a [`ClusterNode`] and connect it to any member. Sends, calls, links and monitors then work across nodes.
 //!
-//! | File or folder | Its one job |
+//! ```
+//! use regatta::{ClusterNode, Identity, Runtime};
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let identity = Identity::generate()?; // shared by all nodes, for development
+//! let london = ClusterNode::bind("london", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//! let tokyo = ClusterNode::bind("tokyo", Runtime::new(), "127.0.0.1:0".parse()?, &identity)?;
+//! tokyo.connect(london.local_addr()?).await?;
+//! # Ok(()) }
+//! ```
+//!
+//! | To | See |
 //! |---|---|
-//! | `settings` | [`NodeSettings`]: a node from a file and from variables |
-//! | `http` | probes and metrics on an HTTP port |
-//! | `client` | [`ClusterClient`]: a program that uses the cluster and is no member |
-//! | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
-//! | `metrics` | counters and gauges for exporters |
-//! | `attach` | asks other nodes about themselves, and answers such queries |
-//! | `life` | discovery, readiness, leaving; new identities and ACLs |
-//! | `spawn` | processes on other nodes, also as children of a supervisor |
-//! | `names` | global names, conflicts, confirmed names, cluster singletons |
-//! | `messages` | messages to processes of other nodes by name |
-//! | `node` | [`ClusterNode`]: connections, members, shutdown |
-//! | `core` | the engine behind its lock, between the runtime and the network loop |
-//! | `state`, `events`, `error` | what `core` holds; which nodes come and go; why operations fail |
-//! | `access` | what peers may do, and the audit log |
-//! | `trust` | who a node is, and which peers it accepts |
-//! | `format`, `debounce` | the versions of stored files; when watched files have changed |
+//! | configure a node in code, or from a file and variables | [`ClusterNodeBuilder`], [`NodeSettings`] |
+//! | find a process from any node | [`ClusterNode::register_global`] |
+//! | run one server in the whole cluster | [`ClusterNode::run_unique_server`] |
+//! | start a process on another node | [`ClusterNode::spawn_remote`] |
+//! | decide who may connect, and what peers may do | [`Identity`], [`Acl`] |
+//! | use a cluster without being a member | [`ClusterClient`] |
+
+// Each row uses only rows below it.
+//
+// | File or folder | Its one job |
+// |---|---|
+// | `settings` | `NodeSettings`: a node from a file and from variables |
+// | `http` | probes and metrics on an HTTP port |
+// | `client` | `ClusterClient`: a program that uses the cluster and is no member |
+// | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
+// | `metrics` | counters and gauges for exporters |
+// | `attach` | asks other nodes about themselves, and answers such queries |
+// | `life` | discovery, readiness, leaving; new identities and ACLs |
+// | `spawn` | processes on other nodes, also as children of a supervisor |
+// | `names` | global names, conflicts, confirmed names, cluster singletons |
+// | `messages` | messages to processes of other nodes by name |
+// | `node` | `ClusterNode`: connections, members, shutdown |
+// | `core` | the engine behind its lock, between the runtime and the network loop |
+// | `state`, `events`, `error` | what `core` holds; which nodes come and go; why operations fail |
+// | `access` | what peers may do, and the audit log |
+// | `trust` | who a node is, and which peers it accepts |
+// | `format`, `debounce` | the versions of stored files; when watched files have changed |
 
 // The hidden modules are public because programs of an earlier release name types by them.
 mod access;

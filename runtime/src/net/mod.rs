@@ -1,5 +1,10 @@
 //! The network loop and the socket below it. Nothing here knows of processes.
 //!
+//! Most programs need only [`TcpMode`] from here. To run a node on a socket of your own, implement [`Socket`] and pass it to
+//! [`ClusterNodeBuilder::start`](crate::cluster::ClusterNodeBuilder::start).
+//!
+//! # For contributors
+//!
 //! | File | Its one job |
 //! |---|---|
 //! | `socket`, `udp` | the [`Socket`] trait, and UDP on tokio |

@@ -81,6 +81,7 @@ impl Outbound<'_> {
     }
 }
 
+/// # Calling servers
 impl Runtime {
     /// Calls a server on this or another node, and waits for its reply for at most [`CALL_TIMEOUT`].
     ///

@@ -3,6 +3,9 @@
 //! A [`Server`] defines its requests, and a [`ServerRef`] refers to one. Within a node, requests and replies are **moved**.
 //! Between nodes they are encoded by the server's [`Codec`], so that builds with different message types work together.
 //!
+//! Implement [`Server`], start it with [`Runtime::start`](crate::Runtime::start), and call it with
+//! [`Runtime::call`](crate::Runtime::call), as in [this example](crate#a-supervised-server-called-from-another-node).
+//!
 //! ```text
 //!  caller                                             server
 //!  Runtime::call ─► mailbox entry ──────────────────► run: Server::call(request, reply_to)
@@ -10,21 +13,22 @@
 //!        │  between nodes: Signal::Request, encoded         ▼
 //!        └── waits outside of its mailbox ◄────────── ReplyTo::reply (now or later, from anywhere on the node)
 //! ```
-//! | File | Its job |
-//! |---|---|
-//! | `reference` | [`ServerRef`], and how a server is found |
-//! | `scratch` | the buffer of small encoded bodies |
-//! | `start`, `run` | starting and stopping a server, and its process |
-//! | `call`, `local_call` | the caller's side of calls and casts |
-//! | `timers` | casts that are sent later |
-//! | `reply`, `forward` | the server's side |
-//! | `codec`, `cbor` | the codecs; the default one |
-//! | `encoding` | which encoding a request or reply gets, and which ones a server accepts |
 //!
 //! # Invariants
 //! - **A call ends once**: with its reply, with the end of its server, with the loss of the connection, or at its deadline.
 //! - **A reply never goes to a mailbox.** If its caller no longer waits, it is dropped.
 //! - **Dropping a [`ReplyTo`] is a reply**: the call fails at once.
+
+// | File | Its job |
+// |---|---|
+// | `reference` | `ServerRef`, and how a server is found |
+// | `scratch` | the buffer of small encoded bodies |
+// | `start`, `run` | starting and stopping a server, and its process |
+// | `call`, `local_call` | the caller's side of calls and casts |
+// | `timers` | casts that are sent later |
+// | `reply`, `forward` | the server's side |
+// | `codec`, `cbor` | the codecs; the default one |
+// | `encoding` | which encoding a request or reply gets, and which ones a server accepts |
 
 mod call;
 mod cbor;

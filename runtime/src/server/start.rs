@@ -34,6 +34,7 @@ impl ServerOptions {
     }
 }
 
+/// # Starting and stopping servers
 impl Runtime {
     /// Starts a server, and waits until its `init` has returned. If the future is dropped, the server starts
     /// all the same.

@@ -9,6 +9,7 @@ use crate::actor::cell::ProcessCell;
 use crate::actor::typed_message::PendingMessage;
 use crate::actor::{Context, Runtime, SendError, TimerRef};
 
+/// # Delayed casts
 impl Runtime {
     /// Casts to a server of this or another node after `delay`. A name is resolved then.
     ///

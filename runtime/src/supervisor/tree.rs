@@ -44,6 +44,7 @@ impl SupervisorTree {
     }
 }
 
+/// # Inspecting supervisors
 impl Runtime {
     /// The supervision trees of this runtime, in the order of their start, with children on other nodes.
     ///

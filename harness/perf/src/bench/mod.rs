@@ -1,14 +1,16 @@
 //! Benchmarks: load scenarios in several rounds, each in fresh processes, as one document.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `measure` | runs the scenarios, round by round, in random order |
-//! | `merge` | one result per load from all its rounds |
-//! | `compare` | the changes since a stored run |
-//! | `store` | writes and reads the folder of a run |
+//! [`measure()`] runs a [`Plan`]. [`store`] keeps the [`Benchmark`], and [`Benchmark::compare`] compares it with an earlier one.
 //!
 //! Response times of several rounds are merged as histograms; quantiles are never averaged. A figure of several rounds
 //! always comes with its range.
+
+// | File | Job |
+// |---|---|
+// | `measure` | runs the scenarios, round by round, in random order |
+// | `merge` | one result per load from all its rounds |
+// | `compare` | the changes since a stored run |
+// | `store` | writes and reads the folder of a run |
 
 mod compare;
 mod measure;

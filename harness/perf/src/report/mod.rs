@@ -1,14 +1,17 @@
 //! Reports: what a benchmark, gate or self-test found, as data and in four formats.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `benchmark`, `gate`, `self_test` | make a [`Report`] from each document |
-//! | `model` | the report: sections with notes, tables and charts |
-//! | `origin` | where the figures come from |
-//! | `number` | figures as people read them |
-//! | `text`, `markdown`, `html`, `junit` | the formats |
-//! | `chart` | charts as SVG, within the HTML |
-//! | `style.css` | light, dark, narrow and printed pages |
+//! The method `report` of each document returns a [`Report`]. Render it with [`Report::text`], [`Report::markdown`], [`Report::html`] or
+//! [`Report::junit`].
+
+// | File | Job |
+// |---|---|
+// | `benchmark`, `gate`, `self_test` | make a `Report` from each document |
+// | `model` | the report: sections with notes, tables and charts |
+// | `origin` | where the figures come from |
+// | `number` | figures as people read them |
+// | `text`, `markdown`, `html`, `junit` | the formats |
+// | `chart` | charts as SVG, within the HTML |
+// | `style.css` | light, dark, narrow and printed pages |
 
 mod benchmark;
 mod chart;

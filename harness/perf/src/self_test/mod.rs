@@ -4,12 +4,14 @@
 //! a slowdown, the head runs a scenario whose processes burn processor time, as a share of what a message takes now. That
 //! equals a change that makes each message slower by this share; reports show what the gate measured next to it.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `document` | the result, and where it is kept |
-//! | `run` | makes the decisions |
-//! | `slowdown` | scenarios whose messages are slower by a given share |
-//! | `decisions` | counts decisions; false-positive rate and resolution |
+//! [`run()`] carries out a [`Plan`].
+
+// | File | Job |
+// |---|---|
+// | `document` | the result, and where it is kept |
+// | `run` | makes the decisions |
+// | `slowdown` | scenarios whose messages are slower by a given share |
+// | `decisions` | counts decisions; false-positive rate and resolution |
 
 mod decisions;
 mod document;

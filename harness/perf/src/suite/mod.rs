@@ -1,14 +1,16 @@
 //! Suites: programs that run scenarios with the behaviours of a project.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `project` | finds the suite of a Cargo project |
-//! | `build` | builds it with Cargo |
-//! | `revision` | builds it as it was at another revision |
-//! | `previous` | keeps such a build for a run with two builds |
-//! | `outside` | path dependencies that lead out of the repository |
-//! | `child` | ends the programs that it has started when it is interrupted |
-//! | `program` | a copy of the built program, which no later build changes |
+//! [`Suite::open`] finds and builds the suite that a [`Choice`] names. [`build_previous`] builds that of another revision.
+
+// | File | Job |
+// |---|---|
+// | `project` | finds the suite of a Cargo project |
+// | `build` | builds it with Cargo |
+// | `revision` | builds it as it was at another revision |
+// | `previous` | keeps such a build for a run with two builds |
+// | `outside` | path dependencies that lead out of the repository |
+// | `child` | ends the programs that it has started when it is interrupted |
+// | `program` | a copy of the built program, which no later build changes |
 
 mod build;
 pub(crate) mod child;

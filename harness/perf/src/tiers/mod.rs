@@ -1,17 +1,20 @@
 //! The tiers of the gate: three ways to tell whether one build is worse than another.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `metric` | what is compared, and the verdicts |
-//! | `method` | the options of the tiers that compare two builds |
-//! | `exact` | tier `exact`: values that repeat to the last digit, compared with accepted ones |
-//! | `counts` | tier `counts`: instructions and system calls per message, of two builds |
-//! | `counters` | runs a scenario under valgrind and strace |
-//! | `paired` | tier `paired`: two builds that take turns in the same blocks |
-//! | `rule` | the statistical decision of the tier `paired` |
+//! [`exact`] compares values that repeat to the last digit, [`counts`] instructions and system calls, and [`paired`] measured times.
+//! To run them together, use the [gate](crate::gate).
 //!
 //! An absolute time never decides anything, only the ratio of two builds in the same block. A tier that cannot tell says
 //! so.
+
+// | File | Job |
+// |---|---|
+// | `metric` | what is compared, and the verdicts |
+// | `method` | the options of the tiers that compare two builds |
+// | `exact` | tier `exact`: values that repeat to the last digit, compared with accepted ones |
+// | `counts` | tier `counts`: instructions and system calls per message, of two builds |
+// | `counters` | runs a scenario under valgrind and strace |
+// | `paired` | tier `paired`: two builds that take turns in the same blocks |
+// | `rule` | the statistical decision of the tier `paired` |
 
 pub(crate) mod counters;
 pub mod counts;

@@ -4,16 +4,16 @@
 //! comparison whose result is fixed, is found before anything runs. It is then evaluated for each observation, and a
 //! failing one is explained part by part. The result depends on the observation alone. `docs/CONDITIONS.md` states the
 //! language.
-//!
-//! | Files | Job |
-//! |---|---|
-//! | `lex`, `parse` | turn text into an `expression` |
-//! | `value`, `observation` | the cluster as observed |
-//! | `shape`, `variables` | what is known about a value before a run; the fields of an observation |
-//! | `check` | finds the flaws of an expression |
-//! | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
-//! | `coverage` | which parts have had a value in a run |
-//! | `explain` | shows the value of each part |
+
+// | Files | Job |
+// |---|---|
+// | `lex`, `parse` | turn text into an `expression` |
+// | `value`, `observation` | the cluster as observed |
+// | `shape`, `variables` | what is known about a value before a run; the fields of an observation |
+// | `check` | finds the flaws of an expression |
+// | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
+// | `coverage` | which parts have had a value in a run |
+// | `explain` | shows the value of each part |
 
 mod budget;
 mod check;

@@ -5,11 +5,13 @@
 //! The file was not written for these faults. So the files of a swarm tolerate failed steps, end with a calm phase, and keep
 //! only the expectations that must hold under their faults.
 //!
-//! | File | Job |
-//! |---|---|
-//! | `base` | what the files of all seeds share |
-//! | `despite` | which expectations must hold under which faults |
-//! | `strikes` | the faults of one seed |
+//! Make a [`Swarm`] from a scenario; [`Swarm::text`] returns the file of a seed.
+
+// | File | Job |
+// |---|---|
+// | `base` | what the files of all seeds share |
+// | `despite` | which expectations must hold under which faults |
+// | `strikes` | the faults of one seed |
 
 mod base;
 mod despite;

@@ -1,16 +1,18 @@
 //! What a peer may do: the role in its certificate is the ceiling, and the node's ACL the grant.
 //!
-//! | File | Its one job |
-//! |---|---|
-//! | `principal` | who a peer is |
-//! | `verb` | the rights, and which role can have which |
-//! | `request` | everything that a peer can send, and the right that each needs |
-//! | `acl`, `parse`, `pattern` | grants and limits, their TOML form, and names with wildcards |
-//! | `rights` | the part of an ACL that applies to one peer |
-//! | `rate` | rate limits |
-//! | `denial` | what was refused, and why |
-//!
-//! The engine applies them in `engine/access.rs`.
+//! An [`Acl`] grants [`Verb`]s to [`Principal`]s. A [`Request`] without its right ends as a [`Denial`].
+
+// | File | Its one job |
+// |---|---|
+// | `principal` | who a peer is |
+// | `verb` | the rights, and which role can have which |
+// | `request` | everything that a peer can send, and the right that each needs |
+// | `acl`, `parse`, `pattern` | grants and limits, their TOML form, and names with wildcards |
+// | `rights` | the part of an ACL that applies to one peer |
+// | `rate` | rate limits |
+// | `denial` | what was refused, and why |
+//
+// The engine applies them in `engine/access.rs`.
 
 mod acl;
 mod denial;

@@ -19,6 +19,7 @@ pub struct TimerRef {
     key: Key,
 }
 
+/// # Delayed messages
 impl Runtime {
     /// Sends a message after `delay`, to a process of this or another node.
     ///

@@ -11,6 +11,8 @@ pub(super) enum Source {
     },
     /// The absolute path of a clone.
     Clone(String),
+    /// crates.io or its mirror, with the version of this command.
+    Registry,
 }
 
 impl Source {
@@ -27,12 +29,18 @@ impl Source {
         ))
     }
 
-    /// The repository that `cargo install` has noted for this program, or else the folder in which it was built.
+    /// The registry, if this program was built from a package. Otherwise the repository that `cargo install` has noted for it,
+    /// or the folder in which it was built.
     pub(super) fn of_this_command() -> Result<Self, String> {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+        if is_unpacked(folder) {
+            return Ok(Self::Registry);
+        }
+
         let program = std::env::current_exe().ok();
         let list = program
             .and_then(|program| fs::read_to_string(program.parent()?.with_file_name(".crates.toml")).ok());
-        let built_in = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        let built_in = folder.join("../..");
 
         let source = list.as_deref().and_then(Self::installed).or_else(|| Self::clone_at(&built_in).ok());
         source.ok_or_else(|| {
@@ -74,6 +82,7 @@ impl Source {
                 format!("git = {}, rev = {}", quoted(url), quoted(revision))
             }
             Self::Clone(root) => format!("path = {}", quoted(&format!("{root}/{folder}"))),
+            Self::Registry => format!("version = {}", quoted(VERSION)),
         }
     }
 
@@ -85,6 +94,7 @@ impl Source {
                 format!("--git {} --rev {} regatta-cli", quoted(url), quoted(revision))
             }
             Self::Clone(root) => format!("--path {}", quoted(&format!("{root}/harness/cli"))),
+            Self::Registry => format!("regatta-cli@{VERSION}"),
         }
     }
 }
@@ -103,6 +113,13 @@ fn is_one_line(text: &str) -> bool {
     !text.contains(char::is_control)
 }
 
+/// Cargo unpacks a package into a folder with its name. The folder need not exist any more.
+fn is_unpacked(folder: &Path) -> bool {
+    folder.file_name().is_some_and(|name| name.to_string_lossy().starts_with(env!("CARGO_PKG_NAME")))
+}
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,6 +135,15 @@ mod tests {
         assert_eq!(Source::installed(&list("git+file:///r#abc")).as_ref(), Some(&git));
         assert_eq!(Source::installed(&list("git+file:///r?branch=main#abc")), Some(git));
         assert_eq!(Source::installed(&list("path+file:///r/harness/cli")), None);
+    }
+
+    #[test]
+    fn a_command_from_a_package_asks_for_its_own_version() {
+        assert!(is_unpacked(Path::new("/cargo/registry/src/index/regatta-cli-0.1.3")));
+        assert!(!is_unpacked(Path::new("/regatta-cli/harness/cli")));
+
+        assert_eq!(Source::Registry.fill("{{runtime}}"), format!("version = \"{VERSION}\""));
+        assert_eq!(Source::Registry.fill("{{install}}"), format!("regatta-cli@{VERSION}"));
     }
 
     #[test]

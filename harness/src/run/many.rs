@@ -13,9 +13,9 @@ use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
-use super::options::RunOptions;
-use super::report::RunReport;
+use super::session::RunOptions;
 use super::single::run;
+use super::verdict::RunReport;
 use crate::disk::without_temporary_names;
 use crate::load::allocation::uncounted;
 

@@ -10,11 +10,10 @@ use regatta_scenario::model::Constants;
 use regatta_scenario::{Scenario, World};
 
 use super::apart;
-use super::options::RunOptions;
-use super::report::RunReport;
-use super::runner::ScenarioRunner;
-use super::session::Session;
-use super::snapshot;
+use super::observe::snapshot;
+use super::play::ScenarioRunner;
+use super::session::{RunOptions, Session};
+use super::verdict::RunReport;
 use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;

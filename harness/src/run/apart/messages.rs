@@ -13,9 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
-use crate::run::artifacts::Artifacts;
-use crate::run::faults::{FaultOrigin, FaultRecord};
-use crate::run::report::RunReport;
+use crate::run::session::{FaultOrigin, FaultRecord};
+use crate::run::verdict::{Artifacts, RunReport};
 
 /// The scenario, and those options that a simulation reads.
 #[derive(Serialize, Deserialize)]

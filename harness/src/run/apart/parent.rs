@@ -15,9 +15,8 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use super::SOCKET_VARIABLE;
 use super::messages::{Order, Played};
 use crate::instrument::are_panics_quiet;
-use crate::run::judge::EXITED;
-use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
+use crate::run::session::RunOptions;
+use crate::run::verdict::{EXITED, RunReport};
 
 /// Keeps the simulations in the process of the command, for a debugger or a profiler.
 const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";

@@ -1,0 +1,249 @@
+//! Starts and ends faults.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_scenario::document::Outcome;
+use regatta_scenario::model::{Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target};
+use regatta_scenario::{Scenario, World};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::fault::network::{Key, Pairs, Rule};
+use crate::history::EventKind;
+use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
+use crate::world::{ContainerChange, NodeCommand, NodeError, index_of};
+
+/// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
+const EXPIRES_AFTER: Duration = Duration::from_secs(2);
+
+/// Starts and ends the faults of a run.
+pub(crate) struct FaultInjector {
+    pub(crate) session: Arc<Session>,
+    /// Held while a nemesis strikes.
+    pub(crate) striking: tokio::sync::Mutex<()>,
+    /// Whether the nemeses are over.
+    pub(crate) over: watch::Sender<bool>,
+}
+
+impl FaultInjector {
+    pub(crate) fn new(session: Arc<Session>) -> Arc<Self> {
+        Arc::new(Self { session, striking: tokio::sync::Mutex::default(), over: watch::Sender::new(false) })
+    }
+
+    /// Starts a fault. It is in effect when this returns, and ends by itself after its `hold`.
+    ///
+    /// # Errors
+    /// If the seed has no node to choose from, or a node refuses. The fault has ended then.
+    pub(crate) async fn start(
+        self: &Arc<Self>,
+        fault: &Fault,
+        origin: FaultOrigin,
+    ) -> Result<Key, StepError> {
+        let session = &self.session;
+        let fault = self.resolve(fault)?;
+        let key = self.session.faults.start(fault.clone(), origin, session.points.now());
+        let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
+        session.record(EventKind::FaultStarted { key, name, nodes: fault.kind.about() });
+        if let Some(rule) = rule_of(&self.session.scenario, key, &fault.kind) {
+            session.cluster.change_rules(|rules| rules.push(rule)).await;
+        }
+        if let FaultKind::Nodes(node_fault, _) = fault.kind {
+            for node in fault.kind.nodes() {
+                if let Err(error) = self.apply(node, node_fault).await {
+                    self.end(key).await?;
+                    return Err(error.into());
+                }
+                self.session.faults.hit(key, node);
+            }
+        }
+        if matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
+            // It happens once, and there is nothing to lift.
+            self.mark_ended(key);
+        } else if let Some(hold) = fault.hold {
+            let injector = self.clone();
+            session.cluster.spawn(async move {
+                sleep(hold).await;
+                injector.end_or_report(key, "fault").await;
+            });
+        }
+        session.shared.touch();
+        Ok(key)
+    }
+
+    async fn apply(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+        let cluster = &self.session.cluster;
+        match fault {
+            NodeFault::Pause => cluster.pause(node, true).await,
+            NodeFault::Crash => self.session.kill(node).await,
+            NodeFault::CpuHog => cluster.start_fault(node, NodeCommand::Hog { on: true }).await,
+            NodeFault::Clock { offset_ms, drift } => {
+                cluster.start_fault(node, NodeCommand::Clock { offset_ms, drift }).await
+            }
+            NodeFault::Rebind => cluster.rebind(node).await,
+            NodeFault::Expire => cluster.renew(node, Some(EXPIRES_AFTER)).await,
+            NodeFault::Revoke => cluster.revoke(node).await,
+            NodeFault::Hostile => cluster.start_fault(node, NodeCommand::Hostile { on: true }).await,
+            NodeFault::Disconnect => cluster.change_container(node, ContainerChange::Disconnect).await,
+            NodeFault::CpuLimit { share } => {
+                cluster.change_container(node, ContainerChange::Cpus(Some(share))).await
+            }
+            NodeFault::MemoryLimit { bytes } => {
+                cluster.change_container(node, ContainerChange::Memory(Some(bytes))).await
+            }
+            NodeFault::OutOfMemory => self.session.kill_by(node, cluster.exhaust_memory(node)).await,
+        }
+    }
+
+    /// Ends a fault, unless it has ended before.
+    ///
+    /// # Errors
+    /// If a node cannot be restored.
+    pub(crate) async fn end(&self, key: Key) -> Result<(), StepError> {
+        let Some(record) = self.mark_ended(key) else { return Ok(()) };
+        let cluster = &self.session.cluster;
+        if rule_of(&self.session.scenario, key, &record.fault.kind).is_some() {
+            cluster.change_rules(|rules| rules.retain(|rule| rule.key != key)).await;
+        }
+        for node in &record.nodes {
+            let runs = cluster.is_running(node);
+            let FaultKind::Nodes(fault, _) = record.fault.kind else { break };
+            match fault {
+                // While these wait for their turn at the node, a step or another fault may end or start it.
+                NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
+                NodeFault::Crash | NodeFault::OutOfMemory if !runs => {
+                    cluster.start_unless_running(node).await?;
+                }
+                NodeFault::CpuHog if runs => {
+                    cluster.tell(node, NodeCommand::Hog { on: false }).await?;
+                }
+                NodeFault::Clock { .. } if runs => {
+                    cluster.tell(node, NodeCommand::Clock { offset_ms: 0, drift: 0.0 }).await?;
+                }
+                NodeFault::Expire | NodeFault::Revoke => cluster.renew(node, None).await?,
+                NodeFault::Hostile => cluster.tell(node, NodeCommand::Hostile { on: false }).await?,
+                NodeFault::Disconnect => cluster.restore_container(node, ContainerChange::Reconnect).await?,
+                NodeFault::CpuLimit { .. } => {
+                    cluster.restore_container(node, ContainerChange::Cpus(None)).await?;
+                }
+                NodeFault::MemoryLimit { .. } => {
+                    cluster.restore_container(node, ContainerChange::Memory(None)).await?;
+                }
+                _ => {}
+            }
+        }
+        self.session.shared.touch();
+        Ok(())
+    }
+
+    /// Ends a fault beside the steps, where an error has no step to fail.
+    pub(crate) async fn end_or_report(&self, key: Key, what: &str) {
+        if let Err(error) = self.end(key).await {
+            self.session.find(finding(Outcome::Internal, what, error.message));
+        }
+    }
+
+    /// Ends all nemeses, faults and fault points.
+    ///
+    /// # Errors
+    /// If a fault is left.
+    pub(crate) async fn heal_all(&self) -> Result<(), StepError> {
+        self.over.send_replace(true);
+        // A nemesis may be about to strike. After this lock none does.
+        let _none = self.striking.lock().await;
+        self.end_fault_points().await?;
+        for key in self.session.faults.active_keys(|_| true) {
+            self.end(key).await?;
+        }
+        let left = self.session.faults.active_keys(|_| true).len() + self.session.cluster.fault_rules().len();
+        if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
+    }
+
+    async fn end_fault_points(&self) -> Result<(), NodeError> {
+        let Session { scenario, shared, cluster, world, .. } = &*self.session;
+        shared.instruments.end_fault_points();
+        if matches!(world, World::Process | World::Docker) && scenario.fault_points > 0.0 {
+            for node in cluster.nodes() {
+                cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the faults with these ids.
+    ///
+    /// # Errors
+    /// If one of them has not started, or cannot be ended.
+    pub(crate) async fn heal(&self, ids: &[String]) -> Result<(), StepError> {
+        for id in ids {
+            if !self.session.faults.has_started(id) {
+                return Err(format!("the fault `{id}` has not started, so it cannot be healed").into());
+            }
+            for key in self.session.faults.active_keys(|record| record.fault.id.as_ref() == Some(id)) {
+                self.end(key).await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn mark_ended(&self, key: Key) -> Option<FaultRecord> {
+        let record = self.session.faults.end(key, self.session.points.now())?;
+        self.session.record(EventKind::FaultEnded { key });
+        Some(record)
+    }
+
+    /// The fault with the nodes that the seed chooses.
+    fn resolve(&self, fault: &Fault) -> Result<Fault, StepError> {
+        let mut fault = fault.clone();
+        match &mut fault.kind {
+            FaultKind::Isolate(target) | FaultKind::Nodes(_, target) => {
+                *target = Target::Nodes(self.session.targets(target)?);
+            }
+            FaultKind::Partition { sides, shape } => {
+                if let Sides::Against(target) = &*sides {
+                    *sides = Sides::Named(self.sides(target, *shape)?);
+                }
+            }
+            _ => {}
+        }
+        Ok(fault)
+    }
+
+    /// The sides of a partition of the target against all other nodes.
+    fn sides(&self, target: &Target, shape: PartitionShape) -> Result<Vec<Vec<String>>, StepError> {
+        let mut all = self.session.running();
+        if shape == PartitionShape::Ring {
+            self.session.random.lock().shuffle(&mut all);
+            return Ok(all.into_iter().map(|node| vec![node]).collect());
+        }
+        let chosen = self.session.targets(target)?;
+        let mut rest: Vec<String> = all.into_iter().filter(|node| !chosen.contains(node)).collect();
+        let is_bridge = shape == PartitionShape::Bridge;
+        if rest.len() < 1 + usize::from(is_bridge) {
+            return Err("no node is left on the other side of the partition".into());
+        }
+        if !is_bridge {
+            return Ok(vec![chosen, rest]);
+        }
+        self.session.random.lock().shuffle(&mut rest);
+        let bridge = rest.pop().map(|node| vec![node]);
+        Ok([chosen, rest].into_iter().chain(bridge).collect())
+    }
+}
+
+/// The rule of a network fault.
+pub(crate) fn rule_of(scenario: &Scenario, key: Key, kind: &FaultKind) -> Option<Rule> {
+    let index = |name: &String| index_of(scenario, name);
+    let set = |names: &[String]| names.iter().map(index).collect::<BTreeSet<_>>();
+    let (pairs, effect) = match kind {
+        FaultKind::Partition { sides: Sides::Named(sides), shape } => {
+            let sides = sides.iter().map(|side| set(side)).collect();
+            (Pairs::Across { sides, shape: *shape }, Effect::Cut)
+        }
+        FaultKind::Isolate(Target::Nodes(nodes)) => (Pairs::Touching(set(nodes)), Effect::Cut),
+        FaultKind::Packets(effect, path) => (Pairs::path(path, index), effect.clone()),
+        _ => return None,
+    };
+    Some(Rule { key, pairs, effect })
+}

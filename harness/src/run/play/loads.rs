@@ -1,0 +1,92 @@
+//! Runs loads, slice by slice.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use futures_util::future::join_all;
+use regatta_scenario::document::{Figures, Finding, Outcome};
+use regatta_scenario::model::{Load, Point, Tolerance};
+use tokio::sync::MutexGuard;
+
+use super::runner::ScenarioRunner;
+use super::turns::take_turn;
+use crate::history::EventKind;
+use crate::load::merge_nodes;
+use crate::run::session::{StepError, finding};
+use crate::world::NodeCommand;
+
+impl ScenarioRunner {
+    /// Runs loads at the same time, and waits for all.
+    pub(super) async fn run_loads(self: &Arc<Self>, ids: &[String]) -> Result<(), StepError> {
+        let loads = &self.session.scenario.loads;
+        let indices = ids.iter().filter_map(|id| loads.iter().position(|load| load.id == *id));
+        let running: Vec<_> = indices
+            .map(|index| {
+                let runner = self.clone();
+                self.session.cluster.spawn(async move { runner.load(index).await })
+            })
+            .collect();
+        for load in running {
+            load.join().await.ok_or("a load ended early")?;
+        }
+        Ok(())
+    }
+
+    /// Runs a load and records its figures.
+    pub(super) async fn load(&self, index: usize) {
+        let session = &self.session;
+        let load = &session.scenario.loads[index];
+        session.loads_running.fetch_add(1, Relaxed);
+        session.record(EventKind::LoadStarted { load: index });
+        let measured = self.measure(index, load).await;
+        session.record(EventKind::LoadEnded { load: index });
+        session.loads_running.fetch_sub(1, Relaxed);
+        match measured {
+            Ok(figures) => {
+                session.results.lock().loads.insert(load.id.clone(), figures);
+            }
+            Err(_) if session.scenario.tolerates(Tolerance::FailedSteps) => {}
+            Err(error) => {
+                let found = finding(Outcome::Invalid, format!("load `{}`", load.id), error.message);
+                session.find(Finding { line: Some(load.line), ..found });
+            }
+        }
+        session.points.reach(Some(Point::Load(index)));
+        self.monitor.observe();
+    }
+
+    async fn measure(&self, index: usize, load: &Load) -> Result<Figures, StepError> {
+        let mut senders = Vec::new();
+        for from in std::iter::once(&load.from).chain(&load.also_from) {
+            let node = self.session.cluster.node(from)?;
+            let mut to = Vec::new();
+            for address in load.round.receivers() {
+                to.push(self.look_up(from, address).await?);
+            }
+            let label =
+                to.first().map(|first| self.session.shared.registry.label(*first)).unwrap_or_default();
+            senders.push((node, NodeCommand::Load { load: index, to, label }));
+        }
+
+        let mut figures = None;
+        for _ in 0..load.slices.max(1) {
+            let _turn = self.take_turn().await?;
+            let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));
+            figures = join_all(asked).await.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
+        }
+        // What follows up to the next load, or to the end, is a turn too.
+        drop(self.take_turn().await?);
+        Ok(merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?)
+    }
+
+    /// Waits for the run's next turn if it takes turns with others. Concurrent loads have one after the
+    /// other.
+    async fn take_turn(&self) -> Result<Option<MutexGuard<'_, ()>>, StepError> {
+        let Some(output) = self.session.options.turns.clone() else { return Ok(None) };
+        let turn = self.turn.lock().await;
+        let take = move || take_turn(&mut io::stdin().lock(), &mut &*output);
+        let taken = tokio::task::spawn_blocking(take).await;
+        if taken.unwrap_or(false) { Ok(Some(turn)) } else { Err("there are no more turns".into()) }
+    }
+}

@@ -1,0 +1,17 @@
+//! Plays a scenario: its steps and loads, the prompt at a breakpoint, and the phases after the last step.
+
+mod attach;
+mod calm;
+mod loads;
+mod prompt;
+mod rest;
+mod runner;
+mod standstill;
+mod steps;
+mod traffic;
+mod turns;
+mod upgrade;
+
+pub use prompt::{END, find_step};
+pub(crate) use runner::ScenarioRunner;
+pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};

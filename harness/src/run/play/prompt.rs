@@ -1,0 +1,315 @@
+//! The prompt of a run that stops at a breakpoint: that of `regatta attach`, with more commands.
+//!
+//! In the world `sim`, everything stops, time included. In real time only the steps wait: nodes go on, the
+//! cluster is observed, and the time that an expectation allows passes.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta::attach::Listing;
+use regatta_console::{Command, Console, LineReader};
+use regatta_scenario::condition::{Condition, Ids};
+use regatta_scenario::diagnostic::suggestion;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::draft::Draft;
+use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, printable};
+use serde_json::json;
+
+use super::attach;
+use crate::run::inject::FaultInjector;
+use crate::run::observe::Monitor;
+use crate::run::session::{Breakpoint, FaultOrigin, Session, finding};
+
+/// The name of the breakpoint after the last step.
+pub const END: &str = "end";
+
+/// The commands for runs, with their arguments, and what each does.
+const COMMANDS: [(&str, &str, &str); 8] = [
+    ("eval", "CEL", "the value of an expression, and of its parts"),
+    ("fault", "{ … }", "start a fault, as a step would: fault { partition = [[\"n1\"], [\"rest\"]] }"),
+    ("heal", "", "end all faults and nemeses"),
+    ("sleep", "TIME", "let time pass"),
+    ("save", "FILE", "write the scenario, with the changes made here as steps"),
+    ("step", "", "do this step, and stop before the next one"),
+    ("go", "", "do all remaining steps"),
+    ("quit", "", "end the run"),
+];
+
+/// Finds a step by its id, by its number from 1, or by [`END`]. Returns its index, or the number of steps.
+///
+/// # Errors
+/// If there is no such step, with the nearest id.
+pub fn find_step(scenario: &Scenario, wanted: &str) -> Result<usize, String> {
+    let (steps, count) = (&scenario.steps, scenario.steps.len());
+    let by_id = steps.iter().position(|step| step.id.as_deref() == Some(wanted));
+    let by_number =
+        || wanted.parse().ok().filter(|number| (1..=count).contains(number)).map(|number| number - 1);
+    let end = || (wanted == END).then_some(count);
+    by_id.or_else(by_number).or_else(end).ok_or_else(|| {
+        let ids = steps.iter().filter_map(|step| step.id.as_deref()).chain([END]);
+        let known = suggestion(wanted, ids, "ids");
+        format!("there is no step `{wanted}`; {known}; a number from 1 to {count} is a step too")
+    })
+}
+
+/// The prompt of one run.
+pub(super) struct Prompt {
+    session: Arc<Session>,
+    monitor: Arc<Monitor>,
+    injector: Arc<FaultInjector>,
+    breakpoint: Breakpoint,
+    /// Whether the run stops before the next step too.
+    stops_next: bool,
+    console: Console,
+    reader: Arc<Mutex<LineReader>>,
+    listings: BTreeMap<SocketAddr, Option<Listing>>,
+    /// The index of the next step.
+    index: usize,
+    /// The changes made here as the texts of steps, each with the index of the step that it preceded.
+    changes: Vec<(usize, String)>,
+    /// The time of the run up to which steps and `changes` account for it.
+    accounted: Duration,
+}
+
+/// What a command leads to.
+enum Next {
+    /// A text, and the next command.
+    Say(String),
+    /// The run goes on.
+    Go,
+    /// The run is given up.
+    Quit,
+}
+
+impl Prompt {
+    /// The prompt, if the run has a breakpoint.
+    pub(super) fn new(monitor: &Arc<Monitor>, injector: &Arc<FaultInjector>) -> Option<Self> {
+        let session = injector.session.clone();
+        let breakpoint = session.options.breakpoint?;
+        Some(Self {
+            monitor: monitor.clone(),
+            injector: injector.clone(),
+            breakpoint,
+            stops_next: false,
+            console: attach::console(&session, &session.scenario.nodes[0].name),
+            reader: Arc::new(Mutex::new(LineReader::new(&COMMANDS.map(|(name, ..)| name)))),
+            listings: BTreeMap::new(),
+            index: 0,
+            changes: Vec::new(),
+            accounted: Duration::ZERO,
+            session,
+        })
+    }
+
+    /// Lets `regatta attach` find the nodes that run now.
+    fn list_nodes(&mut self) {
+        let nodes = self.session.cluster.nodes();
+        self.listings.retain(|addr, _| nodes.iter().any(|node| node.addr == *addr));
+        for node in nodes {
+            self.listings.entry(node.addr).or_insert_with(|| {
+                let listing = self.session.cluster.list_locally(&node);
+                match &listing {
+                    Ok(_) => say(&format!("{}: regatta attach {}", node.name, node.addr)),
+                    Err(error) => say(&format!("error: `{}` cannot be listed: {error}", node.name)),
+                }
+                listing.ok()
+            });
+        }
+    }
+
+    /// Stops before the step with this index if the breakpoint is there. Returns whether the run goes on.
+    pub(super) async fn stop_before(&mut self, index: usize) -> bool {
+        if self.breakpoint.lists_nodes {
+            self.list_nodes();
+        }
+        let asked = std::mem::take(&mut self.stops_next);
+        if self.breakpoint.before != index && !asked {
+            return true;
+        }
+        let session = self.session.clone();
+        let Session { scenario, points, .. } = &*session;
+        let step = scenario.steps.get(index);
+        let place = step.map_or_else(
+            || "after the last step".to_owned(),
+            |step| {
+                let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{id}`)"));
+                let (number, count) = (index + 1, scenario.steps.len());
+                format!("before step {number} of {count}, `{}`{id}", step.verb)
+            },
+        );
+        let at_s = points.now().saturating_sub(points.first_step().unwrap_or_default()).as_secs_f64();
+        (self.index, self.accounted) = (index, points.now());
+        say(&format!("held {place}, {at_s:.3} s after the first; `help` lists the commands"));
+
+        let give_up = || {
+            let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
+            session.find(Finding { line: step.map(|step| step.line), ..found });
+            false
+        };
+        while let Some(line) = self.ask().await {
+            match self.command(&line).await {
+                Ok(Next::Say(text)) => say(&text),
+                Ok(Next::Go) => break,
+                Ok(Next::Quit) => return give_up(),
+                Err(error) if error.starts_with("error: ") => say(&error),
+                Err(error) => say(&format!("error: {error}")),
+            }
+        }
+        if session.options.is_stopped() {
+            return give_up();
+        }
+        self.account(points.now());
+        true
+    }
+
+    /// The next command. In virtual time it blocks the thread, and with it the simulation.
+    async fn ask(&self) -> Option<String> {
+        let (reader, node) = (self.reader.clone(), self.console.node.clone());
+        let is_by_hand = reader.lock().is_by_hand();
+        let names = if is_by_hand { self.console.names("").await } else { Vec::new() };
+        let session = self.session.clone();
+        let is_stopped = move || session.options.is_stopped();
+        let read = move || reader.lock().read_unless(&node, Box::new(move |_| names.clone()), is_stopped);
+        if self.session.world == World::Sim {
+            return crate::system::real(read);
+        }
+        tokio::task::spawn_blocking(read).await.ok().flatten()
+    }
+
+    async fn command(&mut self, line: &str) -> Result<Next, String> {
+        let (command, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+        let (rest, begun) = (rest.trim(), self.session.points.now());
+        Ok(Next::Say(match command {
+            "" => String::new(),
+            "go" => return Ok(Next::Go),
+            "quit" => return Ok(Next::Quit),
+            "step" => {
+                self.stops_next = true;
+                return Ok(Next::Go);
+            }
+            "help" if rest.is_empty() => help(),
+            "eval" => self.evaluate(rest)?,
+            "fault" => {
+                let text = self.start_fault(rest).await?;
+                self.note_change(begun, format!("fault = {rest}"));
+                text
+            }
+            "heal" if rest.is_empty() => {
+                self.injector.heal_all().await.map_err(|error| error.message)?;
+                self.note_change(begun, "heal = \"all\"".to_owned());
+                "healed: no fault is left".to_owned()
+            }
+            "heal" => return Err("`heal` takes no id: it ends all faults".to_owned()),
+            "sleep" => {
+                tokio::time::sleep(duration(rest)?).await;
+                String::new()
+            }
+            "save" => self.save(rest)?,
+            _ => self.attach_command(line, begun).await,
+        }))
+    }
+
+    async fn attach_command(&mut self, line: &str, begun: Duration) -> String {
+        let command = match Command::parse(line) {
+            Ok(command) => command,
+            Err(text) => return text,
+        };
+        let response = self.console.run(&command).await;
+        if command.changes_nodes() {
+            // A call that has timed out has still happened.
+            let expect = if response.failures.is_empty() { "" } else { ", expect = \"error:\"" };
+            // A string in JSON is one in TOML too.
+            self.note_change(
+                begun,
+                format!("attach = {{ to = {}, run = {}{expect} }}", json!(self.console.node), json!(line)),
+            );
+        }
+        response.to_string()
+    }
+
+    fn note_change(&mut self, begun: Duration, step: String) {
+        self.account(begun);
+        self.changes.push((self.index, step));
+        self.accounted = self.session.points.now();
+        self.session.faults.by_hand.store(true, Relaxed);
+    }
+
+    /// Notes the time that has passed at the prompt as a step.
+    fn account(&mut self, until: Duration) {
+        let passed_ms = until
+            .saturating_sub(std::mem::replace(&mut self.accounted, until))
+            .as_micros()
+            .saturating_add(500)
+            / 1_000;
+        if passed_ms > 0 {
+            self.changes.push((self.index, format!("sleep = \"{passed_ms}ms\"")));
+        }
+    }
+
+    fn save(&mut self, file: &str) -> Result<String, String> {
+        if file.is_empty() || Path::new(file).exists() {
+            return Err("`save` needs the name of a file that does not exist yet".to_owned());
+        }
+        self.account(self.session.points.now());
+        let Session { scenario, options, world, .. } = &*self.session;
+        let text = Draft::with_steps(scenario, options.seed, *world, &self.changes).text();
+        files::write(Path::new(file), &text).map_err(|error| format!("cannot write `{file}`: {error}"))?;
+        let mistakes = load_str(Path::new(file), &text, &options.behaviours.vocabulary()).err();
+        let mistakes = mistakes.map(|wrong| format!(", which needs editing:\n{}", wrong.render(false)));
+        Ok(format!("saved {file}{}", mistakes.unwrap_or_default()))
+    }
+
+    fn evaluate(&self, source: &str) -> Result<String, String> {
+        let scenario = &self.session.scenario;
+        let ids = Ids {
+            steps: scenario.steps.iter().filter_map(|step| step.id.clone()).collect(),
+            faults: scenario.fault_ids().into_iter().map(str::to_owned).collect(),
+            loads: scenario.loads.iter().map(|load| load.id.clone()).collect(),
+            labels: None,
+        };
+        let expression = Condition::compile_value(source, &ids).map_err(|errors| {
+            let texts = errors.iter().map(|error| match &error.help {
+                Some(help) => format!("{}; {help}", error.message),
+                None => error.message.clone(),
+            });
+            texts.collect::<Vec<_>>().join("\n")
+        })?;
+        Ok(expression.explain(&self.monitor.observe()).to_string())
+    }
+
+    async fn start_fault(&self, text: &str) -> Result<String, String> {
+        let fault = load_fault(text, &self.session.scenario).map_err(|wrong| wrong.render(false))?;
+        let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
+        self.injector.start(&fault, FaultOrigin::Manual).await.map_err(|error| error.message)?;
+        Ok(format!("the fault `{name}` is in force"))
+    }
+}
+
+impl Drop for Prompt {
+    /// After an interruption, waits until the reader has restored the terminal.
+    fn drop(&mut self) {
+        if self.session.options.is_stopped() {
+            drop(self.reader.lock());
+        }
+    }
+}
+
+fn help() -> String {
+    let line = |(command, arguments, what)| format!("  {:<12} {what}", format!("{command} {arguments}"));
+    format!(
+        "{}\nFor this run:\n{}",
+        Command::parse("help").err().unwrap_or_default(),
+        COMMANDS.map(line).join("\n")
+    )
+}
+
+fn say(text: &str) {
+    // The run goes on if nothing can be written.
+    let _ = printable(text).lines().try_for_each(|line| writeln!(io::stdout(), "{line}"));
+}

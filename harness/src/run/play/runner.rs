@@ -1,0 +1,357 @@
+//! Plays the steps and loads of a scenario, and makes the report of the run.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use regatta::Pid;
+use regatta_scenario::World;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::model::{Point, StartMode, Step, Tolerance};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::prompt::Prompt;
+use super::standstill::blame;
+use super::upgrade::judge_builds;
+use crate::history::EventKind;
+use crate::run::inject::FaultInjector;
+use crate::run::observe::Monitor;
+use crate::run::session::{Session, finding};
+use crate::run::verdict::timeline::{self, timeline};
+use crate::run::verdict::{
+    Artifacts, FAILED, RunReport, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
+    judge_violations, linear,
+};
+use crate::system;
+use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
+
+/// The timeout of a run that waits for a person or for other runs.
+const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
+/// How long the nodes may take to stop after a run.
+const STOP_WITHIN: Duration = Duration::from_secs(30);
+/// The finding about what is left after that.
+const NOTHING_LEFT: &str = "always on: nothing is left";
+
+/// Plays one run.
+pub(crate) struct ScenarioRunner {
+    pub(crate) session: Arc<Session>,
+    pub(super) monitor: Arc<Monitor>,
+    pub(super) injector: Arc<FaultInjector>,
+    /// The next sequence number from each process to another. A process that was restarted begins anew.
+    pub(super) sequences: Mutex<HashMap<(Pid, Pid), u64>>,
+    /// Held by the load that has its turn.
+    pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) stage: Mutex<Stage>,
+}
+
+/// How far a run has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It starts its nodes and does its steps.
+    Steps,
+    /// It judges its expectations.
+    Verdict,
+    /// It checks and stops its nodes.
+    Shutdown,
+}
+
+impl ScenarioRunner {
+    pub(crate) fn new(session: Arc<Session>) -> Arc<Self> {
+        Arc::new(Self {
+            monitor: Monitor::new(session.clone()),
+            injector: FaultInjector::new(session.clone()),
+            session,
+            sequences: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
+            stage: Mutex::new(Stage::Steps),
+        })
+    }
+
+    /// Plays the scenario to its end, and completes the report.
+    pub(crate) async fn play(self: Arc<Self>, mut report: RunReport) -> RunReport {
+        let Session { scenario, options, cluster, results, .. } = &*self.session;
+        let waits =
+            options.breakpoint.is_some() || options.turns.is_some() && self.session.world != World::Sim;
+        let within = if waits { TIMEOUT_INTERACTIVE } else { scenario.timeout };
+        let observing = self.session.cluster.spawn(self.monitor.clone().watch());
+        let nemeses: Vec<Task<()>> = (0..scenario.nemeses.len())
+            .map(|index| self.session.cluster.spawn(self.injector.clone().nemesis(index)))
+            .collect();
+        let played = tokio::select! {
+            biased;
+            () = stopped(options.stop.clone()) => {
+                observing.abort();
+                self.session.find(finding(Outcome::Interrupted, "interrupted", self.position().1));
+                report.findings = std::mem::take(&mut results.lock().findings);
+                (report.exits, report.exits_left_out) = self.session.exits();
+                report.waits = self.monitor.waits();
+                cluster.abandon();
+                return report;
+            }
+            played = timeout(within, self.play_steps()) => played,
+        };
+        self.injector.over.send_replace(true);
+        let lifted = timeout(STOP_WITHIN, async {
+            for nemesis in nemeses {
+                nemesis.join().await;
+            }
+        });
+        if lifted.await.is_err() {
+            let message = format!("its faults had not ended {} s after the last step", STOP_WITHIN.as_secs());
+            self.session.find(finding(Outcome::Fail, "nemesis", message));
+        }
+        if played.is_err() && !scenario.tolerates(Tolerance::FailedSteps) {
+            let (line, position) = self.position();
+            let within = within.as_secs_f64();
+            let message = format!(
+                "the run was given up after {within} s, {position}; `timeout` sets how long it may take"
+            );
+            self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
+        }
+        if let Some(within) = scenario.calm.filter(|_| !self.session.has_findings()) {
+            self.calm(within).await;
+        }
+        if !self.session.has_findings() {
+            self.rest().await;
+        }
+        observing.abort();
+        let until = self.session.points.now();
+        let blocked = self.collect_reports().await;
+
+        *self.stage.lock() = Stage::Verdict;
+        judge_exits(&self.session);
+        // A checker may limit its own time.
+        system::real(|| judge_expectations(&self.session, &self.monitor, until));
+        judge_violations(&self.session);
+        judge_builds(&self.session);
+        judge_always(&self.session);
+
+        *self.stage.lock() = Stage::Shutdown;
+        if !self.session.has_findings() {
+            self.check_nodes().await;
+        }
+        // After a failure anything may be left. That failure is the finding to read.
+        let passed = !self.session.has_findings();
+        if !passed && runs_programs(self.session.world) {
+            self.monitor.label_waits().await;
+        }
+        if !passed || options.explain {
+            linear::export(&self.session, || collect_history(&self.session, until));
+            report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
+        }
+        blocked.iter().for_each(|node| cluster.abandon_node(node));
+        if self.session.world == World::Docker && options.docker.keep {
+            report.kept = self.keep_nodes().await;
+        }
+        self.shut_down(passed).await;
+        judge_violations(&self.session);
+        if report.artifacts.is_none() && self.session.has_findings() {
+            report.artifacts = Some(Box::new(Artifacts::collect(&self.session).await));
+        }
+
+        (report.exits, report.exits_left_out) = self.session.exits();
+        if self.session.has_findings() {
+            report.waits = self.monitor.waits();
+        }
+        report.is_partly_judged = !scenario.expectations.iter().all(|it| is_judged(&self.session, it));
+        report.detection = self.monitor.detection(until);
+        report.timeline = timeline(scenario, &self.session.shared.recorder.select(timeline::is_shown));
+        let mut results = results.lock();
+        report.findings = std::mem::take(&mut results.findings);
+        report.notes = std::mem::take(&mut results.notes);
+        report.accepted = std::mem::take(&mut results.accepted);
+        let figures = scenario.loads.iter().filter_map(|load| results.loads.remove_entry(&load.id));
+        report.figures = figures.collect();
+        report
+    }
+
+    /// Stops all nodes. What they leave is a finding if the run has `passed` so far.
+    async fn shut_down(&self, passed: bool) {
+        let cluster = &self.session.cluster;
+        match timeout(STOP_WITHIN, self.stop_nodes()).await {
+            Ok(left) if passed => {
+                left.into_iter()
+                    .for_each(|left| self.session.find(finding(Outcome::Fail, NOTHING_LEFT, left)));
+            }
+            Ok(_) => {}
+            Err(_) => {
+                let message = format!("the nodes had not ended after {} s", STOP_WITHIN.as_secs());
+                // A simulation runs on this thread, so none of its processes is running now.
+                let found = if self.session.world == World::Sim {
+                    finding(Outcome::Fail, NOTHING_LEFT, message)
+                } else {
+                    blame(NOTHING_LEFT, &message, cluster.busy(&cluster.with_threads()).await.as_deref())
+                };
+                self.session.find(found);
+            }
+        }
+    }
+
+    /// Lets the nodes outlive the run. One that cannot is a finding.
+    async fn keep_nodes(&self) -> Vec<KeptNode> {
+        let cluster = &self.session.cluster;
+        let mut kept = Vec::new();
+        for NodeHandle { name, .. } in cluster.nodes().into_iter().filter(|node| !node.control.is_gone()) {
+            match cluster.keep(&name).await {
+                Ok(node) => kept.push(node),
+                Err(error) => {
+                    self.session.find(finding(
+                        Outcome::Internal,
+                        "keep",
+                        format!("`{name}` is not kept: {error}"),
+                    ));
+                }
+            }
+        }
+        kept
+    }
+
+    /// Lets each node check its waits, dials and memory.
+    async fn check_nodes(&self) {
+        let replies = self.unpaused_nodes().map(async |node| {
+            let problems = timeout(STOP_WITHIN, node.ask::<Vec<(String, String)>>(NodeCommand::Check)).await;
+            // If the node has ended or does not reply, stopping it reports that.
+            (node.name, problems.ok().and_then(Result::ok).unwrap_or_default())
+        });
+        for (node, problems) in join_all(replies).await {
+            for (check, message) in problems {
+                let message = format!("on `{node}`, {message}");
+                self.session.find(finding(Outcome::Fail, format!("always on: {check}"), message));
+            }
+        }
+    }
+
+    pub(super) fn unpaused_nodes(&self) -> impl Iterator<Item = NodeHandle> {
+        let paused = self.session.cluster.paused();
+        self.session.cluster.nodes().into_iter().filter(move |node| !paused.contains(&node.name))
+    }
+
+    /// Stops all nodes. Returns what they left.
+    async fn stop_nodes(&self) -> Vec<String> {
+        for node in self.session.cluster.paused() {
+            // If the node has ended by itself, stopping it reports that.
+            let _ended = self.session.cluster.pause(&node, false).await;
+        }
+        self.session.cluster.stop_all().await.iter().map(ToString::to_string).collect()
+    }
+
+    /// What the run is doing: the line of the file, and a text.
+    pub(super) fn position(&self) -> (Option<usize>, String) {
+        let Session { scenario, points, results, .. } = &*self.session;
+        let results = results.lock();
+        if let Some(index) = results.steps.iter().position(|step| step.outcome == "running") {
+            let (step, count) = (&scenario.steps[index], scenario.steps.len());
+            return (Some(step.line), format!("in step {} of {count}, `{}`", index + 1, step.verb));
+        }
+        let reached = |id: &str| points.when(id).is_some();
+        let open = || {
+            scenario.loads.iter().filter(|load| !results.loads.contains_key(&load.id) && !reached(&load.id))
+        };
+        let waiting =
+            open().find_map(|load| Some((load, load.after.as_ref().filter(|after| !reached(after))?)));
+        if let Some((load, after)) = waiting {
+            let text = format!("while load `{}` waited for `{after}`, which was not reached", load.id);
+            return (Some(load.line), text);
+        }
+        match open().next() {
+            Some(load) => (Some(load.line), format!("while load `{}` ran", load.id)),
+            None => (None, "while the nodes started".to_owned()),
+        }
+    }
+
+    /// Starts the nodes, does the steps, and waits for the loads.
+    async fn play_steps(self: &Arc<Self>) {
+        let Session { scenario, cluster, points, .. } = &*self.session;
+        let nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
+        if let Err(error) = cluster.start_all(nodes.map(|node| node.name.as_str())).await {
+            // The verdict names a node that has ended.
+            if error.cause != Cause::Gone
+                || cluster.nodes().iter().all(|node| node.control.last_words().is_none())
+            {
+                self.session.find(finding(Outcome::Internal, "start", error.to_string()));
+            }
+            return;
+        }
+        points.reach(None);
+        self.monitor.observe();
+        let mut loads = Vec::new();
+        for (index, load) in scenario.loads.iter().enumerate() {
+            if let Some(after) = load.after.clone() {
+                let runner = self.clone();
+                loads.push(self.session.cluster.spawn(async move {
+                    runner.session.points.wait(Some(&after)).await;
+                    runner.load(index).await;
+                }));
+            }
+        }
+        let mut prompt = Prompt::new(&self.monitor, &self.injector);
+        for index in 0..=scenario.steps.len() {
+            let goes_on = match &mut prompt {
+                Some(prompt) => prompt.stop_before(index).await,
+                None => true,
+            };
+            let done = match scenario.steps.get(index) {
+                _ if !goes_on => false,
+                Some(step) => self.play_step(index, step).await,
+                None => break,
+            };
+            if !done {
+                loads.iter().for_each(Task::abort);
+                return;
+            }
+        }
+        for load in loads {
+            if load.join().await.is_none() {
+                self.session.find(finding(Outcome::Internal, "load", "it ended early"));
+            }
+        }
+        self.monitor.observe();
+    }
+
+    /// Does a step, and records its result. Returns whether the run goes on.
+    async fn play_step(self: &Arc<Self>, index: usize, step: &Step) -> bool {
+        {
+            let mut results = self.session.results.lock();
+            results.steps[index].outcome = "running";
+            results.step_starts.push(self.session.points.now());
+        }
+        self.session.cluster.context().pulse.beat();
+        self.session.record(EventKind::StepStarted { step: index });
+        let done = self.step(index, step).await;
+        let outcome = done.as_ref().map_or(FAILED, |(outcome, _)| outcome);
+        self.session.record(EventKind::StepEnded { step: index, outcome: outcome.to_owned() });
+        {
+            let state = &mut self.session.results.lock().steps[index];
+            state.outcome = outcome;
+            match &done {
+                Ok((_, reply)) => state.reply = reply.clone(),
+                Err(error) => state.error.clone_from(&error.message),
+            }
+        }
+        if let Err(error) = done
+            && !self.session.scenario.tolerates(Tolerance::FailedSteps)
+        {
+            let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{id}`)"));
+            let what = format!("step `{}`{id}", step.verb);
+            let found = finding(error.outcome, what, error.message);
+            self.session.find(Finding { line: Some(step.line), values: error.values, ..found });
+            return false;
+        }
+        self.session.points.reach(Some(Point::Step(index)));
+        self.monitor.observe();
+        true
+    }
+}
+
+/// Waits until the run is stopped from outside; forever if that cannot happen.
+async fn stopped(stop: Option<watch::Receiver<bool>>) {
+    if let Some(mut stop) = stop
+        && stop.wait_for(|stop| *stop).await.is_ok()
+    {
+        return;
+    }
+    std::future::pending::<()>().await;
+}

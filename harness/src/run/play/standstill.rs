@@ -1,0 +1,159 @@
+//! A run that stands still: how long it may, and the finding that says where it stood and which process was busy.
+
+use std::io;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use regatta_scenario::World;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::model::Rule;
+use regatta_text::name_text;
+use tokio::time::{sleep, timeout};
+
+use super::runner::{ScenarioRunner, Stage};
+use crate::run::session::{Session, finding};
+use crate::run::verdict::{Artifacts, RunReport, judge_violations, registries};
+use crate::world::{Busy, NodeCommand, NodeHandle, unless_deadlocked};
+
+/// The finding of a run that stood still.
+pub(crate) const STANDSTILL: &str = "always on: no standstill";
+/// How long a run may stand still, however short its timeout is. In `sim`, a timeout says little about real time.
+pub(crate) const STANDSTILL_MIN: Duration = Duration::from_secs(5);
+
+/// How long nodes may take to answer after the last step: in a run that has failed, and at most in any other.
+const ANSWER_WITHIN_MIN: Duration = Duration::from_secs(5);
+const ANSWER_WITHIN_MAX: Duration = Duration::from_secs(60);
+/// How often the pulse of a run in real time beats within the time that it may stand still.
+const BEATS: u32 = 10;
+/// Busy processes that a finding lists.
+const BUSY_SHOWN_MAX: usize = 5;
+
+impl ScenarioRunner {
+    /// How long the run may stand still. A person at a prompt may take any time.
+    pub(crate) fn patience(&self) -> Duration {
+        let Session { scenario, options, world, .. } = &*self.session;
+        // In real time, the scenario's timeout has the factor already.
+        let factor = options.time_factor.filter(|_| *world == World::Sim).map_or(1, NonZeroU32::get);
+        let of_scenario = scenario.timeout.max(STANDSTILL_MIN).saturating_mul(factor);
+
+        match options.breakpoint {
+            Some(_) => Duration::MAX,
+            None => options.standstill_max.unwrap_or(of_scenario),
+        }
+    }
+
+    /// In real time: shows for ever that nothing blocks the run's thread.
+    pub(crate) async fn beat(&self) {
+        loop {
+            self.session.cluster.context().pulse.beat();
+            sleep(self.patience() / BEATS).await;
+        }
+    }
+
+    /// Waits until the nodes have reported everything that has happened on them, which those in other OS processes do with
+    /// a delay. Returns the nodes that cannot, because a process blocks their thread; each is a finding.
+    pub(super) async fn collect_reports(&self) -> Vec<NodeHandle> {
+        let within = if self.session.has_findings() {
+            ANSWER_WITHIN_MIN
+        } else {
+            self.patience().clamp(ANSWER_WITHIN_MIN, ANSWER_WITHIN_MAX)
+        };
+        // A node reports before it replies.
+        let silent = self.unpaused_nodes().map(|node| {
+            let reply = timeout(within, node.ask::<bool>(NodeCommand::IsIdle));
+            async move { reply.await.is_err().then_some(node) }
+        });
+        let silent: Vec<NodeHandle> = join_all(silent).await.into_iter().flatten().collect();
+        // Looking starts a thread, which a simulation would report as one of the service.
+        if silent.is_empty() {
+            return silent;
+        }
+
+        let busy = self.session.cluster.busy(&silent).await.unwrap_or_default();
+        let mut blocked = Vec::new();
+        for node in silent {
+            let Some(process) = busy.iter().find(|busy| busy.node == node.name && busy.is_blocking()) else {
+                continue;
+            };
+            let message = format!("node `{}` did not answer for {} s", node.name, within.as_secs_f64());
+            self.session.find(blame(STANDSTILL, &message, Some(std::slice::from_ref(process))));
+            blocked.push(node);
+        }
+        blocked
+    }
+
+    /// Completes the report of a run whose thread stands still. Runs on another thread.
+    ///
+    /// # Errors
+    /// The operating system provides no tokio runtime.
+    pub(crate) fn give_up(&self, report: &mut RunReport) -> io::Result<()> {
+        let session = &*self.session;
+        let tokio = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        let stage = *self.stage.lock();
+        let (line, position) = match stage {
+            Stage::Steps => self.position(),
+            Stage::Verdict => (None, self.judging()),
+            Stage::Shutdown => (None, "while the nodes shut down".to_owned()),
+        };
+        let runs_processes = session.world == World::Sim && stage != Stage::Verdict;
+        let what = if runs_processes { "virtual time stood still" } else { "it made no progress" };
+        let seconds = self.patience().as_secs_f64();
+        let message = format!(
+            "the run was given up {position}: {what} for {seconds} s of real time; a longer `timeout` allows more"
+        );
+        let found = if runs_processes {
+            blame(
+                STANDSTILL,
+                &message,
+                tokio.block_on(session.cluster.busy(&session.cluster.with_threads())).as_deref(),
+            )
+        } else {
+            finding(Outcome::Fail, STANDSTILL, message)
+        };
+
+        judge_violations(session);
+        report.findings = session.results.lock().findings.clone();
+        report.findings.push(Finding { line, ..found });
+        (report.exits, report.exits_left_out) = session.exits();
+
+        let mut artifacts = tokio.block_on(Artifacts::recorded(session));
+        let session = self.session.clone();
+        artifacts.registries = unless_deadlocked(move || registries(&session)).unwrap_or_default();
+        report.artifacts = Some(Box::new(artifacts));
+        Ok(())
+    }
+
+    /// What the run does while it gives its verdict.
+    fn judging(&self) -> String {
+        let checkers = self.session.scenario.expectations.iter().filter_map(|it| match &it.rule {
+            Rule::History(checker) => Some(format!("`{checker}`")),
+            _ => None,
+        });
+        match checkers.collect::<Vec<_>>().join(", ") {
+            none if none.is_empty() => "while its expectations were judged".to_owned(),
+            checkers => format!("while its history was checked by {checkers}"),
+        }
+    }
+}
+
+/// A finding whose second line names the busiest of these processes. `None` stands for a deadlocked node.
+pub(super) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding {
+    let Some(busy) = busy else {
+        let cause = "the processes cannot be listed: a node holds a lock of its runtime, as in a deadlock";
+        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
+    };
+
+    let named = |busy: &Busy| format!("`{}` on {}", name_text(&busy.process), busy.node);
+    let Some(busiest) = busy.first() else {
+        let cause = "no process was running; look for a task that a process has spawned, or a destructor";
+        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
+    };
+
+    let cause = if busiest.is_blocking() { ", which does not yield" } else { "" };
+    let message = format!("{message}\nthe busiest process is {}{cause}", named(busiest));
+    let rows = busy.iter().take(BUSY_SHOWN_MAX);
+    let rows = rows.map(|busy| format!("{} ran in {} of {} samples", named(busy), busy.hits, busy.samples));
+    let values = (busy.len() > 1).then(|| rows.collect::<Vec<_>>().join("\n"));
+    Finding { values, ..finding(Outcome::Fail, what, message) }
+}

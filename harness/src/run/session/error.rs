@@ -1,0 +1,19 @@
+//! Why a step failed.
+
+use regatta_scenario::document::Outcome;
+
+/// Why a step failed. Any error that can be displayed becomes one.
+#[derive(Debug)]
+pub(crate) struct StepError {
+    pub(crate) message: String,
+    /// The values behind it: several lines.
+    pub(crate) values: Option<String>,
+    /// `Fail`, or `Internal` if the harness could not do its part.
+    pub(crate) outcome: Outcome,
+}
+
+impl<E: std::fmt::Display> From<E> for StepError {
+    fn from(error: E) -> Self {
+        Self { message: error.to_string(), values: None, outcome: Outcome::Fail }
+    }
+}

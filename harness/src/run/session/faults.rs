@@ -1,0 +1,195 @@
+//! The faults of a run, and what they did. A run in which a fault had no effect proves nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta_scenario::Scenario;
+use regatta_scenario::model::{Fault, FaultKind, NodeFault};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::fault::emulator::Counts;
+use crate::fault::network::{Key, OWN};
+
+/// All faults of a run so far.
+#[derive(Debug, Default)]
+pub(crate) struct FaultLog {
+    faults: Mutex<Faults>,
+    /// When each nemesis started, since the run's start.
+    pub(crate) nemeses: Mutex<BTreeMap<usize, Duration>>,
+    /// Whether the run was changed at the prompt.
+    pub(crate) by_hand: AtomicBool,
+}
+
+/// The faults, with indices: each observation asks for some of them.
+#[derive(Debug, Default)]
+struct Faults {
+    all: BTreeMap<Key, FaultRecord>,
+    active: BTreeSet<Key>,
+    by_id: BTreeMap<String, Vec<Key>>,
+}
+
+impl Faults {
+    fn active(&self) -> impl Iterator<Item = &FaultRecord> {
+        self.active.iter().map(|key| &self.all[key])
+    }
+
+    fn with_id(&self, id: &str) -> &[Key] {
+        self.by_id.get(id).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// One fault that was started.
+#[derive(Debug, Clone)]
+pub(crate) struct FaultRecord {
+    /// The fault, with the nodes that the seed chose.
+    pub(crate) fault: Fault,
+    /// What started it.
+    pub(crate) origin: FaultOrigin,
+    /// When it started, since the run's start.
+    pub(crate) started: Duration,
+    /// When it ended.
+    pub(crate) ended: Option<Duration>,
+    /// The nodes to which it was applied, if it is a fault of nodes.
+    pub(crate) nodes: Vec<String>,
+}
+
+/// What started a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FaultOrigin {
+    /// The step with this index.
+    Step(usize),
+    /// The nemesis with this index.
+    Nemesis(usize),
+    /// A command at the prompt.
+    Manual,
+}
+
+impl FaultLog {
+    /// All faults so far, in the order of their start.
+    pub(crate) fn records(&self) -> BTreeMap<Key, FaultRecord> {
+        self.faults.lock().all.clone()
+    }
+
+    /// The name of each active fault, and the nodes that it was applied to.
+    pub(crate) fn active(&self) -> Vec<(String, Vec<String>)> {
+        self.faults.lock().active().map(|record| (record.name().to_owned(), record.nodes.clone())).collect()
+    }
+
+    /// The keys of the active faults that `pick` selects.
+    pub(crate) fn active_keys(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
+        let faults = self.faults.lock();
+        faults.active.iter().copied().filter(|key| pick(&faults.all[key])).collect()
+    }
+
+    /// Whether a fault with this id has started.
+    pub(crate) fn has_started(&self, id: &str) -> bool {
+        self.faults.lock().by_id.contains_key(id)
+    }
+
+    /// Adds a fault that starts now.
+    pub(crate) fn start(&self, fault: Fault, origin: FaultOrigin, now: Duration) -> Key {
+        let Faults { all, active, by_id } = &mut *self.faults.lock();
+        let key = all.keys().last().map_or(OWN + 1, |last| last + 1);
+        active.insert(key);
+        if let Some(id) = &fault.id {
+            by_id.entry(id.clone()).or_default().push(key);
+        }
+        all.insert(key, FaultRecord { fault, origin, started: now, ended: None, nodes: Vec::new() });
+        key
+    }
+
+    /// A fault was applied to a node.
+    pub(crate) fn hit(&self, key: Key, node: &str) {
+        if let Some(record) = self.faults.lock().all.get_mut(&key) {
+            record.nodes.push(node.to_owned());
+        }
+    }
+
+    /// Ends a fault. Returns it unless it has ended before.
+    pub(crate) fn end(&self, key: Key, now: Duration) -> Option<FaultRecord> {
+        let Faults { all, active, .. } = &mut *self.faults.lock();
+        let record = all.get_mut(&active.take(&key)?)?;
+        record.ended = Some(now);
+        Some(record.clone())
+    }
+
+    /// Whether an active fault can make nodes regard others as down.
+    pub(crate) fn separate_nodes(&self) -> bool {
+        self.faults.lock().active().any(|record| record.fault.kind.keeps_apart())
+    }
+
+    /// The variable `faults`: each of these ids, with what its faults have done.
+    pub(crate) fn json<'a>(
+        &self,
+        ids: impl Iterator<Item = &'a str>,
+        counts: &BTreeMap<Key, Counts>,
+        now: Duration,
+    ) -> Value {
+        let faults = self.faults.lock();
+        let shown = ids.map(|id| {
+            let (mut sum, mut active, mut lasted) = (Counts::default(), false, Duration::ZERO);
+            for key in faults.with_id(id) {
+                let record = &faults.all[key];
+                sum.add(&counts.get(key).copied().unwrap_or_default());
+                sum.hits += record.nodes.len() as u64;
+                active |= record.is_active();
+                lasted += record.ended.unwrap_or(now).saturating_sub(record.started);
+            }
+            let mut shown = json!(sum);
+            shown["active"] = active.into();
+            shown["lasted_ms"] = u64::try_from(lasted.as_millis()).unwrap_or(u64::MAX).into();
+            (id.to_owned(), shown)
+        });
+        Value::Object(shown.collect())
+    }
+
+    /// The faults and nemeses that had no effect, with what started them.
+    pub(crate) fn without_effect(
+        &self,
+        scenario: &Scenario,
+        counts: &BTreeMap<Key, Counts>,
+    ) -> Vec<(FaultOrigin, String)> {
+        let mut found = Vec::new();
+        // A nemesis may miss now and then. It has to hit once.
+        let mut nemeses = vec![0; scenario.nemeses.len()];
+        for (key, record) in &self.faults.lock().all {
+            let hits = record.nodes.len() as u64 + counts.get(key).map_or(0, |counts| counts.hits);
+            match record.origin {
+                FaultOrigin::Nemesis(index) => nemeses[index] += hits,
+                FaultOrigin::Step(_) if hits == 0 => found.push((record.origin, record.describe())),
+                FaultOrigin::Step(_) | FaultOrigin::Manual => {}
+            }
+        }
+        let missed = nemeses.iter().enumerate().filter(|(_, hits)| **hits == 0);
+        found.extend(missed.map(|(index, _)| (FaultOrigin::Nemesis(index), "the nemesis".to_owned())));
+        found
+    }
+}
+
+impl FaultRecord {
+    pub(crate) const fn is_active(&self) -> bool {
+        self.ended.is_none()
+    }
+
+    /// The fault with its actual duration, if it has ended.
+    pub(crate) fn with_duration(&self) -> Fault {
+        let mut fault = self.fault.clone();
+        if !matches!(fault.kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
+            fault.hold = fault.hold.or_else(|| Some(self.ended?.saturating_sub(self.started)));
+        }
+        fault
+    }
+
+    /// The fault's id, or else its kind.
+    pub(crate) fn name(&self) -> &str {
+        self.fault.id.as_deref().unwrap_or(self.fault.name)
+    }
+
+    /// The same, for messages.
+    pub(crate) fn describe(&self) -> String {
+        format!("the fault `{}`", self.name())
+    }
+}

@@ -1,0 +1,12 @@
+//! What all parts of one run share: its options, its results so far, its faults and its points in time.
+
+mod error;
+mod faults;
+mod options;
+mod points;
+mod state;
+
+pub(crate) use error::StepError;
+pub(crate) use faults::{FaultOrigin, FaultRecord};
+pub use options::{Breakpoint, RunOptions};
+pub(crate) use state::{Session, finding, step_at};

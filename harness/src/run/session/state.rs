@@ -1,0 +1,202 @@
+//! What the parts of one run share: the one that plays the steps, the one that injects faults, and the one
+//! that observes and judges.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta::Incarnation;
+use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
+use regatta_scenario::model::Target;
+use regatta_scenario::random::Random;
+use regatta_scenario::{Scenario, World};
+use serde_json::Value;
+
+use super::error::StepError;
+use super::faults::FaultLog;
+use super::options::RunOptions;
+use super::points::Points;
+use crate::behaviour::SharedState;
+use crate::history::{Event, EventKind};
+use crate::run::verdict::FAILED;
+use crate::world::{Cluster, NodeError, RunContext};
+
+/// One run.
+pub(crate) struct Session {
+    pub(crate) scenario: Arc<Scenario>,
+    pub(crate) options: RunOptions,
+    pub(crate) world: World,
+    pub(crate) cluster: Cluster,
+    pub(crate) shared: Arc<SharedState>,
+    pub(crate) points: Points,
+    pub(crate) faults: FaultLog,
+    pub(crate) results: Mutex<Results>,
+    /// Kills that were not observed yet, with their times.
+    pub(crate) kills: Mutex<Vec<(Duration, String)>>,
+    pub(crate) loads_running: AtomicU32,
+    /// The source of random choices.
+    pub(crate) random: Mutex<Random>,
+}
+
+/// The results so far.
+#[derive(Default)]
+pub(crate) struct Results {
+    pub(crate) steps: Vec<StepState>,
+    /// What limits the worth of a run that passes.
+    pub(crate) notes: Vec<String>,
+    /// When each step started, as far as the run has come.
+    pub(crate) step_starts: Vec<Duration>,
+    /// The figures of loads that have ended, by id.
+    pub(crate) loads: BTreeMap<String, Figures>,
+    pub(crate) findings: Vec<Finding>,
+    /// Snapshot files that were accepted.
+    pub(crate) accepted: Vec<String>,
+    /// What checkers add to the folder of the run, by file name.
+    pub(crate) files: BTreeMap<String, String>,
+}
+
+/// The state of a step, as the variable `steps` shows it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StepState {
+    /// `pending`, `running`, `ok`, `failed`, or the result that the step expects, such as `refused`.
+    pub(crate) outcome: &'static str,
+    pub(crate) reply: Value,
+    pub(crate) error: String,
+}
+
+impl StepState {
+    pub(crate) fn has_succeeded(&self) -> bool {
+        !["pending", "running", FAILED].contains(&self.outcome)
+    }
+}
+
+impl Session {
+    pub(crate) fn new(options: RunOptions, world: World, cluster: Cluster) -> Arc<Self> {
+        let RunContext { scenario, shared, .. } = cluster.context();
+        let (scenario, shared) = (scenario.clone(), shared.clone());
+        let pending = StepState { outcome: "pending", ..StepState::default() };
+        let results = Results { steps: vec![pending; scenario.steps.len()], ..Results::default() };
+        Arc::new(Self {
+            random: Mutex::new(Random::new(options.seed)),
+            points: Points::new(&scenario, shared.recorder.clone()),
+            scenario,
+            options,
+            world,
+            cluster,
+            shared,
+            faults: FaultLog::default(),
+            results: Mutex::new(results),
+            kills: Mutex::default(),
+            loads_running: AtomicU32::new(0),
+        })
+    }
+
+    pub(crate) fn record(&self, event: EventKind) {
+        self.shared.recorder.record(event);
+    }
+
+    /// The number of the last step that had started by then, from 1.
+    pub(crate) fn step_at(&self, at: Duration) -> Option<usize> {
+        step_at(&self.results.lock().step_starts, at)
+    }
+
+    /// The processes that have ended abnormally, and how many more did.
+    pub(crate) fn exits(&self) -> (Vec<ProcessExit>, u64) {
+        let exits = self.shared.exits.lock();
+        let shown = exits.events.iter().filter_map(|Event { at_ns, kind }| {
+            let EventKind::Exited { node, label, reason, .. } = kind else { return None };
+            let at = Duration::from_nanos(*at_ns);
+            Some(ProcessExit {
+                process: label.clone(),
+                node: node.clone(),
+                at_s: at.as_secs_f64(),
+                step: self.step_at(at),
+                reason: reason.clone(),
+            })
+        });
+        let mut shown: Vec<_> = shown.collect();
+        // Those of other OS processes arrive a little late.
+        shown.sort_by(|one, other| one.at_s.total_cmp(&other.at_s));
+        (shown, exits.left_out)
+    }
+
+    /// Adds something that went wrong.
+    pub(crate) fn find(&self, finding: Finding) {
+        self.results.lock().findings.push(finding);
+    }
+
+    pub(crate) fn has_findings(&self) -> bool {
+        !self.results.lock().findings.is_empty()
+    }
+
+    /// The running nodes, in the order of the scenario.
+    pub(crate) fn running(&self) -> Vec<String> {
+        let all = self.scenario.nodes.iter().map(|node| node.name.clone());
+        all.filter(|name| self.cluster.is_running(name)).collect()
+    }
+
+    /// The nodes that a target stands for.
+    ///
+    /// # Errors
+    /// If it stands for no node: such a step would prove nothing.
+    pub(crate) fn targets(&self, target: &Target) -> Result<Vec<String>, StepError> {
+        let mut running = self.running();
+        if let Some(group) = target.group() {
+            running.retain(|node| group.contains(node));
+        }
+
+        let count = match target {
+            Target::Nodes(nodes) => return Ok(nodes.clone()),
+            Target::All => running.len(),
+            Target::One | Target::OneOf(_) => 1,
+            Target::Minority | Target::MinorityOf(_) => running.len().saturating_sub(1) / 2,
+            Target::Majority | Target::MajorityOf(_) => running.len() / 2 + 1,
+        };
+        if let Some(group) = target.group().filter(|_| count == 0 || running.is_empty()) {
+            return Err(format!("no node is meant: {} of {} run", running.len(), group.join(", ")).into());
+        }
+        if count == 0 {
+            return Err(format!("no node is meant: {} of the scenario's nodes run", running.len()).into());
+        }
+        Ok(if count == running.len() { running } else { self.random.lock().choose(&running, count) })
+    }
+
+    /// Kills a node.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub(crate) async fn kill(&self, node: &str) -> Result<(), NodeError> {
+        self.kill_by(node, self.cluster.kill(node)).await
+    }
+
+    /// Like [`kill`](Self::kill), with another way to end the node.
+    pub(crate) async fn kill_by(
+        &self,
+        node: &str,
+        killing: impl Future<Output = Result<(), NodeError>>,
+    ) -> Result<(), NodeError> {
+        let at = self.points.now();
+        killing.await?;
+        self.kills.lock().push((at, node.to_owned()));
+        Ok(())
+    }
+
+    /// The name of the node for each start of one.
+    pub(crate) fn starts(&self) -> BTreeMap<Incarnation, String> {
+        let labels = self.shared.registry.labels().into_iter();
+        let control = labels.filter(|(_, label)| self.scenario.node(label).is_some());
+        control.map(|(pid, label)| (pid.incarnation(), label)).collect()
+    }
+}
+
+/// A finding that is not about a line of the file.
+pub(crate) fn finding(outcome: Outcome, what: impl Into<String>, message: impl Into<String>) -> Finding {
+    Finding { outcome, line: None, what: what.into(), message: message.into(), values: None }
+}
+
+/// The number of the last step that had started by then, from 1, by the times at which steps started.
+pub(crate) fn step_at(starts: &[Duration], at: Duration) -> Option<usize> {
+    Some(starts.partition_point(|start| *start <= at)).filter(|number| *number > 0)
+}

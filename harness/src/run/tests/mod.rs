@@ -1,0 +1,7 @@
+//! Whole runs.
+
+mod linear;
+mod repeat;
+mod runs;
+mod standstill;
+mod upgrade;

@@ -1,0 +1,228 @@
+//! The end of a run: the final verdicts of expectations, and what must hold in every scenario.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use regatta_scenario::condition::Condition;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::judge::Verdict;
+use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
+
+use super::linear;
+use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules};
+use crate::run::inject::rule_of;
+use crate::run::observe::{Monitor, Views};
+use crate::run::session::{FaultOrigin, Session, finding};
+use crate::world::LastWords;
+
+/// The finding of a service that has exited or aborted.
+pub(crate) const EXITED: &str = "always on: the program does not end";
+
+/// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
+/// count: the others did not get the time to be met.
+pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Duration) {
+    let last = monitor.observe();
+    let complete = !session.has_findings();
+    let (verdicts, taken) = monitor.finish();
+    let mut history = None;
+    for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
+        if !is_judged(session, expectation) {
+            continue;
+        }
+        if complete {
+            verdict.end(expectation, monitor.since(expectation), &last);
+            if let Rule::History(checker) = &expectation.rule {
+                let history = history.get_or_insert_with(|| collect_history(session, until));
+                let found = match (session.options.behaviours.rules.get(checker), &history) {
+                    (Some(rules), Some(history)) => check_rules(session, rules, history, until),
+                    _ => Vec::from_iter(check_history(
+                        session,
+                        checker,
+                        history.as_ref(),
+                        expectation.answered,
+                    )),
+                };
+                found.into_iter().for_each(|found| session.find(about(expectation, found)));
+            }
+        }
+        if let Some(failed) = failed(expectation, &verdict) {
+            session.find(about(expectation, failed));
+        }
+    }
+    for (snapshot, _) in session.scenario.snapshots.iter().zip(taken).filter(|(_, taken)| complete && !taken)
+    {
+        let message = format!("was never taken: the point `{}` was not reached", snapshot.after);
+        session.find(finding(Outcome::Fail, format!("snapshot `{}`", snapshot.id), message));
+    }
+}
+
+/// Whether an expectation counts. In a file that tolerates failed steps, it does not if it may depend on one of them.
+pub(crate) fn is_judged(session: &Session, expectation: &Expectation) -> bool {
+    if !session.scenario.tolerates(Tolerance::FailedSteps) {
+        return true;
+    }
+    let results = session.results.lock();
+    let steps = session.scenario.steps.iter().zip(&results.steps);
+    let mut failed = steps.filter(|(_, state)| !state.has_succeeded()).map(|(step, _)| &step.action);
+
+    let has_point = expectation.since.is_some() || expectation.until.is_some();
+    match expectation.rule {
+        Rule::History(_) => true,
+        Rule::Always(_) | Rule::Never(_) if !has_point => true,
+        Rule::Finally { after: None, .. } => failed.all(Action::leaves_no_state),
+        _ => failed.next().is_none(),
+    }
+}
+
+/// A finding about an expectation.
+fn about(expectation: &Expectation, found: Finding) -> Finding {
+    Finding { line: Some(expectation.line), what: format!("expectation `{}`", expectation.id), ..found }
+}
+
+fn failed(expectation: &Expectation, verdict: &Verdict) -> Option<Finding> {
+    let condition = expectation.rule.condition().map(Condition::source).unwrap_or_default();
+    let message = format!("`{}` {}: {}", expectation.kind, verdict.failed.as_ref()?, condition.trim());
+    Some(Finding { values: verdict.values(expectation), ..finding(Outcome::Fail, "", message) })
+}
+
+/// The events up to `until`; `None` if there were too many to keep. Later events are left out,
+/// because some nodes may not have reported theirs yet.
+pub(crate) fn collect_history(session: &Session, until: Duration) -> Option<History> {
+    let (mut events, dropped) = session.shared.recorder.events();
+    events.retain(|event| u128::from(event.at_ns) <= until.as_nanos());
+    let running = session.cluster.nodes().iter().map(|node| node.control_pid.incarnation()).collect();
+    let history =
+        History { events, labels: session.shared.registry.labels(), nodes: session.starts(), running };
+    (dropped == 0).then_some(history)
+}
+
+fn check_history(
+    session: &Session,
+    name: &str,
+    history: Option<&History>,
+    answered: Option<f64>,
+) -> Option<Finding> {
+    let Some(history) = history else {
+        let message = format!("the history is too long to check: only {EVENTS_MAX} events are kept");
+        return Some(finding(Outcome::Invalid, "", message));
+    };
+    if let Some(checker) = session.options.behaviours.linearizability.get(name) {
+        return linear::check(session, name, &**checker, history, answered);
+    }
+    if answered.is_some() {
+        return Some(finding(
+            Outcome::Invalid,
+            "",
+            format!("`{name}` has no clients, so `answered` cannot be judged"),
+        ));
+    }
+    let Some(checker) = session.options.behaviours.checker(name) else {
+        return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
+    };
+    let wrong = checker(history).err()?;
+    let message = format!("the history violates `{name}`");
+    Some(Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) })
+}
+
+/// Adds the violations of `always!` that are not findings yet. They come first: what else went wrong is likely their
+/// consequence.
+pub(crate) fn judge_violations(session: &Session) {
+    let mut violations = session.shared.instruments.observed.lock().findings();
+    let findings = &mut session.results.lock().findings;
+    violations.retain(|new| findings.iter().all(|known| known.message != new.message));
+    findings.splice(..0, violations);
+}
+
+/// Adds a finding for each node whose program has ended by itself. They come first: the rest is likely their consequence.
+pub(crate) fn judge_exits(session: &Session) {
+    let exits = session.cluster.nodes().into_iter().filter_map(|node| {
+        let LastWords { status, lines } = node.control.last_words()?;
+        let message = format!("the program of `{}` has ended with {status}", node.name);
+        Some(Finding {
+            values: Some(lines).filter(|lines| !lines.is_empty()),
+            ..finding(Outcome::Fail, EXITED, message)
+        })
+    });
+    let exits: Vec<Finding> = exits.collect();
+    session.results.lock().findings.splice(..0, exits);
+}
+
+/// One finding for each rule that is broken, with its first violation.
+fn check_rules(session: &Session, rules: &Rules, history: &History, ended: Duration) -> Vec<Finding> {
+    let scenario = &session.scenario;
+    let faults = session.faults.records().into_iter().map(|(key, record)| AppliedFault {
+        pairs: rule_of(scenario, key, &record.fault.kind).map(|rule| rule.pairs),
+        fault: record.fault,
+        started: record.started,
+        ended: record.ended,
+    });
+    let lost = session.cluster.lost();
+    let mut violations = rules(&FinishedRun { history, scenario, faults: faults.collect(), lost, ended });
+
+    let mut reported = BTreeSet::new();
+    violations.retain(|violation| reported.insert(violation.rule.clone()));
+    let findings = violations.into_iter().map(|violation| {
+        let message = format!("the history breaks a rule: {}", violation.rule);
+        Finding { values: Some(violation.details), ..finding(Outcome::Fail, "", message) }
+    });
+    findings.collect()
+}
+
+/// Checks what must hold in every scenario: messages are delivered whole, once and in order, a lost message
+/// is explained, and every fault had an effect.
+pub(crate) fn judge_always(session: &Session) {
+    let received = session.shared.tallies.total();
+    for (label, counts) in &received {
+        let forbidden = [
+            (counts.out_of_order, "messages out of order"),
+            (counts.corrupt, "corrupt messages"),
+            (counts.duplicates, "messages twice"),
+            (counts.uninvited, "signals of links and monitors that had ended"),
+        ];
+        let found = forbidden.iter().filter(|(count, _)| *count > 0);
+        let found: Vec<_> = found.map(|(count, what)| format!("{count} {what}")).collect();
+        if !found.is_empty() {
+            let message = format!("`{label}` received {}", found.join(", "));
+            session.find(finding(Outcome::Fail, "always on: whole, once, in order", message));
+        }
+        if counts.calls_overdue > 0 {
+            let message =
+                format!("calls of `{label}` that went on after their timeout: {}", counts.calls_overdue);
+            session.find(finding(Outcome::Fail, "always on: every wait ends", message));
+        }
+    }
+    let views: Views = session.cluster.views().collect();
+    let losses = views
+        .values()
+        .map(|view| &view.counted)
+        .map(|counted| counted.connections_down + counted.messages_dropped + counted.requests_denied);
+    if session.cluster.ended() + losses.sum::<u64>() == 0 && !session.has_findings() {
+        for (label, counts) in received.iter().filter(|(_, counts)| counts.gaps > 0) {
+            let message = format!(
+                "`{label}` misses {} messages, but no connection was lost, no node ended, and no drop was counted",
+                counts.gaps
+            );
+            session.find(finding(Outcome::Fail, "always on: a loss is counted", message));
+        }
+    }
+    if session.has_findings() {
+        return;
+    }
+    if session.faults.by_hand.load(Relaxed) {
+        let message = "the run was changed at the prompt, so the result is not that of the file";
+        session.find(finding(Outcome::Invalid, "by hand", message));
+        return;
+    }
+    if session.scenario.tolerates(Tolerance::IdleFaults) {
+        return;
+    }
+    for (origin, what) in session.faults.without_effect(&session.scenario, &session.cluster.counts()) {
+        let line = match origin {
+            FaultOrigin::Step(step) => session.scenario.steps.get(step).map(|step| step.line),
+            FaultOrigin::Nemesis(_) | FaultOrigin::Manual => None,
+        };
+        let message = format!("{what} did nothing: no datagram or node met it");
+        session.find(Finding { line, ..finding(Outcome::Invalid, "fault", message) });
+    }
+}

@@ -1,0 +1,14 @@
+//! The end of a run: its final checks, and its report.
+
+mod artifacts;
+mod judge;
+pub(super) mod linear;
+mod report;
+pub(super) mod timeline;
+
+pub(crate) use artifacts::{Artifacts, registries};
+pub(crate) use judge::{
+    EXITED, collect_history, is_judged, judge_always, judge_exits, judge_expectations, judge_violations,
+};
+pub use report::RunReport;
+pub(crate) use report::{COMMAND, FAILED};

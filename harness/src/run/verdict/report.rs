@@ -1,0 +1,171 @@
+//! The result of a run.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_scenario::document::{
+    Detection, Figures, Finding, Machine, Outcome, ProcessExit, ProcessWait, Timeline,
+};
+use regatta_scenario::{Scenario, World, exit};
+
+use super::artifacts::Artifacts;
+use crate::run::session::finding;
+use crate::world::{HostClock, KeptNode, PreviousBuild};
+
+/// The outcome of a step that failed.
+pub(crate) const FAILED: &str = "failed";
+/// The command with the built-in behaviours.
+pub(crate) const COMMAND: &str = "regatta";
+
+/// The result of a run.
+#[derive(Debug, Clone)]
+pub struct RunReport {
+    /// The scenario.
+    pub scenario: Arc<Scenario>,
+    /// The world in which it ran.
+    pub world: World,
+    /// The seed of all random choices.
+    pub seed: u64,
+    /// The name of the bug that was planted in the runtime.
+    pub planted: Option<&'static str>,
+    /// How many times longer the time limits were, if not once.
+    pub time_factor: Option<NonZeroU32>,
+    /// The previous build, if the run had one and its scenario uses it.
+    pub previous: Option<PreviousBuild>,
+    /// The command that runs this scenario.
+    pub command: Arc<str>,
+    /// That of the worst finding, in the order of the exit codes.
+    pub outcome: Outcome,
+    /// How long the run took.
+    pub duration: Duration,
+    /// The time that passed in a simulation.
+    pub virtual_time: Option<Duration>,
+    /// In a simulation, equal for equal runs: over all datagrams and deliveries, records, logs and findings.
+    pub digest: Option<u64>,
+    /// What went wrong.
+    pub findings: Vec<Finding>,
+    /// The figures of the loads, by id, in the order of the file.
+    pub figures: Vec<(String, Figures)>,
+    /// Failure-detector quality.
+    pub detection: Detection,
+    /// When loads ran and faults were active.
+    pub timeline: Timeline,
+    /// The first processes that ended abnormally, in order of time.
+    pub exits: Vec<ProcessExit>,
+    /// How many more did.
+    pub exits_left_out: u64,
+    /// If the run did not pass: the processes that waited long for a reply, deadlocks first.
+    pub waits: Vec<ProcessWait>,
+    /// Snapshot files that were accepted.
+    pub accepted: Vec<String>,
+    /// In `docker`: the options of the command line that say where it ran.
+    pub(crate) docker: Vec<String>,
+    /// In `docker`: this machine with the hosts of the containers.
+    pub(crate) machine: Option<Machine>,
+    /// In `docker`: the clock of each host that was named.
+    pub(crate) hosts: Vec<HostClock>,
+    /// The nodes that outlive the run.
+    pub(crate) kept: Vec<KeptNode>,
+    /// What to type to reach and to end them, each with a label.
+    pub(crate) kept_commands: Vec<(String, String)>,
+    /// Each `sometimes!` that was evaluated, and whether it ever held.
+    pub(crate) situations: BTreeMap<String, bool>,
+    /// Whether an expectation was not judged, because a step failed in a file that tolerates that.
+    pub(crate) is_partly_judged: bool,
+    /// What limits the worth of a run that passes.
+    pub(crate) notes: Vec<String>,
+    /// In `sim`: what the service has used that cannot repeat, each as a sentence.
+    pub(crate) escapes: Vec<String>,
+    /// What explains a run that did not pass.
+    pub(crate) artifacts: Option<Box<Artifacts>>,
+    /// The folder to which that was written.
+    pub folder: Option<PathBuf>,
+}
+
+impl RunReport {
+    /// The report of a run that has not started.
+    pub(crate) fn new(scenario: Arc<Scenario>, world: World, seed: u64) -> Self {
+        Self {
+            scenario,
+            world,
+            seed,
+            planted: None,
+            time_factor: None,
+            previous: None,
+            command: COMMAND.into(),
+            outcome: Outcome::Pass,
+            duration: Duration::ZERO,
+            virtual_time: None,
+            digest: None,
+            findings: Vec::new(),
+            figures: Vec::new(),
+            detection: Detection::default(),
+            timeline: Timeline::default(),
+            exits: Vec::new(),
+            exits_left_out: 0,
+            waits: Vec::new(),
+            accepted: Vec::new(),
+            docker: Vec::new(),
+            machine: None,
+            hosts: Vec::new(),
+            kept: Vec::new(),
+            kept_commands: Vec::new(),
+            situations: BTreeMap::new(),
+            is_partly_judged: false,
+            notes: Vec::new(),
+            escapes: Vec::new(),
+            artifacts: None,
+            folder: None,
+        }
+    }
+
+    /// Each [`sometimes!`](regatta::sometimes) that the run evaluated, by name, and whether its condition ever held.
+    /// [`declared_situations`](crate::run::declared_situations) also lists those whose code did not run.
+    #[must_use]
+    pub const fn situations(&self) -> &BTreeMap<String, bool> {
+        &self.situations
+    }
+
+    /// The hosts that [`DockerOptions::hosts`](crate::world::DockerOptions::hosts) names, with their clocks. One on which no
+    /// node has started is missing.
+    #[must_use]
+    pub fn hosts(&self) -> &[HostClock] {
+        &self.hosts
+    }
+
+    /// Why a simulation may not have repeated.
+    pub(crate) fn why_it_differs(&self) -> String {
+        if self.escapes.is_empty() {
+            return "look for files, variables, addresses in memory, maps that `main` has made, or a clock of another kind".to_owned();
+        }
+        format!("that may be because {}", self.escapes.join("; "))
+    }
+
+    /// Whether another run is one of the same cell of the same file, in the same world.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let what = |run: &'_ Self| (run.scenario.cell_index, run.world);
+        self.scenario.file == other.scenario.file && what(self) == what(other)
+    }
+
+    /// The first finding that shows something to be wrong. Others only say that the run proves nothing.
+    pub(crate) fn failure(&self) -> Option<&Finding> {
+        self.findings.iter().find(|finding| matches!(finding.outcome, Outcome::Fail | Outcome::Internal))
+    }
+
+    /// Adds a finding.
+    pub(crate) fn add(&mut self, outcome: Outcome, what: &str, message: String) {
+        self.findings.push(finding(outcome, what, message));
+        self.judge();
+    }
+
+    /// Sets the outcome to that of the worst finding.
+    pub(crate) fn judge(&mut self) {
+        let code = exit::combine(self.findings.iter().map(|finding| finding.outcome.code()));
+        let worst =
+            self.findings.iter().map(|finding| finding.outcome).find(|outcome| outcome.code() == code);
+        self.outcome = worst.unwrap_or(Outcome::Pass);
+    }
+}

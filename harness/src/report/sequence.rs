@@ -11,7 +11,7 @@ use super::arrows::{Arrow, arrows};
 use super::events::{NodeEvent, message_name, message_of, step_name};
 use super::scale::{ROW, Scale};
 use crate::history::{Event, EventKind};
-use crate::run::{Artifacts, FAILED};
+use crate::run::{Artifacts, StepOutcome};
 
 /// Moments at which something happens that are drawn, counted back from the end.
 const MOMENTS_MAX: usize = 120;
@@ -227,10 +227,10 @@ impl Picture<'_> {
         let step = |step: &usize| step_name(self.scenario, *step);
         let (class, text) = match &event.kind {
             EventKind::StepStarted { step: index } => ("step", format!("{} ▸", step(index))),
-            EventKind::StepEnded { step: index, outcome } if outcome == FAILED => {
-                ("broken", format!("{} {FAILED}", step(index)))
+            EventKind::StepEnded { step: index, outcome } if outcome == StepOutcome::Failed.name() => {
+                ("broken", format!("{} failed", step(index)))
             }
-            EventKind::Expectation { id, met: false } => ("broken", format!("{id} {FAILED}")),
+            EventKind::Expectation { id, met: false } => ("broken", format!("{id} failed")),
             other => {
                 let NodeEvent { node, text, is_loss } = NodeEvent::of(self.artifacts, other)?;
                 let class = if is_loss { "broken" } else { "note" };

@@ -23,10 +23,10 @@ pub use many::{Job, Progress, run_all};
 pub(crate) use observe::live;
 pub use play::{END, find_step};
 pub(crate) use play::{STANDSTILL, STANDSTILL_MIN};
-pub(crate) use session::FaultOrigin;
 pub use session::{Breakpoint, RunOptions};
+pub(crate) use session::{FaultOrigin, StepOutcome};
 pub use single::run;
 pub use verdict::RunReport;
-pub(crate) use verdict::{Artifacts, COMMAND, FAILED};
+pub(crate) use verdict::{Artifacts, COMMAND};
 
 pub use crate::instrument::{Situation, declared_situations};

@@ -19,7 +19,7 @@ use rustix::process::{Signal, kill_process};
 use super::views::Views;
 use crate::fault::network::Rule;
 use crate::run::apart;
-use crate::run::session::Session;
+use crate::run::session::{Session, StepOutcome};
 use crate::system;
 use crate::world::NodeView;
 
@@ -119,7 +119,12 @@ fn state(session: &Session, views: &Views, verdicts: &[Verdict]) -> RunState {
             .lock()
             .steps
             .iter()
-            .map(|step| Stage::from_name(step.outcome).unwrap_or(Stage::Passed))
+            .map(|step| match step.outcome {
+                StepOutcome::Pending => Stage::Pending,
+                StepOutcome::Running => Stage::Running,
+                StepOutcome::Ok | StepOutcome::Expected(_) => Stage::Passed,
+                StepOutcome::Failed => Stage::Failed,
+            })
             .collect(),
         expectations: verdicts
             .iter()

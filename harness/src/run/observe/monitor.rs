@@ -254,7 +254,7 @@ impl Monitor {
         let shown = indices.into_iter().filter_map(|index| {
             let id = steps[index].id.clone()?;
             let of = &results.steps[index];
-            Some((id, json!({ "outcome": of.outcome, "reply": of.reply, "error": of.error })))
+            Some((id, json!({ "outcome": of.outcome.name(), "reply": of.reply, "error": of.error })))
         });
         Value::Object(shown.collect())
     }

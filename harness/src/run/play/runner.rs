@@ -19,10 +19,10 @@ use super::upgrade::judge_builds;
 use crate::history::EventKind;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
-use crate::run::session::{Session, finding};
+use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
-    Artifacts, FAILED, RunReport, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
+    Artifacts, RunReport, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
     judge_violations, linear,
 };
 use crate::system;
@@ -242,7 +242,7 @@ impl ScenarioRunner {
     pub(super) fn position(&self) -> (Option<usize>, String) {
         let Session { scenario, points, results, .. } = &*self.session;
         let results = results.lock();
-        if let Some(index) = results.steps.iter().position(|step| step.outcome == "running") {
+        if let Some(index) = results.steps.iter().position(|step| step.outcome == StepOutcome::Running) {
             let (step, count) = (&scenario.steps[index], scenario.steps.len());
             return (Some(step.line), format!("in step {} of {count}, `{}`", index + 1, step.verb));
         }
@@ -315,14 +315,14 @@ impl ScenarioRunner {
     async fn play_step(self: &Arc<Self>, index: usize, step: &Step) -> bool {
         {
             let mut results = self.session.results.lock();
-            results.steps[index].outcome = "running";
+            results.steps[index].outcome = StepOutcome::Running;
             results.step_starts.push(self.session.points.now());
         }
         self.session.cluster.context().pulse.beat();
         self.session.record(EventKind::StepStarted { step: index });
         let done = self.step(index, step).await;
-        let outcome = done.as_ref().map_or(FAILED, |(outcome, _)| outcome);
-        self.session.record(EventKind::StepEnded { step: index, outcome: outcome.to_owned() });
+        let outcome = done.as_ref().map_or(StepOutcome::Failed, |(outcome, _)| *outcome);
+        self.session.record(EventKind::StepEnded { step: index, outcome: outcome.name().to_owned() });
         {
             let state = &mut self.session.results.lock().steps[index];
             state.outcome = outcome;

@@ -17,12 +17,12 @@ use super::attach;
 use super::runner::ScenarioRunner;
 use super::upgrade::upgrade;
 use crate::run::observe::Unmet;
-use crate::run::session::{FaultOrigin, Session, StepError};
+use crate::run::session::{FaultOrigin, Session, StepError, StepOutcome};
 use crate::world::{Cause, NodeCommand, NodeError, NodeHandle};
 
 /// A step that is done: its outcome and its reply.
-pub(super) type Done = (&'static str, Value);
-pub(super) const OK: Done = ("ok", Value::Null);
+pub(super) type Done = (StepOutcome, Value);
+pub(super) const OK: Done = (StepOutcome::Ok, Value::Null);
 
 /// How often something is checked that has no event.
 const POLL_EVERY: Duration = Duration::from_millis(5);
@@ -37,7 +37,7 @@ impl ScenarioRunner {
             Action::Sleep(duration) => sleep(*duration).await,
             Action::Load(loads) => self.run_loads(loads).await?,
             Action::Upgrade { nodes, to } => {
-                return Ok(("ok", json!(upgrade(&self.session, nodes, *to, step.within).await?)));
+                return Ok((StepOutcome::Ok, json!(upgrade(&self.session, nodes, *to, step.within).await?)));
             }
             Action::Await { condition, hold } => {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;
@@ -62,7 +62,7 @@ impl ScenarioRunner {
             }
             Action::Attach { to, query: AttachQuery::Run(line), expect, .. } => {
                 return Ok((
-                    "ok",
+                    StepOutcome::Ok,
                     attach::run(attach::console(&self.session, to), line, expect, step.within).await?,
                 ));
             }
@@ -193,7 +193,7 @@ impl ScenarioRunner {
                 Ok(cluster.node(&dial.from)?.ask(NodeCommand::Dial { addr }))
             })
             .collect();
-        let mut outcome = "ok";
+        let mut outcome = StepOutcome::Ok;
         for (dial, dialed) in dials.iter().zip(join_all(dialed?).await) {
             let what = format!("the dial from `{}` to `{}`", dial.from, dial.to);
             let done = compare(dial.expect, dialed).map_err(|error| format!("{what}: {}", error.message))?;
@@ -248,7 +248,7 @@ impl ScenarioRunner {
             let texts: Vec<String> = from.ask(command).await?;
             if expect.iter().all(|text| texts.contains(text)) {
                 let shown: Vec<_> = texts.into_iter().filter(|text| !text.is_empty()).collect();
-                return Ok(("ok", json!(shown)));
+                return Ok((StepOutcome::Ok, json!(shown)));
             }
             sleep(POLL_EVERY).await;
         }
@@ -322,9 +322,11 @@ impl ScenarioRunner {
 pub(super) fn compare<E: Words>(expect: E, ended: Result<Value, NodeError>) -> Result<Done, StepError> {
     let (expected, expects_success) = (expect.name(), expect.name() == E::ALL[0].name());
     match ended {
-        Ok(reply) if expects_success => Ok(("ok", reply)),
+        Ok(reply) if expects_success => Ok((StepOutcome::Ok, reply)),
         Ok(_) => Err(format!("it succeeded, where `{expected}` was expected").into()),
-        Err(error) if error.cause.name() == expected => Ok((expected, error.message.into())),
+        Err(error) if error.cause.name() == expected => {
+            Ok((StepOutcome::Expected(error.cause), error.message.into()))
+        }
         Err(error) if expects_success => Err(error.into()),
         Err(error) => {
             let ended = error.cause.name();

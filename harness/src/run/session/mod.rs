@@ -5,8 +5,10 @@ mod faults;
 mod options;
 mod points;
 mod state;
+mod step;
 
 pub(crate) use error::StepError;
 pub(crate) use faults::{FaultOrigin, FaultRecord};
 pub use options::{Breakpoint, RunOptions};
 pub(crate) use state::{Session, finding, step_at};
+pub(crate) use step::StepOutcome;

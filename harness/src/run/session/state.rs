@@ -12,15 +12,14 @@ use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
 use regatta_scenario::model::Target;
 use regatta_scenario::random::Random;
 use regatta_scenario::{Scenario, World};
-use serde_json::Value;
 
 use super::error::StepError;
 use super::faults::FaultLog;
 use super::options::RunOptions;
 use super::points::Points;
+use super::step::StepState;
 use crate::behaviour::SharedState;
 use crate::history::{Event, EventKind};
-use crate::run::verdict::FAILED;
 use crate::world::{Cluster, NodeError, RunContext};
 
 /// One run.
@@ -57,27 +56,12 @@ pub(crate) struct Results {
     pub(crate) files: BTreeMap<String, String>,
 }
 
-/// The state of a step, as the variable `steps` shows it.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct StepState {
-    /// `pending`, `running`, `ok`, `failed`, or the result that the step expects, such as `refused`.
-    pub(crate) outcome: &'static str,
-    pub(crate) reply: Value,
-    pub(crate) error: String,
-}
-
-impl StepState {
-    pub(crate) fn has_succeeded(&self) -> bool {
-        !["pending", "running", FAILED].contains(&self.outcome)
-    }
-}
-
 impl Session {
     pub(crate) fn new(options: RunOptions, world: World, cluster: Cluster) -> Arc<Self> {
         let RunContext { scenario, shared, .. } = cluster.context();
         let (scenario, shared) = (scenario.clone(), shared.clone());
-        let pending = StepState { outcome: "pending", ..StepState::default() };
-        let results = Results { steps: vec![pending; scenario.steps.len()], ..Results::default() };
+        let steps = vec![StepState::default(); scenario.steps.len()];
+        let results = Results { steps, ..Results::default() };
         Arc::new(Self {
             random: Mutex::new(Random::new(options.seed)),
             points: Points::new(&scenario, shared.recorder.clone()),

@@ -10,5 +10,5 @@ pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use judge::{
     EXITED, collect_history, is_judged, judge_always, judge_exits, judge_expectations, judge_violations,
 };
+pub(crate) use report::COMMAND;
 pub use report::RunReport;
-pub(crate) use report::{COMMAND, FAILED};

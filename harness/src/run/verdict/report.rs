@@ -15,8 +15,6 @@ use super::artifacts::Artifacts;
 use crate::run::session::finding;
 use crate::world::{HostClock, KeptNode, PreviousBuild};
 
-/// The outcome of a step that failed.
-pub(crate) const FAILED: &str = "failed";
 /// The command with the built-in behaviours.
 pub(crate) const COMMAND: &str = "regatta";
 

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
@@ -13,9 +14,11 @@ use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
+use super::apart;
 use super::session::RunOptions;
 use super::single::run;
 use super::verdict::RunReport;
+use crate::behaviour::Behaviours;
 use crate::disk::without_temporary_names;
 use crate::load::allocation::uncounted;
 
@@ -96,6 +99,13 @@ impl Job {
             1
         }
     }
+}
+
+/// Does the job for which a suite has started this program again, if it has.
+pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
+    apart::simulate_if_asked(behaviours, |scenario, options| {
+        Job { scenario, world: World::Sim, seed: options.seed, twice: false }.run(options)
+    })
 }
 
 /// The message of a panic; empty if it has none.

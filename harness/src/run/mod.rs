@@ -17,8 +17,7 @@ mod tests;
 mod verdict;
 mod watchdog;
 
-pub(crate) use apart::simulate_if_asked;
-pub(crate) use many::{DIGEST, panic_text};
+pub(crate) use many::{DIGEST, panic_text, simulate_if_asked};
 pub use many::{Job, Progress, run_all};
 pub(crate) use observe::live;
 pub use play::{END, find_step};

@@ -6,51 +6,46 @@ use std::net::Shutdown;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
-use std::sync::{Arc, Barrier, OnceLock};
+use std::sync::{Arc, Barrier};
 use std::thread;
 
 use regatta_scenario::model::Tolerance;
-use regatta_scenario::{Words, World, load_stored};
+use regatta_scenario::{Scenario, Words, load_stored};
 use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::process::{Pid, getpid, getppid};
 use tokio::sync::watch;
 
 use super::SOCKET_VARIABLE;
 use super::messages::{Order, Played};
 use crate::behaviour::Behaviours;
 use crate::instrument::quieten_panics;
-use crate::run::{Breakpoint, Job, RunOptions};
+use crate::run::session::{Breakpoint, RunOptions, command};
+use crate::run::verdict::RunReport;
 
-/// Set in the process of a simulation.
-static PARENT: OnceLock<Option<Pid>> = OnceLock::new();
-
-/// The process of the command that this run belongs to.
-pub(in crate::run) fn command() -> Pid {
-    PARENT.get().copied().flatten().unwrap_or_else(getpid)
-}
+/// Simulates a scenario in this process.
+type Play = fn(Arc<Scenario>, &RunOptions) -> RunReport;
 
 /// Prepares the thread of a simulation, if that has the process to itself.
 pub(in crate::run) fn prepare_thread() {
     #[cfg(target_env = "gnu")]
-    if PARENT.get().is_some() {
+    if command::is_parent() {
         super::heap::reserve();
     }
 }
 
 /// Simulates a run if the environment asks for one, and returns after its end.
-pub(crate) fn simulate_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
+pub(in crate::run) fn simulate_if_asked(behaviours: &Behaviours, play: Play) -> Option<ExitCode> {
     let socket: RawFd = std::env::var(SOCKET_VARIABLE).ok()?.parse().ok()?;
-    if PARENT.set(getppid()).is_err() {
+    if !command::set_to_parent() {
         // The program has a second suite, and the first one has done the work.
         return Some(ExitCode::SUCCESS);
     }
 
-    let Err(error) = simulate(socket, behaviours) else { return Some(ExitCode::SUCCESS) };
+    let Err(error) = simulate(socket, behaviours, play) else { return Some(ExitCode::SUCCESS) };
     let _unseen = writeln!(io::stderr(), "error: this start of the suite was to simulate a run: {error}");
     Some(ExitCode::FAILURE)
 }
 
-fn simulate(socket: RawFd, behaviours: &Behaviours) -> io::Result<()> {
+fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()> {
     let mut socket = UnixStream::from(inherited(socket)?);
     let mut line = String::new();
     BufReader::new(&socket).read_line(&mut line)?;
@@ -63,6 +58,7 @@ fn simulate(socket: RawFd, behaviours: &Behaviours) -> io::Result<()> {
     scenario.tolerate = order.tolerate.iter().filter_map(|name| Tolerance::from_name(name)).collect();
 
     let mut options = RunOptions {
+        seed: order.seed,
         accept: order.accept,
         explain: order.explain,
         behaviours: behaviours.clone(),
@@ -81,8 +77,7 @@ fn simulate(socket: RawFd, behaviours: &Behaviours) -> io::Result<()> {
         quieten_panics();
     }
 
-    let job = Job { scenario: Arc::new(scenario), world: World::Sim, seed: order.seed, twice: false };
-    let played = Played::of(job.run(&options));
+    let played = Played::of(play(Arc::new(scenario), &options));
     socket.write_all((serde_json::to_string(&played)? + "\n").as_bytes())?;
     socket.shutdown(Shutdown::Write)
 }

@@ -16,8 +16,7 @@ mod heap;
 mod messages;
 mod parent;
 
-pub(crate) use child::simulate_if_asked;
-pub(super) use child::{command, prepare_thread};
+pub(super) use child::{prepare_thread, simulate_if_asked};
 pub(super) use parent::{is_possible, simulate};
 
 /// Has the descriptor of the socket in the child.

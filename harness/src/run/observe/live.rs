@@ -18,8 +18,7 @@ use rustix::process::{Signal, kill_process};
 
 use super::views::Views;
 use crate::fault::network::Rule;
-use crate::run::apart;
-use crate::run::session::{Session, StepOutcome};
+use crate::run::session::{Session, StepOutcome, command};
 use crate::system;
 use crate::world::NodeView;
 
@@ -32,7 +31,7 @@ const REFRESH_AFTER: Duration = Duration::from_millis(60);
 /// Writes a line. If the reader has gone, the command is interrupted.
 pub(crate) fn write(mut out: &File, update: &Update) {
     if out.write_all(update.line().as_bytes()).is_err() {
-        let _ = kill_process(apart::command(), Signal::TERM);
+        let _ = kill_process(command::pid(), Signal::TERM);
     }
 }
 

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::prompt::Prompt;
-use super::standstill::blame;
 use super::upgrade::judge_builds;
 use crate::history::EventKind;
 use crate::run::inject::FaultInjector;
@@ -22,7 +21,7 @@ use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
-    Artifacts, RunReport, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
+    Artifacts, RunReport, blame, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
     judge_violations, linear,
 };
 use crate::system;

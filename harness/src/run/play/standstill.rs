@@ -8,13 +8,12 @@ use futures_util::future::join_all;
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
-use regatta_text::name_text;
 use tokio::time::{sleep, timeout};
 
 use super::runner::{ScenarioRunner, Stage};
 use crate::run::session::{Session, finding};
-use crate::run::verdict::{Artifacts, RunReport, judge_violations, registries};
-use crate::world::{Busy, NodeCommand, NodeHandle, unless_deadlocked};
+use crate::run::verdict::{Artifacts, RunReport, blame, judge_violations, registries};
+use crate::world::{NodeCommand, NodeHandle, unless_deadlocked};
 
 /// The finding of a run that stood still.
 pub(crate) const STANDSTILL: &str = "always on: no standstill";
@@ -26,8 +25,6 @@ const ANSWER_WITHIN_MIN: Duration = Duration::from_secs(5);
 const ANSWER_WITHIN_MAX: Duration = Duration::from_secs(60);
 /// How often the pulse of a run in real time beats within the time that it may stand still.
 const BEATS: u32 = 10;
-/// Busy processes that a finding lists.
-const BUSY_SHOWN_MAX: usize = 5;
 
 impl ScenarioRunner {
     /// How long the run may stand still. A person at a prompt may take any time.
@@ -135,25 +132,4 @@ impl ScenarioRunner {
             checkers => format!("while its history was checked by {checkers}"),
         }
     }
-}
-
-/// A finding whose second line names the busiest of these processes. `None` stands for a deadlocked node.
-pub(super) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding {
-    let Some(busy) = busy else {
-        let cause = "the processes cannot be listed: a node holds a lock of its runtime, as in a deadlock";
-        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
-    };
-
-    let named = |busy: &Busy| format!("`{}` on {}", name_text(&busy.process), busy.node);
-    let Some(busiest) = busy.first() else {
-        let cause = "no process was running; look for a task that a process has spawned, or a destructor";
-        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
-    };
-
-    let cause = if busiest.is_blocking() { ", which does not yield" } else { "" };
-    let message = format!("{message}\nthe busiest process is {}{cause}", named(busiest));
-    let rows = busy.iter().take(BUSY_SHOWN_MAX);
-    let rows = rows.map(|busy| format!("{} ran in {} of {} samples", named(busy), busy.hits, busy.samples));
-    let values = (busy.len() > 1).then(|| rows.collect::<Vec<_>>().join("\n"));
-    Finding { values, ..finding(Outcome::Fail, what, message) }
 }

@@ -1,5 +1,6 @@
 //! What all parts of one run share: its options, its results so far, its faults and its points in time.
 
+pub(super) mod command;
 mod error;
 mod faults;
 mod options;

@@ -1,12 +1,14 @@
 //! The end of a run: its final checks, and its report.
 
 mod artifacts;
+mod blame;
 mod judge;
 pub(super) mod linear;
 mod report;
 pub(super) mod timeline;
 
 pub(crate) use artifacts::{Artifacts, registries};
+pub(crate) use blame::blame;
 pub(crate) use judge::{
     EXITED, collect_history, is_judged, judge_always, judge_exits, judge_expectations, judge_violations,
 };

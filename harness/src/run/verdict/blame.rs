@@ -1,0 +1,31 @@
+//! Names the process that keeps a run from going on.
+
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_text::name_text;
+
+use crate::run::session::finding;
+use crate::world::Busy;
+
+/// Busy processes that a finding lists.
+const BUSY_SHOWN_MAX: usize = 5;
+
+/// A finding whose second line names the busiest of these processes. `None` stands for a deadlocked node.
+pub(crate) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding {
+    let Some(busy) = busy else {
+        let cause = "the processes cannot be listed: a node holds a lock of its runtime, as in a deadlock";
+        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
+    };
+
+    let named = |busy: &Busy| format!("`{}` on {}", name_text(&busy.process), busy.node);
+    let Some(busiest) = busy.first() else {
+        let cause = "no process was running; look for a task that a process has spawned, or a destructor";
+        return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
+    };
+
+    let cause = if busiest.is_blocking() { ", which does not yield" } else { "" };
+    let message = format!("{message}\nthe busiest process is {}{cause}", named(busiest));
+    let rows = busy.iter().take(BUSY_SHOWN_MAX);
+    let rows = rows.map(|busy| format!("{} ran in {} of {} samples", named(busy), busy.hits, busy.samples));
+    let values = (busy.len() > 1).then(|| rows.collect::<Vec<_>>().join("\n"));
+    Finding { values, ..finding(Outcome::Fail, what, message) }
+}

@@ -17,7 +17,6 @@ mod busy;
 mod clock;
 mod cluster;
 mod command;
-mod containers;
 mod context;
 mod deadlock;
 mod docker;
@@ -37,9 +36,8 @@ mod view_parts;
 
 pub(crate) use backend::{Backend, ContainerChange, LastWords, NodeHandle};
 pub(crate) use busy::Busy;
-pub(crate) use cluster::{Cluster, index_of};
+pub(crate) use cluster::{Cluster, KeptNode, index_of};
 pub(crate) use command::{NodeCommand, SendCommand};
-pub(crate) use containers::KeptNode;
 pub(crate) use context::{RunContext, RunSettings};
 pub(crate) use deadlock::unless_deadlocked;
 pub(crate) use docker::DockerRun;

@@ -23,7 +23,7 @@ use super::network::Network;
 use super::options::DockerOptions;
 use crate::fault::network::NodeIndex;
 use crate::world::backend::{Boxed, NodeLaunch};
-use crate::world::containers::KeptNode;
+use crate::world::cluster::KeptNode;
 use crate::world::error::StartError;
 use crate::world::process::{Files, Launched, Launcher, ToContainer};
 

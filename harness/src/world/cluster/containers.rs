@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use regatta::Identity;
 
-use super::backend::ContainerChange;
-use super::cluster::{Cluster, index_of};
-use super::error::{NodeError, StartError};
+use super::nodes::{Cluster, index_of};
 use crate::fault::network::NodeIndex;
+use crate::world::backend::ContainerChange;
+use crate::world::error::{NodeError, StartError};
 
 /// A node that outlives its run.
 #[derive(Debug, Clone)]

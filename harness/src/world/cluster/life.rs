@@ -1,0 +1,256 @@
+//! Starts, pauses and ends nodes.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use regatta::Identity;
+use regatta_scenario::model::{Build, Connect};
+
+use super::nodes::{Cluster, Running, index_of, no_identity, wrong_state};
+use crate::fault::network::NodeIndex;
+use crate::world::backend::{NodeHandle, NodeLaunch};
+use crate::world::command::NodeCommand;
+use crate::world::error::NodeError;
+
+/// A node that runs and has yet to dial.
+struct Started<'a> {
+    _lock: tokio::sync::MutexGuard<'a, ()>,
+    handle: NodeHandle,
+    targets: Vec<String>,
+    /// Whether one connection is enough: the others are found through it.
+    one_is_enough: bool,
+}
+
+impl Cluster {
+    /// Starts a node and its processes, and lets it dial others.
+    ///
+    /// # Errors
+    /// If the node does not run then. Dials may fail.
+    pub(crate) async fn start(&self, name: &str) -> Result<(), NodeError> {
+        self.start_all([name].into_iter()).await
+    }
+
+    /// Like [`start`](Self::start), but does nothing if the node runs when it is this call's turn.
+    pub(crate) async fn start_unless_running(&self, name: &str) -> Result<(), NodeError> {
+        let lock = self.locks[name].lock().await;
+        if !self.is_running(name) {
+            self.dial_targets(self.launch(name, lock).await?).await;
+        }
+        Ok(())
+    }
+
+    /// Starts several nodes in order, and then lets all dial at the same moment.
+    ///
+    /// # Errors
+    /// Like [`start`](Self::start). The nodes before the one that failed run.
+    pub(crate) async fn start_all(&self, names: impl Iterator<Item = &str>) -> Result<(), NodeError> {
+        let mut started = Vec::new();
+        for name in names {
+            started.push(self.launch(name, self.locks[name].lock().await).await?);
+        }
+        join_all(started.into_iter().map(|started| self.dial_targets(started))).await;
+        Ok(())
+    }
+
+    async fn launch<'a>(
+        &self,
+        name: &str,
+        lock: tokio::sync::MutexGuard<'a, ()>,
+    ) -> Result<Started<'a>, NodeError> {
+        if self.is_running(name) {
+            return Err(wrong_state(name, "runs already"));
+        }
+        let scenario = &self.context.scenario;
+        let index = index_of(scenario, name);
+        let node = &scenario.nodes[index];
+        self.context.pulse.beat();
+        let (launch, identity) = self.prepare(index)?;
+        let launched = self.backend.launch(launch, identity).await;
+        let handle = launched.map_err(|error| wrong_state(name, &format!("did not start: {error}")))?;
+        let targets = {
+            let mut state = self.state.lock();
+            let before = state.started.clone();
+            if !before.iter().any(|other| other == name) {
+                state.started.push(name.to_owned());
+            }
+            state.network.addresses.push((handle.addr, index));
+            state.running.insert(name.to_owned(), Running { handle: handle.clone(), paused: false });
+            match &node.connect {
+                Connect::First => before.into_iter().filter(|other| other != name).collect(),
+                Connect::To(nodes) => nodes.clone(),
+            }
+        };
+        self.send_network().await;
+        let processes = scenario.processes.iter().enumerate().filter(|(_, process)| process.on == name);
+        for (process, _) in processes {
+            handle.ask::<()>(NodeCommand::Start { process }).await?;
+        }
+        Ok(Started { _lock: lock, handle, targets, one_is_enough: node.connect == Connect::First })
+    }
+
+    /// What the backend needs to start a node.
+    fn prepare(&self, index: NodeIndex) -> Result<(NodeLaunch, Identity), NodeError> {
+        let node = &self.context.scenario.nodes[index];
+        let mut state = self.state.lock();
+        let identity = state.identities.of(&node.name).map_err(no_identity(&node.name))?;
+        let launches = state.launches.entry(index).or_default();
+        let before = std::mem::replace(launches, *launches + 1);
+        let last = state.network.addresses.iter().rev().find(|(_, node)| *node == index);
+        let build = state.builds[&node.name];
+        Ok((NodeLaunch { index, before, build, addr: last.map(|(addr, _)| *addr) }, identity))
+    }
+
+    async fn dial_targets(&self, started: Started<'_>) {
+        let Started { handle, targets, .. } = &started;
+        let miss = |missed: Vec<String>| self.state.lock().missed_dials.insert(handle.name.clone(), missed);
+        // The step that waits for this may be given up.
+        miss(targets.clone());
+
+        let mut missed = Vec::new();
+        for target in targets {
+            // A node runs even if every dial of it is refused.
+            if !self.dial(handle, target).await {
+                missed.push(target.clone());
+            } else if started.one_is_enough {
+                break;
+            }
+        }
+        self.state.lock().has_missed |= !missed.is_empty();
+        miss(missed);
+    }
+
+    /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do. If a node has gone that was
+    /// to introduce them, those that would dial any node dial the first one that runs.
+    pub(crate) async fn repeat_missed_dials(&self) {
+        let missed = {
+            let state = &mut *self.state.lock();
+            let mut missed = std::mem::take(&mut state.missed_dials);
+            // A dial whose step was given up has not been noted.
+            let has_missed = state.has_missed || missed.values().any(|targets| !targets.is_empty());
+            let has_lost_a_seed = state.has_stopped || state.running.len() < state.started.len();
+
+            let scenario = &self.context.scenario;
+            let dials_any =
+                |node: &&String| scenario.nodes[index_of(scenario, node)].connect == Connect::First;
+            let mut nodes = state.running.keys().filter(dials_any);
+            if let Some(first) = nodes.next().filter(|_| has_missed && has_lost_a_seed) {
+                nodes.for_each(|node| missed.entry(node.clone()).or_default().push(first.clone()));
+            }
+            missed
+        };
+
+        let dials =
+            missed.iter().flat_map(|(node, targets)| targets.iter().map(move |target| (node, target)));
+        let dials = dials.filter_map(|(node, target)| Some((self.unpaused(node).ok()?, target)));
+        join_all(dials.map(async |(node, target)| self.dial(&node, target).await)).await;
+    }
+
+    /// Returns whether the nodes are connected then.
+    async fn dial(&self, node: &NodeHandle, target: &str) -> bool {
+        let Ok(target) = self.node(target) else { return false };
+        node.ask::<()>(NodeCommand::Dial { addr: target.addr }).await.is_ok()
+    }
+
+    /// Shuts a node down gracefully.
+    ///
+    /// # Errors
+    /// If it does not run, or something of it is left.
+    pub(crate) async fn stop(&self, name: &str) -> Result<(), NodeError> {
+        let _lock = self.locks[name].lock().await;
+        self.shut_down(name, None).await
+    }
+
+    /// Gives a node a build. One that runs is drained for up to `drain`, stopped and started. Returns whether it ran.
+    ///
+    /// # Errors
+    /// Like [`stop`](Self::stop) and [`start`](Self::start).
+    pub(crate) async fn replace(&self, name: &str, build: Build, drain: Duration) -> Result<bool, NodeError> {
+        let lock = self.locks[name].lock().await;
+        let has_run = self.is_running(name);
+        if has_run {
+            self.shut_down(name, Some(drain)).await?;
+        }
+
+        self.state.lock().builds.insert(name.to_owned(), build);
+        if has_run {
+            self.dial_targets(self.launch(name, lock).await?).await;
+        }
+        Ok(has_run)
+    }
+
+    /// Stops a node whose lock is held. With `drain`, it hands its work over first.
+    async fn shut_down(&self, name: &str, drain: Option<Duration>) -> Result<(), NodeError> {
+        let Running { handle: node, paused } = self.running(name)?;
+        if paused {
+            node.control.clone().pause(false).await;
+        }
+        self.remove(name)?;
+        self.state.lock().stopping.insert(name.to_owned(), node.clone());
+        self.state.lock().has_stopped = true;
+        if let Some(deadline) = drain {
+            // If the node has ended, stopping it reports that.
+            let _ended = node.ask::<()>(NodeCommand::Drain { deadline }).await;
+        }
+        let mut left = node.ask::<Vec<String>>(NodeCommand::Stop).await.unwrap_or_else(|error| {
+            vec![format!("an unknown state, because it ended before it was stopped: {error}")]
+        });
+        self.keep_counts(&node).await;
+        left.extend(node.control.clone().clean_up().await);
+        self.state.lock().stopping.remove(name);
+        if left.is_empty() {
+            Ok(())
+        } else {
+            Err(wrong_state(name, &format!("left something behind: {}", left.join(", "))))
+        }
+    }
+
+    /// Ends a node at once: its tasks and its socket are dropped, and its peers get no close frame.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub(crate) async fn kill(&self, name: &str) -> Result<(), NodeError> {
+        let _lock = self.locks[name].lock().await;
+        let node = self.remove(name)?;
+        self.keep_counts(&node).await;
+        node.control.kill().await;
+        Ok(())
+    }
+
+    /// Shuts all nodes down gracefully, at the same time. Returns the errors of those of which something is
+    /// left.
+    pub(crate) async fn stop_all(&self) -> Vec<NodeError> {
+        let nodes = self.nodes();
+        let stopped = join_all(nodes.iter().map(|node| self.stop(&node.name))).await;
+        stopped.into_iter().filter_map(Result::err).collect()
+    }
+
+    /// Ends all nodes without waiting for them.
+    pub(crate) fn abandon(&self) {
+        for node in self.with_threads() {
+            self.abandon_node(&node);
+        }
+    }
+
+    /// Ends a node without waiting for it.
+    pub(crate) fn abandon_node(&self, node: &NodeHandle) {
+        {
+            let mut state = self.state.lock();
+            state.running.remove(&node.name);
+            state.stopping.remove(&node.name);
+        }
+        node.control.abandon();
+    }
+
+    /// Pauses a node, or lets it go on.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub(crate) async fn pause(&self, name: &str, paused: bool) -> Result<(), NodeError> {
+        let _lock = self.locks[name].lock().await;
+        self.node(name)?.control.pause(paused).await;
+        if let Some(node) = self.state.lock().running.get_mut(name) {
+            node.paused = paused;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,10 @@
+//! The nodes of a run, the same for every backend. `nodes` has their state, and each other file one kind of change to it.
+
+mod containers;
+mod life;
+mod network;
+mod nodes;
+mod trust;
+
+pub(crate) use containers::KeptNode;
+pub(crate) use nodes::{Cluster, index_of};

@@ -1,0 +1,231 @@
+//! What a [`Cluster`] knows of its nodes, and how it reaches them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use regatta::Pid;
+use regatta_scenario::Scenario;
+use regatta_scenario::model::Build;
+
+use crate::fault::emulator::Counts;
+use crate::fault::network::{Key, Network, NodeIndex, own_rules};
+use crate::world::backend::{Backend, Capture, Hook, NodeHandle};
+use crate::world::busy::{self, Busy};
+use crate::world::command::NodeCommand;
+use crate::world::context::RunContext;
+use crate::world::deadlock::unless_deadlocked;
+use crate::world::error::{Cause, NodeError, StartError};
+use crate::world::identities::Identities;
+use crate::world::tasks::Task;
+use crate::world::view::NodeView;
+
+/// How many requests and replies of servers each node has refused on each build.
+pub(super) type Refused = BTreeMap<(String, Build), u64>;
+
+/// The nodes of a run.
+pub(crate) struct Cluster {
+    pub(super) context: Arc<RunContext>,
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) state: Mutex<State>,
+    /// For each node of the scenario; held while the node is started, stopped, paused or changed by a fault.
+    pub(super) locks: BTreeMap<String, tokio::sync::Mutex<()>>,
+}
+
+pub(super) struct State {
+    pub(super) identities: Identities,
+    /// Identities for running nodes. A paused node reads its folder late.
+    pub(super) identity_folders: Vec<tempfile::TempDir>,
+    pub(super) running: BTreeMap<String, Running>,
+    /// The nodes that were asked to shut down, and have not done so yet.
+    pub(super) stopping: BTreeMap<String, NodeHandle>,
+    /// The nodes in the order of their first start: a node dials those that started before it.
+    pub(super) started: Vec<String>,
+    /// For each node, those that it was to dial at its last start, and has not reached.
+    pub(super) missed_dials: BTreeMap<String, Vec<String>>,
+    /// Whether any start has missed a dial, and whether any node was stopped.
+    pub(super) has_missed: bool,
+    pub(super) has_stopped: bool,
+    /// How often each node was started.
+    pub(super) launches: BTreeMap<NodeIndex, u64>,
+    /// The build that each node runs, or gets at its next start.
+    pub(super) builds: BTreeMap<String, Build>,
+    pub(super) network: Network,
+    /// What was counted and captured at nodes that have ended.
+    pub(super) past_counts: BTreeMap<Key, Counts>,
+    pub(super) past_captured: Vec<Capture>,
+    pub(super) past_refused: Refused,
+}
+
+#[derive(Clone)]
+pub(super) struct Running {
+    pub(super) handle: NodeHandle,
+    pub(super) paused: bool,
+}
+
+impl Cluster {
+    /// A cluster in which no node runs yet.
+    pub(crate) fn new(context: Arc<RunContext>, backend: Arc<dyn Backend>) -> Self {
+        let scenario = &context.scenario;
+        let rules = own_rules(&scenario.network, |name| index_of(scenario, name));
+        let locks = scenario.nodes.iter().map(|node| (node.name.clone(), tokio::sync::Mutex::default()));
+        let state = State {
+            identities: Identities::new(context.clone()),
+            identity_folders: Vec::new(),
+            running: BTreeMap::new(),
+            stopping: BTreeMap::new(),
+            started: Vec::new(),
+            missed_dials: BTreeMap::new(),
+            has_missed: false,
+            has_stopped: false,
+            launches: BTreeMap::new(),
+            builds: scenario.nodes.iter().map(|node| (node.name.clone(), node.build)).collect(),
+            network: Network { addresses: Vec::new(), rules },
+            past_counts: BTreeMap::new(),
+            past_captured: Vec::new(),
+            past_refused: Refused::new(),
+        };
+        Self { locks: locks.collect(), state: Mutex::new(state), context, backend }
+    }
+
+    /// What the nodes are started with.
+    pub(crate) fn context(&self) -> &RunContext {
+        &self.context
+    }
+
+    /// Starts a task of the harness.
+    pub(crate) fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> Task<T> {
+        Task::start(&*self.backend, task)
+    }
+
+    /// A running node.
+    ///
+    /// # Errors
+    /// If it does not run.
+    pub(crate) fn node(&self, name: &str) -> Result<NodeHandle, NodeError> {
+        self.running(name).map(|node| node.handle)
+    }
+
+    pub(super) fn running(&self, name: &str) -> Result<Running, NodeError> {
+        self.state.lock().running.get(name).cloned().ok_or_else(|| wrong_state(name, "does not run"))
+    }
+
+    /// All running nodes, sorted by name.
+    pub(crate) fn nodes(&self) -> Vec<NodeHandle> {
+        self.state.lock().running.values().map(|node| node.handle.clone()).collect()
+    }
+
+    /// Whether a node runs.
+    pub(crate) fn is_running(&self, name: &str) -> bool {
+        self.state.lock().running.contains_key(name)
+    }
+
+    /// The running node of a process.
+    pub(crate) fn node_of(&self, pid: Pid) -> Option<NodeHandle> {
+        self.nodes().into_iter().find(|node| node.control_pid.incarnation() == pid.incarnation())
+    }
+
+    /// The build that a node runs, or gets at its next start.
+    pub(crate) fn build(&self, name: &str) -> Build {
+        self.state.lock().builds[name]
+    }
+
+    /// The nodes that run or shut down.
+    pub(crate) fn with_threads(&self) -> Vec<NodeHandle> {
+        let mut nodes = self.nodes();
+        nodes.extend(self.state.lock().stopping.values().cloned());
+        nodes
+    }
+
+    /// The processes that keep these nodes busy, the busiest first; `None` if a node of this OS process is deadlocked.
+    /// Blocks the thread for a few seconds.
+    pub(crate) async fn busy(&self, nodes: &[NodeHandle]) -> Option<Vec<Busy>> {
+        let elsewhere = join_all(nodes.iter().map(|node| node.control.clone().busy())).await;
+        let here = nodes.iter().filter_map(|node| Some((node.name.clone(), node.control.runtime()?)));
+        let here: Vec<_> = here.collect();
+
+        let mut all = self.context.pulse.rest(|| unless_deadlocked(move || busy::sample(&here)))?;
+        all.extend(elsewhere.into_iter().flatten());
+        all.sort_by_key(|busy| Reverse(busy.hits));
+        Some(all)
+    }
+
+    /// Lets a node carry out the start of a fault.
+    ///
+    /// # Errors
+    /// If it does not run, is paused, or fails to.
+    pub(crate) async fn start_fault(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
+        let _lock = self.locks[name].lock().await;
+        self.unpaused(name)?.ask(command).await
+    }
+
+    /// Lets a node carry out a command if it runs. A paused node does so when it goes on, and is not waited for.
+    ///
+    /// # Errors
+    /// If the node fails to.
+    pub(crate) async fn tell(&self, name: &str, command: NodeCommand) -> Result<(), NodeError> {
+        let _lock = self.locks[name].lock().await;
+        let Ok(node) = self.running(name) else { return Ok(()) };
+        let ended = node.handle.ask::<()>(command);
+        if node.paused {
+            return Ok(());
+        }
+        ended.await.or_else(|error| if error.cause == Cause::Gone { Ok(()) } else { Err(error) })
+    }
+
+    /// Nodes that have ended so far.
+    pub(crate) fn ended(&self) -> u64 {
+        let state = self.state.lock();
+        state.launches.values().sum::<u64>() - state.running.len() as u64
+    }
+
+    /// The paused nodes.
+    pub(crate) fn paused(&self) -> Vec<String> {
+        let state = self.state.lock();
+        state.running.iter().filter(|(_, node)| node.paused).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// A node that runs and is not paused.
+    pub(crate) fn unpaused(&self, name: &str) -> Result<NodeHandle, NodeError> {
+        let node = self.running(name)?;
+        if node.paused { Err(wrong_state(name, "is paused")) } else { Ok(node.handle) }
+    }
+
+    /// See [`Backend::logs`].
+    pub(crate) fn logs(&self) -> BTreeMap<String, String> {
+        self.backend.logs()
+    }
+
+    /// The views of the running nodes.
+    pub(crate) fn views(&self) -> impl Iterator<Item = (String, Arc<NodeView>)> {
+        let running = self.nodes().into_iter().filter(|node| !node.control.is_gone());
+        running.map(|node| (node.name, node.control.view()))
+    }
+
+    /// See [`Backend::between_tasks`].
+    pub(crate) fn between_tasks(&self, hook: Hook) {
+        self.backend.between_tasks(hook);
+    }
+
+    /// Removes a node that is about to end.
+    pub(super) fn remove(&self, name: &str) -> Result<NodeHandle, NodeError> {
+        let node = self.state.lock().running.remove(name);
+        node.map(|node| node.handle).ok_or_else(|| wrong_state(name, "does not run"))
+    }
+}
+
+/// A node is not in the state that an operation needs or leads to.
+pub(super) fn wrong_state(name: &str, state: &str) -> NodeError {
+    NodeError::new(format!("node `{name}` {state}"))
+}
+
+pub(super) fn no_identity(name: &str) -> impl FnOnce(StartError) -> NodeError {
+    move |error| wrong_state(name, &format!("gets no identity: {error}"))
+}
+
+/// A node's index in the scenario.
+pub(crate) fn index_of(scenario: &Scenario, name: &str) -> NodeIndex {
+    scenario.nodes.iter().position(|node| node.name == name).unwrap_or(usize::MAX)
+}

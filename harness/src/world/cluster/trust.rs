@@ -1,0 +1,66 @@
+//! The certificates of running nodes, and of their operators.
+
+use std::time::Duration;
+
+use regatta::Identity;
+use regatta::attach::{Listing, LocalNode};
+
+use super::nodes::{Cluster, no_identity, wrong_state};
+use crate::disk::temporary_folder;
+use crate::world::backend::NodeHandle;
+use crate::world::command::NodeCommand;
+use crate::world::error::{NodeError, StartError};
+
+impl Cluster {
+    /// Gives a node a new certificate, with its usual validity unless `valid_for` is given.
+    ///
+    /// # Errors
+    /// If it has a shared key, or refuses the certificate.
+    pub(crate) async fn renew(&self, name: &str, valid_for: Option<Duration>) -> Result<(), NodeError> {
+        self.state.lock().identities.issue(name, valid_for).map_err(no_identity(name))?;
+        self.send_identity(name).await
+    }
+
+    /// Revokes the certificates of a node, and tells all other nodes.
+    ///
+    /// # Errors
+    /// If it has a shared key.
+    pub(crate) async fn revoke(&self, name: &str) -> Result<(), NodeError> {
+        let revoked = self.state.lock().identities.revoke(name);
+        revoked.map_err(|error| wrong_state(name, &format!("cannot be revoked: {error}")))?;
+        for other in self.nodes().iter().filter(|other| other.name != name) {
+            self.send_identity(&other.name).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a node load its current identity, if it runs and that has not expired.
+    async fn send_identity(&self, name: &str) -> Result<(), NodeError> {
+        let folder = temporary_folder().map_err(NodeError::new)?;
+        let command = NodeCommand::Identity { folder: folder.path().to_owned() };
+        {
+            let mut state = self.state.lock();
+            let identity = state.identities.of(name).map_err(no_identity(name))?;
+            if identity.check(state.identities.now()).is_err() {
+                return Ok(());
+            }
+            identity.save(&folder).map_err(NodeError::new)?;
+            state.identity_folders.push(folder);
+        }
+        self.tell(name, command).await
+    }
+
+    /// Lets `regatta attach` find a node, as an operator that the node trusts.
+    pub(crate) fn list_locally(&self, node: &NodeHandle) -> Result<Listing, StartError> {
+        let folder = temporary_folder()?;
+        let identity = Some(folder.path().to_owned());
+        self.operator(&node.name)?.save(&folder)?;
+        self.state.lock().identity_folders.push(folder);
+        Ok(LocalNode { name: node.name.parse()?, addr: node.addr, identity }.list()?)
+    }
+
+    /// The identity of an operator that a node trusts.
+    pub(super) fn operator(&self, name: &str) -> Result<Identity, StartError> {
+        self.state.lock().identities.operator(name)
+    }
+}

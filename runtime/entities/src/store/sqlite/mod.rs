@@ -229,7 +229,7 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
     // SQLite does not wait for this lock by itself if two processes create the file at the same time.
     let until = Instant::now() + PATIENCE;
     loop {
-        match db.execute_batch("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL") {
+        match db.execute_batch(DURABLE) {
             Err(error)
                 if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) && Instant::now() < until =>
             {
@@ -267,6 +267,8 @@ impl From<rusqlite::Error> for StoreError {
 /// How long an operation waits for the connection, and then for other processes.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// On macOS, a plain `fsync` leaves a commit in the cache of the drive. Other systems ignore `fullfsync`.
+const DURABLE: &str = "PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL";
 const TABLES: &str = "
     CREATE TABLE regatta_store (format INTEGER NOT NULL, id INTEGER NOT NULL);
     INSERT INTO regatta_store VALUES (1, random());
@@ -290,3 +292,18 @@ const DUE: &str = "
     SELECT key FROM regatta_entities INDEXED BY regatta_entities_due
     WHERE kind = ? AND due_us <= ? AND shard IN (SELECT value FROM json_each(?))
     ORDER BY due_us LIMIT ?";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_flushes_the_cache_of_the_drive_at_each_commit() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let db = connect(&folder.path().join("store.db")).expect("it opens");
+
+        let value =
+            |name| db.pragma_query_value(None, name, |row| row.get::<_, i64>(0)).expect("it is known");
+        assert_eq!(["synchronous", "fullfsync"].map(value), [2, 1]);
+    }
+}

@@ -120,6 +120,7 @@ mod fault;
 pub mod history;
 mod instrument;
 pub mod load;
+mod platform;
 pub mod report;
 pub mod run;
 pub mod shrink;

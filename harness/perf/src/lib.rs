@@ -67,6 +67,7 @@
 pub mod bench;
 mod error;
 pub mod gate;
+mod platform;
 pub mod report;
 pub mod results;
 pub mod self_test;

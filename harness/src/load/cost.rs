@@ -3,12 +3,11 @@
 //! The figures cover the whole OS process: both ends if all nodes are in it, only the sending end if each node has a
 //! process. Datagrams, their bytes and socket calls are those of the sending node, in both directions.
 
-use std::mem::MaybeUninit;
-
 use regatta_scenario::document::Figures;
 
 use super::allocation::{allocations_of_load, uncounted};
 use super::source::{SocketCounts, Source};
+use crate::platform::{resident_peak_kib, usage};
 
 /// The counters at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -45,23 +44,6 @@ impl Reading {
         figures.bytes_per_message = socket.map(|(now, then)| each((now.bytes, then.bytes)));
         figures.socket_calls_per_message = socket.map(|(now, then)| each((now.calls, then.calls)));
         figures.allocations_per_message = now.allocations.zip(self.allocations).map(each);
-        // Not `ru_maxrss`, which starts at the size of the program that has started this one.
-        figures.rss_peak_mib = uncounted(|| memory_kib("VmHWM:")) as f64 / 1024.0;
-    }
-}
-
-/// A size from the status of this OS process, such as `VmRSS:`; 0 if the system does not tell.
-pub(crate) fn memory_kib(key: &str) -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix(key));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0)
-}
-
-fn usage() -> libc::rusage {
-    let mut usage = MaybeUninit::zeroed();
-    // SAFETY: all-zero is a valid rusage, and the call writes only within it; it cannot fail for this process.
-    unsafe {
-        libc::getrusage(libc::RUSAGE_SELF, usage.as_mut_ptr());
-        usage.assume_init()
+        figures.rss_peak_mib = uncounted(resident_peak_kib) as f64 / 1024.0;
     }
 }

@@ -30,7 +30,6 @@ mod staircase;
 mod tests;
 mod trial;
 
-pub(crate) use cost::memory_kib;
 pub(crate) use meter::Meter;
 pub(crate) use nodes::merge_nodes;
 pub(crate) use run::run;

@@ -19,12 +19,13 @@ use super::cost::Reading;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
-use super::pacing::{Clock, SystemClock, VirtualClock, blocking, pace, wake_early};
+use super::pacing::{Clock, SystemClock, VirtualClock, blocking, pace};
 use super::payload::Sizes;
 use super::schedule::{self, Rates};
 use super::source::{REPLY_WITHIN, Source};
 use super::trial::Trial;
 use crate::behaviour::message::{self, Kind, Message};
+use crate::platform::wake_early;
 
 /// From this lateness on, a request was sent late.
 const LATE: Duration = Duration::from_millis(1);

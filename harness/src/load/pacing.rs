@@ -7,7 +7,6 @@
 //! A simulation has no threads. There a process sends them, and waits on the [virtual clock](VirtualClock).
 
 use std::future::poll_fn;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -22,29 +21,6 @@ use super::intervals::histogram;
 const SPIN: Duration = Duration::from_micros(30);
 /// Pause before a connection that took no more is tried again.
 const BUSY_PAUSE_NS: u64 = 20_000;
-/// The shortest slice that the scheduler gives.
-const SLICE_NS: u64 = 100_000;
-/// How late timers of the thread may be, instead of 50 µs.
-const TIMER_SLACK_NS: NonZeroU64 = NonZeroU64::new(1_000).expect("it is not zero");
-
-/// Asks the scheduler to run this thread soon after it wakes, for short times. Under EEVDF (Linux 6.12 and later) a short
-/// slice is an early deadline. This needs no privilege and gives no more processor time; an older kernel ignores it.
-pub(super) fn wake_early() {
-    let attributes = libc::sched_attr {
-        size: size_of::<libc::sched_attr>() as u32,
-        sched_policy: 0,
-        sched_flags: 0,
-        sched_nice: 0,
-        sched_priority: 0,
-        sched_runtime: SLICE_NS,
-        sched_deadline: 0,
-        sched_period: 0,
-    };
-    // SAFETY: the call only reads the struct, whose size it contains.
-    unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
-    // Without it, the thread is late by some microseconds more, which is recorded.
-    let _ = rustix::thread::set_current_timer_slack(Some(TIMER_SLACK_NS));
-}
 
 /// What [`pace`] reads the time from, and waits with. Times are nanoseconds since the start of the load.
 pub(super) trait Clock {

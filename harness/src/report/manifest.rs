@@ -143,8 +143,7 @@ pub(crate) fn check_removable(folder: &Path) -> io::Result<()> {
 /// Distinguishes this program from other builds: its length, and a checksum of its head, which holds the linker's build id
 /// and the size of each segment. A revision cannot: it misses uncommitted changes, features and dependencies.
 fn build() -> Option<String> {
-    // Unlike the program's path, this leads to the file that runs even after Cargo has replaced it.
-    let program = fs::File::open("/proc/self/exe").ok()?;
+    let program = fs::File::open(crate::platform::this_program()).ok()?;
     let length = program.metadata().ok()?.len();
 
     let mut head = Vec::new();

@@ -18,6 +18,7 @@ use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Event, EventKind, Logs, Recorder};
+use crate::platform;
 use crate::world::{
     self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
     ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
@@ -30,6 +31,8 @@ use crate::world::{
 #[must_use]
 pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunReport {
     let begun = Instant::now();
+    platform::allow_many_files();
+
     let time_factor = options.time_factor.filter(|_| world != World::Sim);
     let scenario = time_factor.map_or(scenario.clone(), |factor| Arc::new(scenario.dilated(factor)));
     let mut report = RunReport::new(scenario.clone(), world, options.seed);

@@ -10,10 +10,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, setpriority_process};
-use rustix::thread::gettid;
-
 use crate::load::allocation::uncounted;
+use crate::platform::OsThread;
 use crate::world::Pulse;
 
 /// The name of the thread of a run.
@@ -24,8 +22,6 @@ const LOOKS: u32 = 10;
 const STACK_BYTES: usize = 8 << 20;
 /// How long the thread of a run that was given up may take to end.
 const END_WITHIN: Duration = Duration::from_secs(1);
-/// The lowest priority of a thread.
-const NICEST: i32 = 19;
 
 /// How the watching of a thread ended.
 pub(super) enum Watched<T> {
@@ -37,16 +33,16 @@ pub(super) enum Watched<T> {
 
 /// A thread that stands still.
 pub(super) struct Stuck {
-    id: Pid,
+    id: OsThread,
     /// Closes when it ends.
-    signs: Receiver<Pid>,
+    signs: Receiver<OsThread>,
 }
 
 impl Stuck {
     /// Gives the thread a moment to end. One that does not may spin for ever, and should leave its core to others.
     pub(super) fn leave(self) {
         if self.signs.recv_timeout(END_WITHIN) == Err(RecvTimeoutError::Timeout) {
-            let _refused = setpriority_process(Some(self.id), NICEST);
+            self.id.demote();
         }
     }
 }
@@ -69,7 +65,7 @@ pub(super) fn watch<T: Send + 'static>(
         let (alive, signs) = channel();
         let worker =
             thread::Builder::new().name(THREAD.to_owned()).stack_size(STACK_BYTES).spawn(move || {
-                let _received = alive.send(gettid());
+                let _received = alive.send(OsThread::current());
                 work()
             })?;
         let id = signs.recv().map_err(io::Error::other)?;
@@ -104,14 +100,7 @@ struct Look {
 }
 
 impl Look {
-    fn now(pulse: &Pulse, thread: Pid) -> Self {
-        let path = format!("/proc/self/task/{}/schedstat", thread.as_raw_nonzero());
-        let statistics = std::fs::read_to_string(path).unwrap_or_default();
-        let waited_ns = statistics.split(' ').nth(1).and_then(|field| field.parse().ok());
-        Self {
-            at: Instant::now(),
-            beats: pulse.beats(),
-            waited: Duration::from_nanos(waited_ns.unwrap_or(0)),
-        }
+    fn now(pulse: &Pulse, thread: OsThread) -> Self {
+        Self { at: Instant::now(), beats: pulse.beats(), waited: thread.waited() }
     }
 }

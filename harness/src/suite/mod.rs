@@ -22,6 +22,7 @@ use crate::cli;
 use crate::report::folder;
 use crate::report::terminal::Reporter;
 use crate::run::{self, COMMAND, RunOptions};
+use crate::world::needs_linux;
 
 /// The environment variable with the factor for all time limits.
 const TIME_FACTOR: &str = "REGATTA_TIME_FACTOR";
@@ -40,6 +41,7 @@ const COMMAND_VARIABLE: &str = "REGATTA_COMMAND";
 /// if the file has the tag `long` or `heavy`. `.config/nextest.toml` maps both. Under `cargo test`, long tests are ignored:
 /// `-- --ignored` runs them. If files in different folders would give the same name, `area` is the whole path below `folder`.
 /// Tests in the world `docker` need an engine, so they are ignored under nextest too: `--run-ignored only` runs them.
+/// On macOS, tests that need Linux are ignored as well.
 ///
 /// The program is started again for each simulation, and for each node of the world `process`. So what `main` does before and
 /// after this call happens each time.
@@ -129,7 +131,9 @@ fn trials(folder: &Path, behaviours: &Behaviours, command: &Arc<str>, ignores_lo
     }
 
     for (name, (scenario, world)) in names(folder, &tests).into_iter().zip(tests) {
-        let is_ignored = ignores_long && scenario.is_long(world) || world == World::Docker;
+        let is_ignored = ignores_long && scenario.is_long(world)
+            || world == World::Docker
+            || needs_linux(&scenario, world).is_some();
         trials.push(
             trial(name, scenario, world, behaviours.clone(), command.clone()).with_ignored_flag(is_ignored),
         );

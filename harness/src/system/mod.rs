@@ -2,14 +2,17 @@
 //!
 //! A program that contains the harness defines a few functions of the C library itself, so the standard library and every
 //! crate get those. On a thread that has not [entered](enter) a simulation, they only pass the call on:
-//! `posix_memalign` to `memalign`, the others to their originals.
+//! glibc's `posix_memalign` to `memalign`, the others to their originals.
 //!
 //! | File | Its one job |
 //! |---|---|
 //! | `symbols` | those functions |
 
 // A second definition cannot be linked beside a static C library.
-#[cfg(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static")))]
+#[cfg(any(
+    target_os = "macos",
+    all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))
+))]
 mod symbols;
 
 use std::cell::Cell;
@@ -30,6 +33,10 @@ pub(crate) trait Simulated: Send + Sync {
 
     /// The thread begins to wait for another one.
     fn waits(&self);
+
+    /// Whether [`waits`](Self::waits) would now let other threads run, and wait for them.
+    #[cfg(target_os = "macos")]
+    fn runs_others_first(&self) -> bool;
 
     /// The thread has slept for this time, or has waited for it in vain.
     fn has_slept(&self, time: Duration);

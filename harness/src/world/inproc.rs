@@ -15,13 +15,13 @@ use super::backend::{Backend, Boxed, Capture, NodeControl, NodeHandle, NodeLaunc
 use super::command::{NodeCommand, NodeReply};
 use super::context::RunContext;
 use super::error::{NodeError, StartError};
-use super::pin;
 use super::tasks::leftover_tasks;
 use super::udp::{UdpNode, address, network};
 use super::view::NodeView;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
 use crate::fault::socket::Tap;
+use crate::platform;
 
 /// Starts nodes in this OS process.
 pub(crate) struct InprocBackend {
@@ -63,7 +63,7 @@ impl InprocBackend {
         let node = &self.context.scenario.nodes[launch.index];
         let core = node.pin.then_some(launch.index);
         if let Some(core) = core {
-            let pinned = std::thread::spawn(move || pin::to_core_of(core)).join();
+            let pinned = std::thread::spawn(move || platform::pin_to_core(core)).join();
             let pinned = pinned.map_err(|_| "the thread that pins itself panicked")?;
             pinned.map_err(|error| format!("its threads cannot be pinned to a core: {error}"))?;
         }
@@ -75,7 +75,7 @@ impl InprocBackend {
                 logs.adopt_thread(&name);
             }
             // The thread above has shown that this works.
-            let _pinned = core.map(pin::to_core_of);
+            let _pinned = core.map(platform::pin_to_core);
         };
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         builder.worker_threads(1).thread_name(format!("node {}", node.name)).enable_all();

@@ -1,8 +1,11 @@
 //! What each world supports.
 
+use regatta_scenario::model::Tcp;
 use regatta_scenario::{Capability, Scenario, World};
 
-/// Why a scenario cannot run in a world; empty if it can.
+use crate::platform;
+
+/// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]
 pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     let missing = scenario.needs.iter().filter(|need| !supports(world, **need));
@@ -13,7 +16,29 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
             format!("the `{world}` world does not support {need} yet")
         }
     };
-    missing.map(reason).collect()
+    missing.map(reason).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
+}
+
+/// Why a run needs Linux, if it does and this is another system.
+pub(crate) fn needs_linux(scenario: &Scenario, world: World) -> Option<&'static str> {
+    only_on_linux(scenario, world).filter(|_| !platform::IS_LINUX)
+}
+
+fn only_on_linux(scenario: &Scenario, world: World) -> Option<&'static str> {
+    match world {
+        World::Sim => None,
+        World::Docker => {
+            Some("the `docker` world needs Linux, because its containers run this program; use `process`")
+        }
+        _ if scenario.nodes.iter().any(|node| node.pin) => {
+            Some("`pin` needs Linux, which can keep a thread on one core; remove it to run here")
+        }
+        // A stream leaves from any port, so only its IP address tells which rules apply to the replies.
+        _ if scenario.has_faults() && scenario.nodes.iter().any(|node| node.tcp != Tcp::Off) => {
+            Some("faults together with `tcp` need Linux, where each node has its own IP address; use `sim`")
+        }
+        _ => None,
+    }
 }
 
 /// Whether each node is a program of its own, so that nodes can run different builds.
@@ -31,4 +56,38 @@ fn supports(world: World, need: Capability) -> bool {
 
 fn needs_container(need: Capability) -> bool {
     matches!((need.0, need.1), ("fault kind", "disconnect" | "cpu-limit" | "memory-limit" | "out-of-memory"))
+}
+
+#[cfg(test)]
+mod tests {
+    use regatta_scenario::{Vocabulary, load_stored};
+
+    use super::*;
+
+    #[test]
+    fn containers_pins_and_faults_on_real_streams_are_unsupported_without_linux() {
+        let calm = "sleep = '1s'";
+        let fault = "fault = { drop-nth = 1 }";
+        for (node, step, world, cause) in [
+            ("tcp = 'off'", fault, World::Process, None),
+            ("tcp = 'prefer'", calm, World::Process, None),
+            ("tcp = 'prefer', pin = true", fault, World::Sim, None),
+            ("tcp = 'fallback'", fault, World::Inproc, Some("tcp")),
+            ("pin = true", calm, World::Process, Some("pin")),
+            ("pin = false", calm, World::Docker, Some("docker")),
+        ] {
+            let text =
+                format!("about = 'x'\nnode = [{{ name = 'n', count = 2, {node} }}]\nstep = [{{ {step} }}]");
+            let scenario =
+                load_stored("it.toml", &text, &Vocabulary::default()).expect("it is valid").cells.remove(0);
+
+            let reason = only_on_linux(&scenario, world);
+            assert_eq!(reason.and_then(|reason| reason.split('`').nth(1)), cause, "{text}");
+            assert_eq!(
+                unsupported(&scenario, world).is_empty(),
+                platform::IS_LINUX || cause.is_none(),
+                "{text}"
+            );
+        }
+    }
 }

@@ -18,6 +18,7 @@ use super::error::StartError;
 use crate::fault::capture::Capture;
 use crate::fault::network::{Network, NodeIndex};
 use crate::fault::socket::{FaultSocket, Tap, bind_socket};
+use crate::platform;
 
 /// Bytes of a node's last datagrams that are kept for a report.
 pub(crate) const CAPTURE_BYTES: usize = 8 << 20;
@@ -33,7 +34,7 @@ pub(super) fn network() -> u8 {
 /// The loopback address of a node, with any port.
 pub(super) fn address(network: u8, index: NodeIndex) -> SocketAddr {
     let host = u8::try_from(index % 250 + 1).unwrap_or(1);
-    SocketAddr::from((Ipv4Addr::new(127, 77, network, host), 0))
+    SocketAddr::from((platform::loopback(network, host), 0))
 }
 
 /// A node that was started on a real socket.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::view_parts::ViewParts;
 use crate::behaviour::HARNESS_LABEL;
-use crate::load::memory_kib;
+use crate::platform::resident_kib;
 
 /// Processes that are read at a time.
 const PAGE: usize = 1_000;
@@ -183,11 +183,7 @@ impl Counted {
             refused_typed: runtime.refused_typed,
             groups: if parts.groups { groups(node) } else { Vec::new() },
             processes: if parts.processes { processes(node) } else { Vec::new() },
-            memory_kib: if parts.memory {
-                memory_kib("VmRSS:") / MEMORY_STEP_KIB * MEMORY_STEP_KIB
-            } else {
-                0
-            },
+            memory_kib: if parts.memory { resident_kib() / MEMORY_STEP_KIB * MEMORY_STEP_KIB } else { 0 },
             calls: Vec::new(),
             gauges: None,
         }

@@ -74,9 +74,10 @@ async fn everything() -> Vec<String> {
 
 /// Hides what follows from addresses, where the system does not let a program fix them.
 fn address_bound() -> u64 {
+    const ADDR_NO_RANDOMIZE: i32 = 0x4_0000;
+
     let personality = fs::read_to_string("/proc/self/personality").unwrap_or_default();
-    let are_fixed =
-        i32::from_str_radix(personality.trim(), 16).is_ok_and(|it| it & libc::ADDR_NO_RANDOMIZE != 0);
+    let are_fixed = i32::from_str_radix(personality.trim(), 16).is_ok_and(|it| it & ADDR_NO_RANDOMIZE != 0);
     if are_fixed { u64::MAX } else { 0 }
 }
 

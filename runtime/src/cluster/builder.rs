@@ -564,12 +564,11 @@ impl TimeProvider for NodeTime {
 /// The timer of a node's network loop: the kernel's if the node runs on the system's time, or else the clock's.
 fn loop_timer(runtime: &Runtime, socket: &impl Socket) -> Box<dyn Timer> {
     // Only a `UdpSocket` has a receive buffer. Another socket may run on a tokio runtime without I/O.
-    #[cfg(target_os = "linux")]
     if runtime.inner.has_default_clock
         && socket.receive_buffer().is_some()
-        && let Some(alarm) = crate::net::Alarm::new()
+        && let Some(timer) = crate::net::platform::kernel_timer()
     {
-        return Box::new(alarm);
+        return timer;
     }
     runtime.clock().timer()
 }

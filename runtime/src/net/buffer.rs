@@ -1,7 +1,10 @@
 //! The receive buffer of a socket: how large the system has made it, and what has not fitted into it.
 
+use std::io;
 use std::net::UdpSocket;
 use std::sync::{Arc, Weak};
+
+use super::platform;
 
 /// The receive buffer of a [`UdpSocket`](super::UdpSocket). It does not keep the socket open.
 #[derive(Debug, Clone)]
@@ -13,10 +16,8 @@ pub struct ReceiveBuffer {
 
 impl ReceiveBuffer {
     pub(super) fn of(socket: &Arc<UdpSocket>, asked_bytes: usize) -> Self {
-        // Linux reports twice the size that it has granted; the other half is for its bookkeeping.
-        let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
         let reported = socket2::SockRef::from(&**socket).recv_buffer_size();
-        let granted_bytes = reported.map_or(asked_bytes, |bytes| bytes / factor);
+        let granted_bytes = reported.map_or(asked_bytes, |bytes| bytes / platform::REPORTED_BUFFER_FACTOR);
         Self { socket: Arc::downgrade(socket), asked_bytes, granted_bytes }
     }
 
@@ -36,26 +37,37 @@ impl ReceiveBuffer {
     /// `None` once the socket is closed, and on other systems than Linux.
     #[must_use]
     pub fn dropped(&self) -> Option<u64> {
-        dropped(&*self.socket.upgrade()?)
+        platform::dropped(&*self.socket.upgrade()?)
     }
 }
 
-#[cfg(target_os = "linux")]
-fn dropped(socket: &UdpSocket) -> Option<u64> {
-    use std::os::fd::AsRawFd;
-
-    const DROPS: usize = libc::SK_MEMINFO_DROPS as usize;
-    let mut values = [0_u32; DROPS + 1];
-    let mut length = size_of_val(&values) as libc::socklen_t;
-    // SAFETY: the descriptor is open, and the system writes at most `length` bytes to `values`.
-    let result = unsafe {
-        let values = values.as_mut_ptr().cast();
-        libc::getsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_MEMINFO, values, &raw mut length)
-    };
-    (result == 0).then(|| values[DROPS].into())
+/// Asks for a buffer of `bytes`, and then for half as much until the system agrees. Linux grants what it can, but macOS may
+/// refuse a size above its limit and keep a small default.
+pub(super) fn ask_for(mut bytes: usize, mut set_size: impl FnMut(usize) -> io::Result<()>) {
+    while set_size(bytes).is_err() && bytes / 2 >= ASKED_BYTES_MIN {
+        bytes /= 2;
+    }
 }
 
-#[cfg(not(target_os = "linux"))]
-fn dropped(_: &UdpSocket) -> Option<u64> {
-    None
+const ASKED_BYTES_MIN: usize = 64 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn asked_kib(limit_kib: usize) -> Vec<usize> {
+        let mut asked = Vec::new();
+        ask_for(512 << 10, |bytes| {
+            asked.push(bytes >> 10);
+            if bytes >> 10 <= limit_kib { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::ENOBUFS)) }
+        });
+        asked
+    }
+
+    #[test]
+    fn a_refused_size_is_halved_until_it_fits_or_is_too_small() {
+        assert_eq!(asked_kib(512), [512]);
+        assert_eq!(asked_kib(200), [512, 256, 128]);
+        assert_eq!(asked_kib(0), [512, 256, 128, 64]);
+    }
 }

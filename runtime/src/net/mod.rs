@@ -15,14 +15,12 @@
 //! | `driven` | what the loop drives: an engine, seen from the loop |
 //! | `turn` | one turn: receive, deliver, send |
 //! | `driver` | the loop's task, which decides when the next turn is |
-//! | `alarm` | the timer of the kernel that wakes it |
+//! | `platform` | what only Linux has, such as the timer of the kernel that wakes it |
 //! | `budget` | how many signals a turn delivers |
 //! | `spin` | whether an idle loop looks again or sleeps |
 //! | `spinner`, `handoff` | a thread that spins in place of the task, and how the work moves between them |
 //! | `fallback` | a thread that does the turns while processes hold every worker |
 
-#[cfg(target_os = "linux")]
-mod alarm;
 mod budget;
 mod buffer;
 pub(crate) mod driven;
@@ -32,6 +30,7 @@ pub mod driver;
 mod fallback;
 mod handoff;
 mod no_tokio;
+pub(crate) mod platform;
 mod segments;
 pub mod socket;
 mod spin;
@@ -40,8 +39,6 @@ mod tcp;
 mod turn;
 pub mod udp;
 
-#[cfg(target_os = "linux")]
-pub(crate) use alarm::Alarm;
 pub use buffer::ReceiveBuffer;
 pub(crate) use driver::Driver;
 pub(crate) use no_tokio::NoTokio;

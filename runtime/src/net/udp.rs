@@ -14,16 +14,19 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use quinn_proto::EcnCodepoint;
-use quinn_udp::{BATCH_SIZE, RecvMeta, UdpSocketState};
+use quinn_udp::{RecvMeta, UdpSocketState};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::Sleep;
 
-use super::buffer::ReceiveBuffer;
+use super::buffer::{ReceiveBuffer, ask_for};
 use super::no_tokio::NoTokio;
+use super::platform::HAS_BATCHES;
 use super::segments::SegmentBuffers;
 use super::socket::{Received, Socket, Transmit};
 
+/// The most buffers that one receive takes.
+const BATCH_SIZE: usize = if HAS_BATCHES { quinn_udp::BATCH_SIZE } else { 1 };
 /// Room for the largest datagram, or for as many as the system coalesces into one.
 const RECEIVE_BYTES: usize = 64 * 1024;
 /// Buffers passed to one receive on a quiet socket. One more than needed: a batch that is not full has
@@ -85,8 +88,8 @@ impl UdpSocket {
         let domain = socket2::Domain::for_address(addr);
         let socket = socket2::Socket::new(domain, socket2::Type::DGRAM, Some(socket2::Protocol::UDP))?;
         // Best effort: smaller buffers only cost speed.
-        let _ = socket.set_recv_buffer_size(bytes);
-        let _ = socket.set_send_buffer_size(bytes);
+        ask_for(bytes, |bytes| socket.set_recv_buffer_size(bytes));
+        ask_for(bytes, |bytes| socket.set_send_buffer_size(bytes));
         if addr.is_ipv6() {
             // Dual-stack whatever the system's default. A system without IPv4 refuses, and the socket is IPv6
             // only.
@@ -258,7 +261,7 @@ impl Socket for UdpSocket {
     }
 
     fn max_segments(&self) -> usize {
-        self.inbound.state.max_gso_segments()
+        if HAS_BATCHES { self.inbound.state.max_gso_segments() } else { 1 }
     }
 
     fn may_fragment(&self) -> bool {
@@ -311,6 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "only epoll refuses a second registration")]
     async fn a_socket_that_cannot_be_registered_again_is_polled_until_it_can() {
         let mut socket = released();
         // A descriptor can only be registered once, so this blocks the socket's own registration.

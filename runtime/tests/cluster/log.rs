@@ -186,8 +186,11 @@ fn a_bad_acl_file_is_logged_and_neither_replaces_an_acl_nor_starts_a_node() {
     });
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(
+    any(not(target_os = "linux"), regatta_portable),
+    ignore = "only Linux counts the drops of a socket"
+)]
 fn a_capped_socket_buffer_is_mentioned_once_and_is_a_concern_only_while_it_overflows() {
     logged(|log| async move {
         // No system grants this much.

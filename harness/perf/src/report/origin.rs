@@ -11,6 +11,11 @@ impl Origin {
             let text = "this build is not optimised; its figures mean nothing (use --release)";
             warnings.push(Note::new(Status::Bad, text));
         }
+        if self.machine.kernel.starts_with("macos") {
+            let text =
+                "only Linux tells whether the machine was quiet; close other programs while you measure";
+            warnings.push(Note::new(Status::Warning, text));
+        }
         let disturbances = disturbances.iter().map(|why| format!("the machine was not quiet: {why}"));
         warnings.extend(disturbances.map(|why| Note::new(Status::Warning, why)));
         warnings

@@ -2,7 +2,6 @@
 //!
 //! They stay in the process group of the command, so the terminal reaches them. A signal for the command alone does not.
 
-use std::fs;
 use std::io::{self, Read};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, Output, Stdio};
@@ -14,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::Stop;
 use crate::error::{Error, TrialError};
+use crate::platform;
 
 /// How soon a wait ends after an interruption.
 pub(crate) const STOPS_WITHIN: Duration = Duration::from_millis(100);
@@ -75,19 +75,9 @@ pub(crate) fn end(child: &mut Child) {
     }
 }
 
-/// A process and its descendants, parents first. Without `/proc`, only the process.
+/// A process and its descendants, parents first.
 fn family(ancestor: Pid) -> Vec<Pid> {
-    let pid = |text: &str| Pid::from_raw(text.parse().ok()?);
-    let with_parent = |entry: io::Result<fs::DirEntry>| {
-        let entry = entry.ok()?;
-        let process = pid(entry.file_name().to_str()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The name, in parentheses, may hold anything. The state and the parent follow it.
-        let parent = pid(String::from_utf8_lossy(&stat).rsplit_once(')')?.1.split_whitespace().nth(1)?)?;
-        Some((process, parent))
-    };
-    let all: Vec<(Pid, Pid)> = fs::read_dir("/proc").into_iter().flatten().filter_map(with_parent).collect();
-
+    let all = platform::parents();
     let mut family = vec![ancestor];
     let mut next = 0;
     while let Some(&member) = family.get(next) {

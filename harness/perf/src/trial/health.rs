@@ -1,12 +1,12 @@
 //! Whether the machine was quiet: processor time taken by the host or a quota, and datagrams that the kernel dropped.
 
-use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
 use super::quota::Throttling;
+use crate::platform;
 
 /// The share of stolen processor time above which figures are not trusted.
 const STEAL_MAX: f64 = 0.05;
@@ -73,7 +73,7 @@ impl HealthMonitor {
 
         Health {
             steal: (share(since(2)) + throttled).min(1.0),
-            busy: 1.0 - share(since(1)),
+            busy: share(since(0).saturating_sub(since(1))),
             udp_receive_errors: since(3),
             seconds,
         }
@@ -82,7 +82,7 @@ impl HealthMonitor {
 
 /// Since the machine started: processor time, how much of it was idle and how much stolen, in ticks; datagrams dropped.
 fn counters() -> [u64; 4] {
-    let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
+    let stat = platform::counters("stat");
     // The first line: user, nice, system, idle, iowait, irq, softirq, steal, and others that are part of these.
     let ticks = stat.lines().next().unwrap_or_default().split_whitespace().skip(1).take(8);
     let ticks: Vec<u64> = ticks.filter_map(|tick| tick.parse().ok()).collect();
@@ -92,7 +92,7 @@ fn counters() -> [u64; 4] {
 
 /// `RcvbufErrors` of `/proc/net/snmp`.
 fn udp_errors() -> u64 {
-    let snmp = fs::read_to_string("/proc/net/snmp").unwrap_or_default();
+    let snmp = platform::counters("net/snmp");
     let mut lines = snmp.lines().filter(|line| line.starts_with("Udp:"));
     let (Some(names), Some(values)) = (lines.next(), lines.next()) else { return 0 };
     let column = names.split_whitespace().position(|name| name == "RcvbufErrors");

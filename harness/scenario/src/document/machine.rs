@@ -1,11 +1,11 @@
 //! Where figures come from: the machine, the compiler and the dependencies.
 
 use std::fmt;
-use std::fs;
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 
+use super::platform::Platform;
 use crate::fnv;
 
 /// The compiler that built the harness.
@@ -55,15 +55,11 @@ impl Machine {
     /// This one.
     #[must_use]
     pub fn this() -> Self {
-        let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-        let cpu = info.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
-        let cpu = cpu.map_or(std::env::consts::ARCH, |(_, name)| name.trim()).to_owned();
+        let Platform { cpu, governor, virtualisation, kernel } = Platform::this();
+        let cpu = cpu.unwrap_or_else(|| std::env::consts::ARCH.to_owned());
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let virtualisation = virtualisation(&info);
         let id = id(&[&cpu, &cpus.to_string(), std::env::consts::ARCH, &virtualisation]);
-        let read = |path: &str| fs::read_to_string(path).ok().map(|text| text.trim().to_owned());
-        let governor = read("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor");
-        let kernel = read("/proc/sys/kernel/osrelease").unwrap_or_default();
+        let kernel = kernel.unwrap_or_default();
         Self {
             id,
             cpu,
@@ -102,18 +98,6 @@ impl fmt::Display for Machine {
     }
 }
 
-fn virtualisation(cpuinfo: &str) -> String {
-    let container =
-        ["/.dockerenv", "/run/.containerenv"].iter().any(|path| fs::exists(path).unwrap_or(false));
-    let flags = cpuinfo.lines().find(|line| line.starts_with("flags")).unwrap_or_default();
-    let word = match (container, flags.split_whitespace().any(|flag| flag == "hypervisor")) {
-        (true, _) => "container",
-        (false, true) => "virtual",
-        (false, false) => "bare",
-    };
-    word.to_owned()
-}
-
 fn id(parts: &[&str]) -> String {
     let bytes = parts.iter().flat_map(|part| part.bytes().chain([0]));
     format!("{:016x}", fnv::add_all(fnv::EMPTY, bytes))
@@ -128,13 +112,5 @@ mod tests {
         assert_eq!(Machine::this().id, Machine::this().id);
         assert_ne!(id(&["a", "2"]), id(&["a", "4"]));
         assert_ne!(id(&["ab", ""]), id(&["a", "b"]), "parts are kept apart");
-    }
-
-    #[test]
-    fn a_hypervisor_is_told_by_the_processors_flags() {
-        // In a container the flag says nothing of what is around it.
-        let word = virtualisation("flags\t\t: fpu hypervisor lm\n");
-        assert!(word == "virtual" || word == "container", "{word}");
-        assert_ne!(virtualisation("flags\t\t: fpu lm\n"), "virtual");
     }
 }

@@ -7,6 +7,7 @@ pub mod format;
 pub mod live;
 mod machine;
 mod outcome;
+mod platform;
 mod processes;
 mod response_times;
 mod stall;

@@ -8,16 +8,19 @@ use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::sync::{Arc, Barrier};
 use std::thread;
+use std::time::Duration;
 
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, Words, load_stored};
 use rustix::io::{FdFlags, fcntl_setfd};
+use rustix::process::{Signal, getpid, getppid, kill_process};
 use tokio::sync::watch;
 
 use super::SOCKET_VARIABLE;
 use super::messages::{Order, Played};
 use crate::behaviour::Behaviours;
 use crate::instrument::quieten_panics;
+use crate::platform;
 use crate::run::session::{Breakpoint, RunOptions, command};
 use crate::run::verdict::RunReport;
 
@@ -26,9 +29,8 @@ type Play = fn(Arc<Scenario>, &RunOptions) -> RunReport;
 
 /// Prepares the thread of a simulation, if that has the process to itself.
 pub(in crate::run) fn prepare_thread() {
-    #[cfg(target_env = "gnu")]
     if command::is_parent() {
-        super::heap::reserve();
+        platform::reserve_heap();
     }
 }
 
@@ -79,7 +81,9 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
 
     let played = Played::of(play(Arc::new(scenario), &options));
     socket.write_all((serde_json::to_string(&played)? + "\n").as_bytes())?;
-    socket.shutdown(Shutdown::Write)
+    // macOS may refuse this after the parent has closed its half. The end of this process closes the socket too.
+    let _closed = socket.shutdown(Shutdown::Write);
+    Ok(())
 }
 
 /// Takes a descriptor that the parent has left open, and keeps it from further programs.
@@ -103,9 +107,18 @@ fn stop_at_end_of(mut socket: UnixStream) -> io::Result<watch::Receiver<bool>> {
         is_running.wait();
         let _either_way = io::copy(&mut socket, &mut io::sink());
         stop.send_replace(true);
+        die_as_orphan();
     })?;
 
     // A thread maps memory when it starts, and the addresses of the run must not depend on who is first.
     has_started.wait();
     Ok(stopped)
+}
+
+/// Kills this process once the command has ended. Only Linux does that by itself, and a run may be unable to stop.
+fn die_as_orphan() {
+    while getppid() == Some(command::pid()) {
+        thread::sleep(Duration::from_millis(50));
+    }
+    kill_process(getpid(), Signal::KILL).expect("a process may signal itself");
 }

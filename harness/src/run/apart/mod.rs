@@ -7,12 +7,9 @@
 //! |---|---|
 //! | `parent` | starts the process, and waits for it |
 //! | `child` | is that process |
-//! | `heap` | prepares its memory |
 //! | `messages` | what they say |
 
 mod child;
-#[cfg(target_env = "gnu")]
-mod heap;
 mod messages;
 mod parent;
 

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use regatta_scenario::document::Outcome;
 use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::process::{Signal, set_parent_process_death_signal};
 
 use super::SOCKET_VARIABLE;
 use super::messages::{Order, Played};
 use crate::instrument::are_panics_quiet;
+use crate::platform;
 use crate::run::session::RunOptions;
 use crate::run::verdict::{EXITED, RunReport};
 
@@ -35,10 +35,13 @@ pub(in crate::run) fn is_possible(options: &RunOptions) -> bool {
 /// # Errors
 /// The operating system provides no process, or its result cannot be read.
 pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> io::Result<()> {
-    let (mut socket, far_end) = UnixStream::pair()?;
     let order = order(options, report);
-    let mut child = start(far_end.as_raw_fd(), order.live)?;
-    drop(far_end);
+    let (mut socket, mut child) = platform::spawning(|| {
+        let (socket, far_end) = UnixStream::pair()?;
+        // macOS refuses this once the far end is closed.
+        socket.set_read_timeout(Some(LOOK_EVERY))?;
+        io::Result::Ok((socket, start(far_end.as_raw_fd(), order.live)?))
+    })?;
 
     let answer = ask(&mut socket, &order, options);
     drop(socket);
@@ -82,8 +85,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
 
 /// Starts this program again, with these descriptors.
 fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
-    // This path stays the same program while cargo replaces its file.
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(platform::this_program());
     let mut arguments = std::env::args_os();
     command
         .arg0(arguments.next().unwrap_or_default())
@@ -96,7 +98,7 @@ fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
             fcntl_setfd(unsafe { BorrowedFd::borrow_raw(descriptor) }, FdFlags::empty())?;
         }
         // It dies with the thread that waits for it.
-        set_parent_process_death_signal(Some(Signal::KILL))?;
+        platform::die_with_parent()?;
 
         // SAFETY: these are plain system calls.
         unsafe {
@@ -104,22 +106,18 @@ fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
             for signal in [libc::SIGINT, libc::SIGTERM, libc::SIGHUP] {
                 libc::signal(signal, libc::SIG_IGN);
             }
-            // Some hash maps take their seeds from addresses. A container may forbid this.
-            let current = libc::personality(QUERY_PERSONALITY);
-            libc::personality((current | libc::ADDR_NO_RANDOMIZE) as _);
         }
+        // Some hash maps take their seeds from addresses.
+        platform::fix_addresses();
         Ok(())
     };
     // SAFETY: between fork and exec, `prepare` neither allocates nor locks.
     unsafe { command.pre_exec(prepare) }.spawn()
 }
 
-const QUERY_PERSONALITY: libc::c_ulong = 0xffff_ffff;
-
 /// Sends the order, and reads until the process closes the socket. The end of our half tells it to stop.
 fn ask(socket: &mut UnixStream, order: &Order, options: &RunOptions) -> io::Result<String> {
     socket.write_all((serde_json::to_string(order)? + "\n").as_bytes())?;
-    socket.set_read_timeout(Some(LOOK_EVERY))?;
 
     let mut answer = Vec::new();
     while let Err(error) = socket.read_to_end(&mut answer) {
@@ -127,7 +125,8 @@ fn ask(socket: &mut UnixStream, order: &Order, options: &RunOptions) -> io::Resu
             return Err(error);
         }
         if options.is_stopped() {
-            socket.shutdown(Shutdown::Write)?;
+            // macOS fails the second time, and the result is still to come.
+            let _closed = socket.shutdown(Shutdown::Write);
         }
     }
     String::from_utf8(answer).map_err(io::Error::other)

@@ -1,74 +1,12 @@
-//! Functions of the C library, defined again. The linker prefers these, and exports them to those who use `dlsym`.
+//! The functions through which a program sleeps, waits and gets randomness on Linux.
 
-use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
-use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
+use std::ffi::{c_int, c_long, c_uint, c_void};
 use std::time::Duration;
-use std::{ptr, slice};
 
-use libc::{clockid_t, pthread_attr_t, timespec};
+use libc::{clockid_t, timespec};
 
-use super::{CURRENT, Escape, Simulated, real};
-
-/// Asks the simulated system of this thread, if it has one.
-#[inline]
-fn simulated<T>(ask: impl FnOnce(&dyn Simulated) -> T) -> Option<T> {
-    // SAFETY: the `Entered` of this thread keeps it alive, and no method of it drops that.
-    let system = unsafe { CURRENT.get()?.as_ref() };
-    Some(real(|| ask(system)))
-}
-
-/// The C library's own function with this name and type.
-macro_rules! original {
-    ($name:literal as $type:ty) => {{
-        static ADDRESS: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
-        std::mem::transmute::<*mut c_void, $type>(look_up($name, &ADDRESS))
-    }};
-}
-
-/// This takes no lock: a lock would call `syscall`.
-#[inline]
-fn look_up(name: &CStr, address: &AtomicPtr<c_void>) -> *mut c_void {
-    if address.load(Relaxed).is_null() {
-        // SAFETY: the name ends with a zero.
-        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
-        assert!(!found.is_null(), "the C library has no {name:?}");
-        address.store(found, Relaxed);
-    }
-    address.load(Relaxed)
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
-    let read = |system: &dyn Simulated| match clock {
-        libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE => Some(system.wall()),
-        libc::CLOCK_MONOTONIC
-        | libc::CLOCK_MONOTONIC_COARSE
-        | libc::CLOCK_MONOTONIC_RAW
-        | libc::CLOCK_BOOTTIME => Some(system.monotonic()),
-        // Processor time is a cost, and stays real.
-        _ => None,
-    };
-
-    // SAFETY: the caller gives room for a time, and the type is that of the function.
-    unsafe {
-        let Some(now) = simulated(read).flatten() else {
-            return original!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(
-                clock, time,
-            );
-        };
-        time.write(to_timespec(now));
-    }
-    0
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_int {
-    // SAFETY: the caller gives a time, and the type is that of the function.
-    unsafe {
-        simulated(|system| system.has_slept(to_duration(*time)));
-        original!(c"nanosleep" as unsafe extern "C" fn(*const timespec, *mut timespec) -> c_int)(time, left)
-    }
-}
+use super::posix::{clock_gettime, fill, note_allocation, original, simulated, to_duration, to_timespec};
+use crate::system::Simulated;
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_nanosleep(
@@ -121,14 +59,8 @@ unsafe extern "C" fn syscall(
     };
 
     let answer = match number {
-        libc::SYS_getrandom if b > 0 => simulated(|system| {
-            // SAFETY: the caller gives room for so many bytes, which are initialised before they are lent.
-            system.fill(unsafe {
-                ptr::write_bytes(a as *mut u8, 0, b as usize);
-                slice::from_raw_parts_mut(a as *mut u8, b as usize)
-            });
-            b
-        }),
+        // SAFETY: the caller gives room for so many bytes.
+        libc::SYS_getrandom if b > 0 => unsafe { fill(a as *mut u8, b as usize) }.then_some(b),
         libc::SYS_futex
             if matches!(b as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) =>
         {
@@ -170,25 +102,6 @@ fn wait(
     result
 }
 
-#[unsafe(no_mangle)]
-unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
-    simulated(|system| system.escapes(Escape::Socket));
-    // SAFETY: the type is that of the function.
-    unsafe {
-        original!(c"socket" as unsafe extern "C" fn(c_int, c_int, c_int) -> c_int)(domain, kind, protocol)
-    }
-}
-
-/// The standard library calls this for each new thread. `pthread_create` itself is left to sanitizers.
-#[unsafe(no_mangle)]
-unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
-    simulated(|system| system.escapes(Escape::Thread));
-    // SAFETY: the type is that of the function, and the caller answers for the argument.
-    unsafe {
-        original!(c"pthread_attr_init" as unsafe extern "C" fn(*mut pthread_attr_t) -> c_int)(attributes)
-    }
-}
-
 /// Defines `posix_memalign` as a jump to [`allocate_aligned`]. The symbol is weak, because an allocator may define it too.
 macro_rules! weak_posix_memalign {
     ($jump:literal) => {
@@ -209,15 +122,10 @@ weak_posix_memalign!("jmp {}");
 weak_posix_memalign!("b {}");
 
 unsafe extern "C" fn allocate_aligned(result: *mut *mut c_void, alignment: usize, size: usize) -> c_int {
-    /// Tokio gives its tasks this alignment, and little else has it.
-    const TASK_ALIGNMENT: usize = 128;
-
     if !alignment.is_power_of_two() || alignment < size_of::<usize>() {
         return libc::EINVAL;
     }
-    if alignment >= TASK_ALIGNMENT {
-        simulated(|system| system.may_spawn());
-    }
+    note_allocation(alignment);
 
     // SAFETY: the alignment is valid, and the caller gives room for a pointer.
     unsafe {
@@ -239,16 +147,4 @@ fn span_of(system: &dyn Simulated, time: timespec, is_deadline: bool, is_wall: b
         (true, true) => system.wall(),
     };
     to_duration(time).saturating_sub(now)
-}
-
-fn to_duration(time: timespec) -> Duration {
-    Duration::new(time.tv_sec.try_into().unwrap_or(0), time.tv_nsec.try_into().unwrap_or(0))
-}
-
-fn to_timespec(time: Duration) -> timespec {
-    // SAFETY: it consists of integers, on some targets also of private padding.
-    let mut result: timespec = unsafe { std::mem::zeroed() };
-    result.tv_sec = time.as_secs().try_into().unwrap_or(libc::time_t::MAX);
-    result.tv_nsec = time.subsec_nanos() as _;
-    result
 }

@@ -14,12 +14,11 @@ use super::launcher::Launcher;
 use super::monotonic::monotonic_ns;
 use super::protocol::{NodeSpec, STARTED, ToNode};
 use crate::fault::network::Network;
+use crate::platform;
 use crate::world::backend::{Backend, Boxed, NodeControl, NodeHandle, NodeLaunch};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
 
-/// This program. The link is valid even if the program's file is replaced while it runs.
-const THIS_PROGRAM: &str = "/proc/self/exe";
 /// How long a process may take to start its node.
 const START_WITHIN: Duration = Duration::from_secs(20);
 
@@ -34,7 +33,7 @@ impl Programs {
     /// Without `current`, that is this program. Without `previous`, there is one program for both builds.
     pub(crate) fn new(current: Option<&Path>, previous: Option<&Path>) -> Self {
         Self {
-            current: current.unwrap_or(Path::new(THIS_PROGRAM)).into(),
+            current: current.map_or_else(platform::this_program, PathBuf::from),
             previous: previous.map(PathBuf::from),
         }
     }

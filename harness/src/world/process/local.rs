@@ -10,6 +10,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::launcher::{Enclosure, Launched, Launcher};
 use super::protocol::NODE_VARIABLE;
+use crate::platform;
 use crate::world::backend::{Boxed, NodeLaunch};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
@@ -33,7 +34,7 @@ impl LocalLauncher {
         let mut command = Command::new(program);
         command.env(NODE_VARIABLE, std::process::id().to_string()).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let process = command.spawn()?;
+        let process = platform::spawning(|| command.spawn())?;
 
         Ok(Launched {
             enclosure: Arc::new(ProcessGroup(Pid::from_child(&process))),

@@ -4,7 +4,8 @@
 //! # Why no process is left
 //! - A node's process exits when its stdin closes, which it does when the harness ends.
 //! - On Linux, it asks the kernel to be killed when the thread that started it ends, so it also dies while it
-//!   is stopped. That thread is the one on which the run's tokio runtime runs.
+//!   is stopped. That thread is the one on which the run's tokio runtime runs. Elsewhere, a stopped node dies of the SIGHUP
+//!   that its orphaned process group gets.
 //! - It leads a process group, so that Ctrl-C in a terminal reaches only the harness, and a kill includes the
 //!   processes that it has started.
 

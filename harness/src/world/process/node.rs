@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::{Identity, Runtime, SystemClock};
 use regatta_scenario::load_stored;
-use rustix::process::{Signal, getpid, getppid, kill_process, set_parent_process_death_signal};
+use rustix::process::{Signal, getpid, getppid, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -30,12 +30,12 @@ use crate::fault::network::Key;
 use crate::fault::socket::Tap;
 use crate::history::{Recorder, enter_for_good, subscriber};
 use crate::instrument::ThreadObserver;
+use crate::platform;
 use crate::world::backend::NodeLaunch;
 use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
 use crate::world::context::RunContext;
 use crate::world::error::{NodeError, StartError};
-use crate::world::pin;
 use crate::world::tasks::leftover_tasks;
 use crate::world::udp::UdpNode;
 use crate::world::view::NodeView;
@@ -66,7 +66,7 @@ pub(crate) fn run_node_if_asked(behaviours: &Behaviours) -> Option<ExitCode> {
 fn bind_to(parent: &str) -> bool {
     // On Linux, the node dies with the thread that started it, even while it is stopped. Elsewhere, the end
     // of its stdin ends it.
-    let bound = set_parent_process_death_signal(Some(Signal::KILL));
+    let bound = platform::die_with_parent();
     let orphan = getppid().is_none_or(|pid| pid.as_raw_nonzero().get().to_string() != parent);
     bound.is_err() || !orphan
 }
@@ -168,7 +168,7 @@ fn start(
     let cells = loaded.map_err(|problems| format!("its build cannot read the scenario: {problems}"))?.cells;
     let scenario = cells.into_iter().nth(spec.cell).ok_or("the scenario has fewer cells than before")?;
     if scenario.nodes[spec.launch.index].pin {
-        let pinned = pin::to_core_of(spec.launch.index);
+        let pinned = platform::pin_to_core(spec.launch.index);
         pinned.map_err(|error| format!("its thread cannot be pinned to a core: {error}"))?;
     }
     let clock = Arc::new(SystemClock);

@@ -104,6 +104,13 @@ pub(super) fn waits(system: &SimSystem) {
     }
 }
 
+/// Whether [`waits`] would run tasks.
+#[cfg(target_os = "macos")]
+pub(super) fn has_tasks_to_run(system: &SimSystem) -> bool {
+    system.blocking.has_waiting.load(Relaxed)
+        && PASSED.try_with(|passed| passed.borrow().is_none()) == Ok(true)
+}
+
 impl BlockingPool {
     /// Whether a thread that starts now is one of these.
     pub(super) fn is_starting_thread(&self) -> bool {

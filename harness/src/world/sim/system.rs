@@ -121,6 +121,11 @@ impl Simulated for SimSystem {
         blocking::waits(self);
     }
 
+    #[cfg(target_os = "macos")]
+    fn runs_others_first(&self) -> bool {
+        blocking::has_tasks_to_run(self)
+    }
+
     fn has_slept(&self, time: Duration) {
         let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let _never_refused =

@@ -60,8 +60,8 @@ impl Cluster {
 
         // Another test could take the port of a node that is down. On Linux, each test has loopback addresses to itself.
         let [_, _, high, low] = std::process::id().to_be_bytes();
-        let sockets = [(); 4]
-            .map(|()| UdpSocket::bind(SocketAddr::from(([127, high.max(1), low, 1], 0))).expect("a port"));
+        let ip = if cfg!(target_os = "linux") { [127, high.max(1), low, 1] } else { [127, 0, 0, 1] };
+        let sockets = [(); 4].map(|()| UdpSocket::bind(SocketAddr::from((ip, 0))).expect("a port"));
         let addresses = sockets.map(|socket| socket.local_addr().expect("it is bound"));
 
         let database = Server::start();

@@ -11,7 +11,7 @@ use regatta_text::plural;
 
 use crate::cluster::core::Core;
 use crate::cluster::state::concerns::Concern;
-use crate::net::ReceiveBuffer;
+use crate::net::{ReceiveBuffer, platform};
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The concern ends after this time without a drop.
@@ -26,7 +26,7 @@ pub(crate) fn watch_buffer(core: &Arc<Core>, buffer: ReceiveBuffer) {
         return;
     }
 
-    let remedy = format!("run `sysctl -w {}` and restart the node", setting(asked));
+    let remedy = format!("run `sysctl -w {}` and restart the node", platform::buffer_setting(asked));
     let cause =
         format!("the system grants the socket a receive buffer of {granted} bytes instead of {asked}");
     tracing::info!(node = %core.id.name, "{cause}; if bursts overflow it, {remedy}");
@@ -53,14 +53,4 @@ pub(crate) fn watch_buffer(core: &Arc<Core>, buffer: ReceiveBuffer) {
             }
         }
     }));
-}
-
-/// The setting of the system that allows buffers of this size.
-fn setting(bytes: usize) -> String {
-    if cfg!(target_os = "linux") {
-        format!("net.core.rmem_max={bytes} net.core.wmem_max={bytes}")
-    } else {
-        // The limit includes the system's bookkeeping.
-        format!("kern.ipc.maxsockbuf={}", 2 * bytes)
-    }
 }

@@ -9,6 +9,7 @@ use mio::net::TcpStream;
 use socket2::{Domain, SockRef, Type};
 
 use super::framing::{Deframer, PREAMBLE, prefix};
+use crate::net::platform;
 
 /// A connected stream.
 #[derive(Debug)]
@@ -26,8 +27,7 @@ impl Stream {
     pub(super) fn new(socket: TcpStream) -> Self {
         // Best effort: without these, the stream is only slower.
         let _ = socket.set_nodelay(true);
-        #[cfg(target_os = "linux")]
-        let _ = SockRef::from(&socket).set_tcp_notsent_lowat(KERNEL_UNSENT_BYTES_MAX);
+        platform::limit_unsent(&socket, KERNEL_UNSENT_BYTES_MAX);
 
         Self {
             socket,
@@ -106,8 +106,7 @@ impl Stream {
 
     /// Closes the stream so that its last datagrams can still arrive. With unread bytes, the system would reset it instead.
     pub(super) fn close(mut self, buffer: &mut [u8]) {
-        #[cfg(target_os = "linux")]
-        let _ = SockRef::from(&self.socket).set_tcp_notsent_lowat(0);
+        platform::limit_unsent(&self.socket, 0);
         self.flush();
         let _ = self.socket.read(buffer);
     }
@@ -132,7 +131,6 @@ pub(super) fn connect(from: SocketAddr, to: SocketAddr) -> io::Result<TcpStream>
 /// Datagrams in one write.
 const BATCH: usize = 8;
 /// Above this, the kernel takes no more. What waits there can no longer be overtaken by a heartbeat or a small message.
-#[cfg(target_os = "linux")]
 const KERNEL_UNSENT_BYTES_MAX: u32 = 32 * 1024;
 /// A closed stream must not end a program that has not ignored the signal.
 const NO_SIGPIPE: libc::c_int = libc::MSG_NOSIGNAL;

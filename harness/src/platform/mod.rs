@@ -1,0 +1,35 @@
+//! What the harness does differently on Linux. `--cfg regatta_portable` selects the code of other systems there too.
+//!
+//! The world `docker` is for Linux as a whole, and `system` has the functions of each C library.
+
+#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
+mod heap;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod linux;
+#[cfg(any(not(target_os = "linux"), regatta_portable))]
+mod portable;
+mod usage;
+
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+use linux as chosen;
+#[cfg(any(not(target_os = "linux"), regatta_portable))]
+use portable as chosen;
+
+pub(crate) use self::chosen::{
+    IS_LINUX, OsThread, allow_many_files, die_with_parent, fix_addresses, loopback, pin_to_core,
+    reserve_heap, resident_kib, resident_peak_kib, spawning, this_program, wake_early,
+};
+pub(crate) use self::usage::usage;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_counted_in_kib() {
+        let _touched = std::hint::black_box(vec![1_u8; 32 << 20]);
+        for kib in [resident_kib(), resident_peak_kib()] {
+            assert!((32 << 10..32 << 20).contains(&kib), "{kib}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Processes, threads and memory without Linux, as on macOS. `linux.rs` describes each item.
+
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{env, io};
+
+use parking_lot::Mutex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::usage::usage;
+
+pub(crate) const IS_LINUX: bool = false;
+
+/// macOS has only this one, unless root adds aliases.
+pub(crate) const fn loopback(_network: u8, _host: u8) -> Ipv4Addr {
+    Ipv4Addr::LOCALHOST
+}
+
+/// After a new build, this is the new program.
+pub(crate) fn this_program() -> PathBuf {
+    env::current_exe().unwrap_or_else(|_| env::args_os().next().unwrap_or_default().into())
+}
+
+/// macOS needs a second call to mark a new pipe as not inherited. A node of another run that starts in between would keep the
+/// pipe open, and its reader would never see the end.
+pub(crate) fn spawning<T>(start: impl FnOnce() -> T) -> T {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+    start()
+}
+
+/// A terminal of macOS allows 256, which a few runs side by side use up.
+pub(crate) fn allow_many_files() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let wanted = maximum.map_or(FILES_MAX, |maximum| maximum.min(FILES_MAX));
+    if current.is_some_and(|current| current < wanted) {
+        // A node that gets no descriptor says so.
+        let _refused = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum });
+    }
+}
+
+/// A child notices the end of its input instead. A stopped node gets SIGHUP, as does every orphaned process group with a stopped member.
+pub(crate) fn die_with_parent() -> io::Result<()> {
+    Ok(())
+}
+
+/// macOS has no public way to do that.
+pub(crate) fn fix_addresses() {}
+
+/// The heap grows as it is used.
+pub(crate) fn reserve_heap() {}
+
+#[cfg(target_os = "macos")]
+pub(crate) fn resident_kib() -> u64 {
+    let pid = std::process::id().cast_signed();
+    // SAFETY: the struct has only integers, and the call writes only within it. It stays zero if the call fails.
+    let task = unsafe {
+        let mut task: libc::proc_taskinfo = std::mem::zeroed();
+        let bytes = size_of_val(&task) as libc::c_int;
+        libc::proc_pidinfo(pid, libc::PROC_PIDTASKINFO, 0, (&raw mut task).cast(), bytes);
+        task
+    };
+    task.pti_resident_size / 1024
+}
+
+/// An upper bound.
+#[cfg(not(target_os = "macos"))]
+pub(crate) fn resident_kib() -> u64 {
+    resident_peak_kib()
+}
+
+pub(crate) fn resident_peak_kib() -> u64 {
+    let peak = u64::try_from(usage().ru_maxrss).unwrap_or(0);
+    // Only macOS counts bytes.
+    if cfg!(target_os = "macos") { peak / 1024 } else { peak }
+}
+
+/// macOS delays timers to save power, and those of this class the least.
+pub(crate) fn wake_early() {
+    #[cfg(target_os = "macos")]
+    // SAFETY: the call takes no pointer.
+    unsafe {
+        libc::pthread_set_qos_class_self_np(libc::qos_class_t::QOS_CLASS_USER_INTERACTIVE, 0);
+    }
+}
+
+pub(crate) fn pin_to_core(_place: usize) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Only Linux treats a thread like a process, with its own statistics and niceness.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct OsThread;
+
+impl OsThread {
+    pub(crate) fn current() -> Self {
+        Self
+    }
+
+    pub(crate) fn waited(self) -> Duration {
+        Duration::ZERO
+    }
+
+    pub(crate) fn demote(self) {}
+}
+
+/// `OPEN_MAX` of macOS, which may refuse more.
+const FILES_MAX: u64 = 10_240;

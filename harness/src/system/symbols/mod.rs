@@ -1,0 +1,7 @@
+//! Functions of the C library, defined again. The linker prefers these, and on Linux exports them to those who use `dlsym`.
+
+#[cfg(target_os = "linux")]
+mod glibc;
+#[cfg(target_os = "macos")]
+mod macos;
+mod posix;

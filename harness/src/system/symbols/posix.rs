@@ -1,0 +1,135 @@
+//! The functions that both C libraries have, and what all definitions share.
+
+use std::ffi::{CStr, c_int, c_void};
+use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
+use std::time::Duration;
+use std::{ptr, slice};
+
+use libc::{clockid_t, pthread_attr_t, timespec};
+
+use crate::system::{CURRENT, Escape, Simulated, real};
+
+/// Asks the simulated system of this thread, if it has one.
+#[inline]
+pub(super) fn simulated<T>(ask: impl FnOnce(&dyn Simulated) -> T) -> Option<T> {
+    // SAFETY: the `Entered` of this thread keeps it alive, and no method of it drops that.
+    let system = unsafe { CURRENT.get()?.as_ref() };
+    Some(real(|| ask(system)))
+}
+
+/// The C library's own function with this name and type.
+macro_rules! original {
+    ($name:literal as $type:ty) => {{
+        use std::sync::atomic::AtomicPtr;
+
+        static ADDRESS: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+        std::mem::transmute::<*mut c_void, $type>(super::posix::look_up($name, &ADDRESS))
+    }};
+}
+pub(super) use original;
+
+/// This takes no lock: a lock would call `syscall`.
+#[inline]
+pub(super) fn look_up(name: &CStr, address: &AtomicPtr<c_void>) -> *mut c_void {
+    if address.load(Relaxed).is_null() {
+        // SAFETY: the name ends with a zero.
+        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+        assert!(!found.is_null(), "the C library has no {name:?}");
+        address.store(found, Relaxed);
+    }
+    address.load(Relaxed)
+}
+
+#[unsafe(no_mangle)]
+pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
+    let read = |system: &dyn Simulated| match clock {
+        libc::CLOCK_REALTIME => Some(system.wall()),
+        libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_RAW => Some(system.monotonic()),
+        #[cfg(target_os = "linux")]
+        libc::CLOCK_REALTIME_COARSE => Some(system.wall()),
+        #[cfg(target_os = "linux")]
+        libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_BOOTTIME => Some(system.monotonic()),
+        // That of `Instant`.
+        #[cfg(target_os = "macos")]
+        libc::CLOCK_UPTIME_RAW => Some(system.monotonic()),
+        // Processor time is a cost, and stays real.
+        _ => None,
+    };
+
+    // SAFETY: the caller gives room for a time, and the type is that of the function.
+    unsafe {
+        let Some(now) = simulated(read).flatten() else {
+            return original!(c"clock_gettime" as unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int)(
+                clock, time,
+            );
+        };
+        time.write(to_timespec(now));
+    }
+    0
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_int {
+    // SAFETY: the caller gives a time, and the type is that of the function.
+    unsafe {
+        simulated(|system| system.has_slept(to_duration(*time)));
+        original!(c"nanosleep" as unsafe extern "C" fn(*const timespec, *mut timespec) -> c_int)(time, left)
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    simulated(|system| system.escapes(Escape::Socket));
+    // SAFETY: the type is that of the function.
+    unsafe {
+        original!(c"socket" as unsafe extern "C" fn(c_int, c_int, c_int) -> c_int)(domain, kind, protocol)
+    }
+}
+
+/// The standard library calls this for each new thread. `pthread_create` itself is left to sanitizers.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
+    simulated(|system| system.escapes(Escape::Thread));
+    // SAFETY: the type is that of the function, and the caller answers for the argument.
+    unsafe {
+        original!(c"pthread_attr_init" as unsafe extern "C" fn(*mut pthread_attr_t) -> c_int)(attributes)
+    }
+}
+
+/// Reports an allocation that may be a task.
+#[inline]
+pub(super) fn note_allocation(alignment: usize) {
+    /// Tokio gives its tasks this alignment, and little else has it.
+    const TASK_ALIGNMENT: usize = 128;
+
+    if alignment >= TASK_ALIGNMENT {
+        simulated(|system| system.may_spawn());
+    }
+}
+
+/// Fills a buffer with the randomness of this thread's simulation. Returns whether it has one.
+///
+/// # Safety
+/// The buffer has room for so many bytes.
+pub(super) unsafe fn fill(buffer: *mut u8, length: usize) -> bool {
+    let fill = |system: &dyn Simulated| {
+        // SAFETY: the bytes are initialised before they are lent.
+        system.fill(unsafe {
+            ptr::write_bytes(buffer, 0, length);
+            slice::from_raw_parts_mut(buffer, length)
+        });
+    };
+    length > 0 && simulated(fill).is_some()
+}
+
+pub(super) fn to_duration(time: timespec) -> Duration {
+    Duration::new(time.tv_sec.try_into().unwrap_or(0), time.tv_nsec.try_into().unwrap_or(0))
+}
+
+pub(super) fn to_timespec(time: Duration) -> timespec {
+    // SAFETY: it consists of integers, on some targets also of private padding.
+    let mut result: timespec = unsafe { std::mem::zeroed() };
+    result.tv_sec = time.as_secs().try_into().unwrap_or(libc::time_t::MAX);
+    result.tv_nsec = time.subsec_nanos() as _;
+    result
+}

@@ -74,6 +74,28 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run without-udp
 
+  portable:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      - run: .ci/run portable
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+        with:
+          components: rustfmt, clippy
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      - run: ulimit -n 4096 && .ci/run lints portable first-service
+
   oldest-compiler:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -74,6 +74,16 @@ jobs:
       - uses: taiki-e/install-action@nextest
       - run: .ci/run docker-scenarios
 
+  cross:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - name: allow the user namespace in which QEMU is registered
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: .ci/run cross-macos cross-arm
+
   histories:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -81,6 +81,7 @@
 //! | start a node from a file and from variables | [`NodeSettings`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
 //! | inspect, trace and operate running nodes | [`attach`] |
+//! | follow a request through all nodes with `tracing` | [`telemetry`] |
 //! | tell the test harness what must hold, and where to inject faults | [`always!`], [`sometimes!`], [`fault_point!`] |
 //! | replace the socket or the clock | [`net`], [`clock`] |
 //!
@@ -128,6 +129,7 @@ pub mod net;
 pub mod server;
 pub mod supervisor;
 mod sync;
+pub mod telemetry;
 pub mod topic;
 
 /// What most programs need: `use regatta::prelude::*;`.

@@ -138,7 +138,7 @@ impl Hostile {
                 from,
                 target,
                 Some(Reference::from_raw(number)),
-                Some(Encoding::Cbor),
+                Some(if number.is_multiple_of(2) { Encoding::Cbor } else { Encoding::Traced }),
                 &body,
             ),
             7 => frame::put_refusal(&mut out, from, to, Reference::from_raw(number), name.as_str()),

@@ -47,6 +47,7 @@ impl RecordingHost {
 fn engine(config: EngineConfig) -> Engine {
     let mut engine = Engine::new(config);
     engine.announce_encodings();
+    engine.announce_trace_contexts();
     engine
 }
 

@@ -115,6 +115,7 @@ impl RuntimeBuilder {
             next_reference: AtomicU64::new(1),
             next_unlink: AtomicU64::new(1),
             remote: OnceLock::new(),
+            propagator: OnceLock::new(),
             timers: Default::default(),
             pending_calls: Default::default(),
             intake: Default::default(),

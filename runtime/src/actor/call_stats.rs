@@ -124,6 +124,12 @@ failures! {
     Timeout "timeout",
 }
 
+impl Failure {
+    pub(crate) const fn name(self) -> &'static str {
+        FAILURES[self as usize]
+    }
+}
+
 const BOUNDS_US: [u64; 17] = [
     50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     2_500_000, 5_000_000, 10_000_000,

@@ -7,11 +7,13 @@ use regatta_proto::id::{Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
 use regatta_proto::wire::mark::{Encoding, Mark};
+use regatta_proto::wire::trace_context::TraceContext;
 
 use super::cell::{IS_SERVER, ProcessCell};
 use super::error::SendError;
 use super::mailbox::{Envelope, Other};
 use super::pending_calls::CallEnd;
+use super::propagation::Traced;
 use super::received::Received;
 use super::refusals::Refusal;
 use super::remote_request::RemoteRequest;
@@ -250,7 +252,7 @@ impl Runtime {
         to: u64,
         cell: Option<Arc<ProcessCell>>,
         reference: Option<Reference>,
-        Encoded { encoding, bytes }: Encoded,
+        Encoded { mut encoding, mut bytes }: Encoded,
     ) -> Result<(), SendError> {
         let refuse = |why| {
             if let Some(reference) = reference {
@@ -267,9 +269,25 @@ impl Runtime {
             refuse(ReplyError::NoServer);
             return Ok(());
         }
+
+        let mut cause = None;
+        if encoding == Some(Encoding::Traced) {
+            let Some((context, inner)) = TraceContext::split_off(&mut bytes) else {
+                let what = Refusal::of_request(reference.is_some());
+                self.refused(what, None, cell.pid(), from, "its trace context is invalid");
+                refuse(ReplyError::BadRequest);
+                return Ok(());
+            };
+            encoding = inner;
+            cause = self.propagator().map(|_| context);
+        }
+
         let wrap = |bytes| {
             let request = RemoteRequest::new(Arc::clone(&cell), from, reference, Encoded { encoding, bytes });
-            Envelope::Other(Other::Typed(PendingMessage::new(Arc::new(request))))
+            Envelope::Other(Other::Typed(PendingMessage::new(Traced::wrap(
+                Arc::new(request),
+                cause.as_ref(),
+            ))))
         };
         let Err((error, refused)) = cell.deliver(&from, bytes, wrap) else { return Ok(()) };
         let message = refused.received().expect_err("it is the typed message that was put");

@@ -96,6 +96,7 @@ pub(crate) mod monitors;
 pub(crate) mod pending_calls;
 pub(crate) mod poll;
 pub mod process;
+pub(crate) mod propagation;
 mod receive_marker;
 pub mod received;
 mod receiver;

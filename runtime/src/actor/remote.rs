@@ -19,6 +19,7 @@ use regatta_proto::id::{Incarnation, Name, NodeName, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::Signal;
 use regatta_proto::wire::mark::{Encoding, Mark};
+use regatta_proto::wire::trace_context::TraceContext;
 
 use super::cell::TRACKED;
 use super::error::{AckError, SendError};
@@ -114,6 +115,25 @@ pub trait Remote: Send + Sync + 'static {
             Some(mark) => self.marked(from, to, name, Signal::Request { reference, body }, mark),
             None => self.request(from, to, name, reference, body),
         }
+    }
+
+    /// [`request_from_buffer`](Self::request_from_buffer) within a distributed trace. The default drops the context.
+    ///
+    /// # Errors
+    /// [`SendError`]; the request was not queued.
+    #[expect(clippy::too_many_arguments, reason = "those of `request_from_buffer`, and one more")]
+    fn traced_request(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        reference: Option<Reference>,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+        cause: &TraceContext,
+    ) -> Result<(), SendError> {
+        let _ = cause;
+        self.request_from_buffer(from, to, name, reference, encoding, body)
     }
 
     /// Queues a reply whose body is in a buffer that the caller uses again. The buffer may be left empty. The default passes

@@ -21,6 +21,7 @@ use super::executor::Executor;
 use super::group_table::Groups;
 use super::mailbox::MailboxLimits;
 use super::pending_calls::PendingCalls;
+use super::propagation::Propagator;
 use super::refusals::Refusals;
 use super::registry::Registry;
 use super::remote::Remote;
@@ -80,6 +81,7 @@ pub(crate) struct Inner {
     pub(crate) calls: CallCounters,
     pub(super) refusals: Refusals,
     pub(super) remote: OnceLock<Arc<dyn Remote>>,
+    pub(super) propagator: OnceLock<Box<dyn Propagator>>,
     pub(super) next_reference: AtomicU64,
     pub(super) next_unlink: AtomicU64,
     pub(super) traces: Traces,

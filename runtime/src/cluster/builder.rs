@@ -449,6 +449,7 @@ impl ClusterNodeBuilder {
         engine.expect_voters(self.expected_nodes.unwrap_or(0));
         engine.set_tcp(self.tcp);
         engine.announce_encodings();
+        engine.announce_trace_contexts();
         engine.announce_version(&self.version);
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);

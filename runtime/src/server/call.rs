@@ -11,14 +11,17 @@ use regatta_proto::id::{Name, Pid, Reference};
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::{ReplyError, Signal, TargetRef};
 use regatta_proto::wire::mark::Mark;
+use regatta_proto::wire::trace_context::TraceContext;
 
 use super::encoding::Unsent;
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reference::{ServerAddress, ServerRef};
+use super::spans::CallSpan;
 use super::{CallError, CodecError, Server, encoding};
 use crate::actor::calling::CallId;
 use crate::actor::cell::{ENDING, IS_SERVER, ProcessCell, STOP};
 use crate::actor::pending_calls::CallEnd;
+use crate::actor::propagation::Traced;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::{Encoded, PendingMessage};
 use crate::actor::{Context, ProcessHandle, Remote, Runtime, SendError, send_budget};
@@ -36,6 +39,7 @@ struct Outbound<'a> {
     from: u64,
     to: Pid,
     name: Option<&'a Name>,
+    cause: Option<&'a TraceContext>,
     /// Called once, with whether the node reads marks.
     encode: &'a mut (dyn FnMut(bool) -> Result<Unsent, CodecError> + Send),
     /// Kept while the queue has no room.
@@ -59,8 +63,13 @@ impl Outbound<'_> {
             },
         };
 
-        let len = encoded.body.0.len();
-        match remote.request_from_buffer(from, to, name, reference, encoded.encoding, &mut encoded.body.0) {
+        let body = &mut encoded.body.0;
+        let len = body.len();
+        let sent = match self.cause {
+            None => remote.request_from_buffer(from, to, name, reference, encoded.encoding, body),
+            Some(cause) => remote.traced_request(from, to, name, reference, encoded.encoding, body, cause),
+        };
+        match sent {
             Ok(()) => Ok(Some(len)),
             Err(SendError::Busy) => {
                 self.encoded = Some(encoded);
@@ -192,19 +201,27 @@ impl Runtime {
         request: S::Call,
         timeout: Duration,
     ) -> Result<S::Reply, CallError> {
+        let span = CallSpan::begin::<S>(self);
+        let cause = span.as_ref().map(|span| &span.context);
+
         let result = match self.counted(self.route(server)) {
-            Ok(Route::Local(cell)) => self.call_local::<S>(caller, cell, request, timeout).await,
+            Ok(Route::Local(cell)) => self.call_local::<S>(caller, cell, request, cause, timeout).await,
             Ok(Route::Remote(to, name)) => {
                 let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
                 let mut encode = encoding::encoder::<S, _>(self, request);
-                let mut request = Outbound { from, to, name, encode: &mut encode, encoded: None };
+                let mut request = Outbound { from, to, name, cause, encode: &mut encode, encoded: None };
                 let reply = self.call_remote(caller, &mut request, timeout).await;
                 let reply = reply.and_then(|reply| encoding::read_reply::<S>(self, from, to, &reply));
                 if S::DETAILED_ERRORS { reply } else { reply.map_err(CallError::without_cause) }
             }
             Err(error) => Err(error.into()),
         };
-        result.map_err(|error| self.failed(server.address(), error))
+        result.map_err(|error| {
+            if let Some(span) = &span {
+                span.failed(&error);
+            }
+            self.failed(server.address(), error)
+        })
     }
 
     async fn call_local<S: Server>(
@@ -212,6 +229,7 @@ impl Runtime {
         caller: Option<&Arc<ProcessCell>>,
         cell: Arc<ProcessCell>,
         request: S::Call,
+        cause: Option<&TraceContext>,
         timeout: Duration,
     ) -> Result<S::Reply, CallError> {
         let from = caller.map_or_else(|| self.sender(), |caller| caller.serial());
@@ -219,7 +237,7 @@ impl Runtime {
             return Err(CallError::CallingSelf);
         }
         let call = LocalCall::<S>::new(Pid::new(self.incarnation(), from), request);
-        self.post(&cell, PendingMessage::new(Arc::clone(&call) as _))?;
+        self.post(&cell, PendingMessage::new(Traced::wrap(Arc::clone(&call) as _, cause)))?;
         let waiting = CallerGuard(&call);
         let mut deadline = pin!(Deadline::of_call(self, caller, timeout, CallId::local(cell.serial())));
         let lost = poll_fn(|poller| match waiting.0.poll(poller.waker()) {
@@ -324,11 +342,16 @@ impl Runtime {
         request: S::Cast,
     ) -> Result<(), CallError> {
         send_budget::spend(0).await;
+        let cause = self.trace_context();
+        let cause = cause.as_ref();
+
         let result = match self.counted(self.route(server)) {
-            Ok(Route::Local(cell)) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
+            Ok(Route::Local(cell)) => {
+                self.post(&cell, PendingMessage::new(Traced::wrap(LocalCast::<S>::new(request), cause)))
+            }
             Ok(Route::Remote(to, name)) => {
                 let mut encode = encoding::encoder::<S, _>(self, request);
-                self.cast_remote(Outbound { from, to, name, encode: &mut encode, encoded: None }).await
+                self.cast_remote(Outbound { from, to, name, cause, encode: &mut encode, encoded: None }).await
             }
             Err(error) => Err(error.into()),
         };
@@ -355,12 +378,17 @@ impl Runtime {
         server: &ServerRef<S>,
         request: S::Cast,
     ) -> Result<(), CallError> {
+        let cause = self.trace_context();
+        let cause = cause.as_ref();
+
         let cast = || match self.counted(self.route(server))? {
-            Route::Local(cell) => self.post(&cell, PendingMessage::new(LocalCast::<S>::new(request))),
+            Route::Local(cell) => {
+                self.post(&cell, PendingMessage::new(Traced::wrap(LocalCast::<S>::new(request), cause)))
+            }
             Route::Remote(to, name) => {
                 let remote = self.remote().ok_or(SendError::NoConnection)?;
                 let mut encode = encoding::encoder::<S, _>(self, request);
-                let mut request = Outbound { from, to, name, encode: &mut encode, encoded: None };
+                let mut request = Outbound { from, to, name, cause, encode: &mut encode, encoded: None };
                 request.try_send(&**remote, None)?.map(drop).ok_or_else(|| SendError::Busy.into())
             }
         };

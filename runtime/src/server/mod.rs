@@ -41,6 +41,7 @@ mod reference;
 mod reply;
 mod run;
 mod scratch;
+mod spans;
 mod start;
 #[cfg(test)]
 #[cfg(not(feature = "model"))]
@@ -141,6 +142,10 @@ pub trait Server: Sized + Send + 'static {
     /// the server then answers new callers at once, instead of working for those that are gone. The caller cannot tell
     /// whether its call was dropped.
     const DROPS_ABANDONED_CALLS: bool = false;
+
+    /// Whether its calls and casts get spans in [distributed traces](crate::telemetry). Switch it off for a server that only
+    /// routes requests: the trace then goes on in the servers that its handler calls.
+    const HAS_SPANS: bool = true;
 
     /// Creates the server, within its process. [`Runtime::start`](crate::Runtime::start) waits for this.
     ///

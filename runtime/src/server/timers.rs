@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tracing::Span;
+
 use super::local_call::LocalCast;
-use super::{CallError, Server, ServerRef};
+use super::{CallError, Server, ServerRef, spans};
 use crate::actor::cell::ProcessCell;
 use crate::actor::typed_message::PendingMessage;
 use crate::actor::{Context, Runtime, SendError, TimerRef};
@@ -26,7 +28,9 @@ impl Runtime {
     ) -> TimerRef {
         let from = self.sender();
         let server = server.clone();
+        let cause = self.trace_context();
         self.after(delay, move |rt| {
+            let _span = spans::timer(rt, spans::name_of::<S>(), cause.as_ref()).map(Span::entered);
             let _counted = rt.try_cast_from(from, &server, request);
         })
     }
@@ -43,7 +47,9 @@ impl Runtime {
     {
         let from = self.sender();
         let server = server.clone();
+        let cause = self.trace_context();
         self.every(period, move |rt| {
+            let _span = spans::timer(rt, spans::name_of::<S>(), cause.as_ref()).map(Span::entered);
             let sent = rt.try_cast_from(from, &server, request.clone());
             let is_gone =
                 matches!(sent, Err(CallError::NotDelivered(SendError::NoProc | SendError::StaleIncarnation)));

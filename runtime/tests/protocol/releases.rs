@@ -6,6 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use quinn_proto::{Dir, StreamId, VarInt};
 use regatta::cluster::{Feature, Features, SpawnRefusal};
+use regatta::telemetry::TraceContext;
 use regatta::{ExitReason, Limits};
 use regatta_proto::host::{CallError, CallOutcome, Event};
 use regatta_proto::signal::{Delivery, ReplyError, Signal, TargetRef};
@@ -206,6 +207,23 @@ fn the_cause_of_a_refusal_reaches_only_a_peer_that_reads_marks() {
         let host = &mesh.nodes[1].host;
         assert_eq!(host.delivered.last().map(|(_, _, signal)| signal), Some(&refusal));
         assert_eq!(host.marks(), marks);
+    }
+}
+
+#[test]
+fn a_trace_context_is_added_only_for_a_peer_that_reads_it() {
+    let context = TraceContext::new(1, 2, 1, "").expect("a context");
+    let earlier = Features::ALL.without(Feature::TraceContexts);
+    for (features, encoding, len) in [(Features::ALL, Encoding::Traced, 29), (earlier, Encoding::Cbor, 1)] {
+        let mut mesh = certified(1, &["a", "b"], &Limits::default());
+        mesh.nodes[1].engine.announce_features(features);
+        connect(&mut mesh, 0, 1);
+
+        let mut body = vec![7];
+        mesh.send(0, "b", |out| {
+            assert_eq!(out.add_context(&context, Some(Encoding::Cbor), &mut body), Some(encoding));
+        });
+        assert_eq!(body.len(), len);
     }
 }
 

@@ -20,6 +20,7 @@ use crate::wire::datagram;
 use crate::wire::features::Feature;
 use crate::wire::frame::{self, BulkKind};
 use crate::wire::mark::{Encoding, Mark};
+use crate::wire::trace_context::TraceContext;
 
 /// What the engine must remember about a frame in case the connection is lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -211,6 +212,21 @@ impl Outgoing {
         body: Bytes,
     ) -> Result<usize, TooLarge> {
         self.request_with(encoding, from, to, at, reference, body)
+    }
+
+    /// Appends a trace context to the body of a request, and returns the encoding that the body has then. It stays as it is
+    /// if the peer lacks [`Feature::TraceContexts`], or would find it too large.
+    pub fn add_context(
+        &self,
+        context: &TraceContext,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+    ) -> Option<Encoding> {
+        if !self.peer_has(Feature::TraceContexts) || self.fits(body.len() + context.wire_len()).is_err() {
+            return encoding;
+        }
+        context.append_to(body, encoding);
+        Some(Encoding::Traced)
     }
 
     /// [`request_in`](Self::request_in) for any body. A small one is copied, and only a large one becomes [`Bytes`].

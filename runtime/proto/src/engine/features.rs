@@ -19,6 +19,12 @@ impl Engine {
         self.features = self.features.with(Feature::Encodings);
     }
 
+    /// Announces [`Feature::TraceContexts`] in later hellos. The host must then
+    /// [split them off](crate::wire::trace_context::TraceContext::split_off) their requests.
+    pub fn announce_trace_contexts(&mut self) {
+        self.features = self.features.with(Feature::TraceContexts);
+    }
+
     /// Announces the version of the application in later hellos: its first 64 bytes, without control characters.
     pub fn announce_version(&mut self, version: &str) {
         self.application_version = application_version(version);

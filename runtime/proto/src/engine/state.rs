@@ -167,7 +167,7 @@ impl Engine {
             expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,
-            features: Features::ALL.without(Feature::Encodings),
+            features: Features::ALL.without(Feature::Encodings).without(Feature::TraceContexts),
             application_version: String::new(),
             cluster,
             limits,

@@ -25,11 +25,20 @@ pub enum Feature {
     Encodings = 4,
     /// The peer reads [relayed datagrams](super::relay). Without it, clients cannot reach the peer through a relay.
     Relay = 5,
+    /// The peer reads a [trace context](super::trace_context) behind a request. Without it, the request is sent alone.
+    TraceContexts = 6,
 }
 
 impl Feature {
-    const ALL: [Self; 6] =
-        [Self::Queries, Self::Denials, Self::BoundSpawns, Self::FirstUpdate, Self::Encodings, Self::Relay];
+    const ALL: [Self; 7] = [
+        Self::Queries,
+        Self::Denials,
+        Self::BoundSpawns,
+        Self::FirstUpdate,
+        Self::Encodings,
+        Self::Relay,
+        Self::TraceContexts,
+    ];
 
     const fn bit(self) -> u64 {
         1 << self as u32
@@ -45,6 +54,7 @@ impl fmt::Display for Feature {
             Self::FirstUpdate => "the first update of names",
             Self::Encodings => "encodings",
             Self::Relay => "relayed connections",
+            Self::TraceContexts => "trace contexts",
         })
     }
 }
@@ -128,7 +138,8 @@ mod tests {
         let bits: Vec<_> = Features::ALL.iter().map(|feature| (feature, feature.bit())).collect();
         assert_eq!(
             format!("{bits:?}"),
-            "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16), (Relay, 32)]"
+            "[(Queries, 1), (Denials, 2), (BoundSpawns, 4), (FirstUpdate, 8), (Encodings, 16), (Relay, 32), \
+             (TraceContexts, 64)]"
         );
     }
 }

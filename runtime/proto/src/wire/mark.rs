@@ -24,6 +24,9 @@ pub enum Encoding {
     Cbor = 1,
     /// The application's own.
     Custom = 2,
+    /// A request in any other encoding, followed by its [trace context](super::trace_context). Only for peers with
+    /// [`Feature::TraceContexts`](super::features::Feature::TraceContexts).
+    Traced = 3,
 }
 
 impl Encoding {
@@ -31,6 +34,7 @@ impl Encoding {
         match byte {
             1 => Some(Self::Cbor),
             2 => Some(Self::Custom),
+            3 => Some(Self::Traced),
             _ => None,
         }
     }

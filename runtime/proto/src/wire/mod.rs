@@ -14,4 +14,5 @@ pub mod heartbeat;
 pub mod mark;
 pub mod query;
 pub mod relay;
+pub mod trace_context;
 mod varint;

@@ -1,7 +1,6 @@
 //! Passes signals of this runtime's processes to the right peer's queue.
 
 use std::future::Future;
-use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -15,8 +14,10 @@ use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
 use regatta_proto::wire::features::Feature;
 use regatta_proto::wire::mark::{Encoding, Mark};
+use regatta_proto::wire::trace_context::TraceContext;
 use tokio::time::{Instant, timeout_at};
 
+use super::body::{Body, Lent, Traced};
 use super::shared::Core;
 use crate::actor::message_kind::{MessageKind, Summary};
 use crate::actor::{AckFuture, DeliveryMode, Remote, SendError};
@@ -36,7 +37,7 @@ impl RemoteNodes {
         to: Pid,
         name: Option<&Name>,
         reference: Option<Reference>,
-        body: impl Deref<Target = [u8]> + Into<Bytes>,
+        mut body: impl Body,
     ) -> Result<(), SendError> {
         let core = self.core()?;
         let outbox = core.outbox_to(to.incarnation())?;
@@ -50,6 +51,7 @@ impl RemoteNodes {
             core.trace_signal(&outbox, from, target, &summary, true);
         }
         core.push(&outbox, |outgoing| {
+            let encoding = body.complete(outgoing, encoding);
             outgoing.request_with(encoding, from, target, to.incarnation(), reference, body)
         })
     }
@@ -145,6 +147,19 @@ impl Remote for RemoteNodes {
         body: &mut Vec<u8>,
     ) -> Result<(), SendError> {
         self.request_in(encoding, from, to, name, reference, Lent(body))
+    }
+
+    fn traced_request(
+        &self,
+        from: u64,
+        to: Pid,
+        name: Option<&Name>,
+        reference: Option<Reference>,
+        encoding: Option<Encoding>,
+        body: &mut Vec<u8>,
+        cause: &TraceContext,
+    ) -> Result<(), SendError> {
+        self.request_in(encoding, from, to, name, reference, Traced { body, cause })
     }
 
     fn reply_from_buffer(
@@ -266,22 +281,5 @@ impl Remote for RemoteNodes {
         if let Ok(core) = self.core() {
             core.process_ended(serial);
         }
-    }
-}
-
-/// A body in its sender's buffer. The queue copies a small one, and takes the memory of a large one.
-struct Lent<'a>(&'a mut Vec<u8>);
-
-impl Deref for Lent<'_> {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        self.0
-    }
-}
-
-impl From<Lent<'_>> for Bytes {
-    fn from(body: Lent<'_>) -> Self {
-        std::mem::take(body.0).into()
     }
 }

@@ -2,9 +2,11 @@
 
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
+use regatta_proto::wire::mark::Encoding;
 
 use super::world::{Ask, Clerk, MS, clerk, echo};
 use crate::actor::tests::world::{Probe, dead, parked};
+use crate::actor::typed_message::Encoded;
 use crate::actor::{Context, MailboxLimits, Received, Runtime, SendError};
 use crate::server::{CallError, LocalOnly, Next, ReplyTo, Server, ServerOptions, ServerRef};
 
@@ -259,4 +261,16 @@ async fn a_process_shows_the_call_that_it_waits_for_however_it_calls() {
     assert!(rt.callers(300 * MS).is_empty(), "no call is that old");
     tokio::time::sleep(500 * MS).await;
     assert!(rt.callers(std::time::Duration::ZERO).is_empty(), "the calls have timed out");
+}
+
+#[tokio::test]
+async fn a_request_with_an_invalid_trace_context_is_refused_and_counted() {
+    let rt = Runtime::new();
+    let (server, _notes) = clerk(&rt, false).await;
+    let request = Encoded { encoding: Some(Encoding::Traced), bytes: "no context".into() };
+
+    let result = rt.call_encoded(server.pid().expect("by pid"), request, 60_000 * MS).await;
+    assert_eq!(result.err(), Some(CallError::BadRequest));
+    assert_eq!(rt.stats().refused_typed, 1);
+    assert_eq!(rt.call(&server, echo("next")).await.as_deref(), Ok("next"));
 }

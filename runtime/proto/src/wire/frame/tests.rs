@@ -170,7 +170,7 @@ fn the_bytes_of_marked_requests_and_replies_are_stable() {
 
 #[test]
 fn an_unknown_encoding_is_an_error_and_a_long_cause_is_cut() {
-    assert_eq!(read(&Bytes::from_static(&[kind::MARKED_REQUEST, 5, 6, 7, 3])), Err(FrameError::Encoding(3)));
+    assert_eq!(read(&Bytes::from_static(&[kind::MARKED_REQUEST, 5, 6, 7, 4])), Err(FrameError::Encoding(4)));
 
     let long = Bytes::from([&[kind::REPLY, 5, 6, 7, 10][..], &[b'x'; 1_000]].concat());
     let Ok(Frame { body: FrameBody::Marked { mark, .. }, .. }) = read(&long) else { panic!("no refusal") };

@@ -1,0 +1,18 @@
+//! Distributed traces: the `tracing` span of a caller goes on in the server, on any node.
+//!
+//! `tracing` has no ids that other programs understand. A [`Propagator`] supplies them, and the crate
+//! `regatta-opentelemetry` has the one for OpenTelemetry. Give it to [`Runtime::set_propagator`](crate::Runtime::set_propagator)
+//! on each node.
+//!
+//! | Within a trace | Spans |
+//! |---|---|
+//! | a call | `call` for as long as the caller waits, and its child `handle` around the handler |
+//! | a cast | `handle`, a child of the sender's span that also links to it |
+//! | a cast by a timer | `timer`, which begins a new trace and links to the span that has set it; then as a cast |
+//!
+//! The spans have the level `INFO` and the target [`TARGET`]. They hold no request, reply or error text. Requests outside of
+//! a trace get none. In the repository, `docs/TRACING.md` lists their fields.
+
+pub use regatta_proto::wire::trace_context::TraceContext;
+
+pub use crate::actor::propagation::{Propagator, Relation, TARGET};

@@ -6,11 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either};
 use parking_lot::RwLock;
 use regatta::attach::OperateEntity;
 use regatta::server::Codec;
+use regatta::telemetry::{Relation, TARGET, TraceContext};
 use regatta::{CallError, Runtime, SendError, ServerRef};
+use tracing::field::Empty;
+use tracing::{Instrument, info_span};
 
 use crate::entity::Entity;
 use crate::error::{Cause, EntityError};
@@ -242,7 +245,46 @@ impl Router {
         Ok(Sending { id, body, purpose: Purpose::Call, may_have_happened: false })
     }
 
-    async fn send(
+    fn send<'a>(
+        &'a self,
+        key: &'a str,
+        sending: &'a mut Sending,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<Vec<u8>, EntityError>> {
+        match self.runtime.trace_context() {
+            None => Either::Left(self.attempts(key, sending, timeout)),
+            Some(parent) => Either::Right(Box::pin(self.traced_attempts(parent, key, sending, timeout))),
+        }
+    }
+
+    /// All attempts of a call share one span.
+    async fn traced_attempts(
+        &self,
+        parent: TraceContext,
+        key: &str,
+        sending: &mut Sending,
+        timeout: Duration,
+    ) -> Result<Vec<u8>, EntityError> {
+        let span = info_span!(
+            target: TARGET,
+            "call",
+            otel.name = format_args!("call {}", self.kind),
+            otel.kind = "client",
+            otel.status_code = Empty,
+            "error.type" = Empty,
+            regatta.key = key,
+        );
+        self.runtime.continue_trace(&span, &parent, Relation::Call);
+
+        let result = self.attempts(key, sending, timeout).instrument(span.clone()).await;
+        if let Err(error) = &result {
+            span.record("otel.status_code", "error");
+            span.record("error.type", error.cause.name());
+        }
+        result
+    }
+
+    async fn attempts(
         &self,
         key: &str,
         sending: &mut Sending,

@@ -95,6 +95,28 @@ pub enum Cause {
     IdReused,
 }
 
+impl Cause {
+    /// For spans, which must not have the text: that may quote a request.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::BadKey(_) => "bad_key",
+            Self::BadRequest(_) => "bad_request",
+            Self::BadReply(_) => "bad_reply",
+            Self::NoHost(_) => "no_host",
+            Self::NoOwner(_) => "no_owner",
+            Self::Overloaded => "overloaded",
+            Self::Store(_) => "store",
+            Self::Forgotten => "forgotten",
+            Self::Failed(_) => "failed",
+            Self::Cycle(_) => "cycle",
+            Self::Call(CallError::Timeout) => "timeout",
+            Self::Call(_) => "call",
+            Self::BadId(_) => "bad_id",
+            Self::IdReused => "id_reused",
+        }
+    }
+}
+
 /// Why a feed or a scan has no result.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use futures_util::future::BoxFuture;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
+use tracing::Instrument;
 
 use super::alarm;
 use super::concerns::Concern;
@@ -13,6 +14,7 @@ use super::cycles::Listed;
 use super::failure::failure;
 use super::job::{Job, Outcome, Resident, Responder, Ticket, Work, bytes_of};
 use super::live::{Live, Step, TIMER_RETRY};
+use super::spans::{self, Activity};
 use super::usage::Usage;
 use crate::entity::Entity;
 use crate::protocol::Answer;
@@ -36,6 +38,8 @@ impl Server for Activation {
     type Reply = ();
     type Cast = LocalOnly<Job>;
 
+    const HAS_SPANS: bool = false;
+
     async fn init(activation: Self, _: &mut Context) -> Result<Self, ExitReason> {
         Ok(activation)
     }
@@ -44,8 +48,16 @@ impl Server for Activation {
         Next::Continue
     }
 
-    async fn cast(&mut self, LocalOnly(job): LocalOnly<Job>, _: &mut Context) -> Next {
-        self.0.handle(job).await;
+    async fn cast(&mut self, LocalOnly(job): LocalOnly<Job>, ctx: &mut Context) -> Next {
+        let handled: BoxFuture<'_, ()> = match ctx.runtime().trace_context() {
+            None => self.0.handle(job),
+            Some(cause) => {
+                let resident = &job.ticket.resident;
+                let span = spans::of(&resident.term.host, &resident.key, Activity::Call, Some(&cause));
+                Box::pin(self.0.handle(job).instrument(span))
+            }
+        };
+        handled.await;
         Next::Continue
     }
 }
@@ -226,6 +238,7 @@ fn pass_on(mut outcome: Outcome) {
         return outcome.release();
     }
 
+    ticket.span = spans::commit(host);
     // Fails only when the host ends. The outcome is dropped then, which tells the caller.
     let _ended = resident.term.outlets.committer.clone().send(outcome);
 }

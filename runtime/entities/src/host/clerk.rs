@@ -43,6 +43,7 @@ impl Server for Clerk {
     type Cast = Hint;
 
     const CODEC: Codec = Codec::Postcard;
+    const HAS_SPANS: bool = false;
 
     async fn init(host: Arc<Host>, _: &mut Context) -> Result<Self, ExitReason> {
         Ok(Self {

@@ -7,6 +7,7 @@ use futures_util::FutureExt;
 use regatta::always;
 
 use super::job::Resident;
+use super::spans;
 use crate::protocol::Answer;
 
 /// Why a handler counts for nothing.
@@ -61,6 +62,7 @@ pub(super) fn failure(resident: &Resident, reason: &str) -> String {
     let host = &resident.term.host;
     let text = format!("the {} `{}` {}", host.kind, resident.key, shortened(reason));
     host.failed(&text);
+    spans::note_failure();
     text
 }
 

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use regatta::ReplyTo;
 use tokio::sync::{Notify, mpsc, oneshot};
+use tracing::Span;
 
 use super::cycles::Listed;
 use super::figures::Count;
@@ -150,12 +151,14 @@ pub(crate) struct Ticket {
     pub(super) resident: Arc<Resident>,
     pub(super) bytes: usize,
     pub(super) is_wake: bool,
+    /// That of the commit of a traced call.
+    pub(super) span: Option<Box<Span>>,
 }
 
 impl Ticket {
     pub(super) fn new(resident: &Arc<Resident>, bytes: usize) -> Self {
         resident.jobs.fetch_add(1, Ordering::SeqCst);
-        let mut ticket = Self { resident: resident.clone(), bytes: 0, is_wake: false };
+        let mut ticket = Self { resident: resident.clone(), bytes: 0, is_wake: false, span: None };
         ticket.grow(JOB_BYTES + bytes);
         ticket
     }
@@ -300,7 +303,8 @@ pub(crate) struct Outcome {
 impl Outcome {
     /// Replies, and has the events published.
     pub(super) fn release(self) {
-        let Self { ticket, responder, answer, events, .. } = self;
+        let Self { mut ticket, responder, answer, events, .. } = self;
+        drop(ticket.span.take());
         if !events.is_empty() {
             let term = ticket.resident.term.clone();
             // Fails only when the host ends.

@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use regatta::server::Codec;
 use regatta::sometimes;
+use tracing::Instrument;
 
 use super::concerns::Concern;
 use super::failure::{Undone, guarded};
 use super::job::Resident;
 use super::outbox;
+use super::spans::{self, Activity};
 use super::stuck::watched;
 use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::outbox::{Address, Body};
 use crate::protocol::{Answer, Attempt};
-use crate::record::{Recall, Record, Requests, TimerData, Timers};
+use crate::record::{Recall, Record, Requests, TimerCauses, TimerData, Timers};
 use crate::store::{Change, Write};
 use crate::time::unix_us_in;
 
@@ -72,6 +74,7 @@ impl<E: Entity> Live<E> {
             expires_us: None,
             requests,
             timer_data: TimerData::new(),
+            timer_causes: TimerCauses::new(),
         })
     }
 
@@ -206,7 +209,10 @@ impl<E: Entity> Live<E> {
             if self.record.timers.get(name) != Some(at) {
                 continue;
             }
-            match guarded(resident, self.timer(resident, name)).await {
+
+            let cause = self.record.timer_causes.get(name);
+            let span = spans::of(&resident.term.host, &resident.key, Activity::Timer(name), cause);
+            match guarded(resident, self.timer(resident, name)).instrument(span).await {
                 Ok(handled) => step.add(handled),
                 Err(Undone::Store(_) | Undone::Backlog) => {
                     self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_WAIT));
@@ -309,7 +315,7 @@ impl<E: Entity> Live<E> {
                 encoded.shrink_to_fit();
                 self.record.state = encoded;
                 self.record.version = E::VERSION;
-                self.record.timers = timers;
+                self.record.set_timers(timers, || resident.term.host.runtime.trace_context());
                 self.record.timer_data = std::mem::take(&mut ctx.timer_data);
             }
         }

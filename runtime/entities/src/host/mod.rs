@@ -52,6 +52,7 @@ mod scan;
 mod shard;
 mod shared;
 mod shedding;
+mod spans;
 mod steward;
 mod stuck;
 mod usage;

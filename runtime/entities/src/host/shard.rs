@@ -71,6 +71,7 @@ impl Server for Shard {
     type Cast = LocalOnly<Notice>;
 
     const CODEC: Codec = Codec::Postcard;
+    const HAS_SPANS: bool = false;
 
     async fn init((opener, activate): Self::Args, ctx: &mut Context) -> Result<Self, ExitReason> {
         let host = opener.host.clone();

@@ -60,6 +60,7 @@ impl Server for Steward {
     type Cast = Question;
 
     const DROPS_ABANDONED_CALLS: bool = true;
+    const HAS_SPANS: bool = false;
 
     async fn init(host: Arc<Host>, ctx: &mut Context) -> Result<Self, ExitReason> {
         // The name is for access control lists, which grant by name.

@@ -1,8 +1,10 @@
 //! An effect that has no result yet. The rows of a name lie in the order in which they are due.
 
+use regatta::telemetry::TraceContext;
 use serde::{Deserialize, Serialize};
 
 use super::{push_text, take_text};
+use crate::record::{self, causes};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredEffect {
@@ -16,9 +18,19 @@ pub(crate) struct StoredEffect {
     pub(crate) requested_us: u64,
     /// Those that are known to have failed.
     pub(crate) attempts: u32,
+    #[serde(skip)]
+    pub(crate) cause: Option<TraceContext>,
 }
 
 impl StoredEffect {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        causes::append(record::encode(self), self.cause.as_ref())
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        record::take(bytes).map(|(stored, rest)| Self { cause: causes::read(rest), ..stored })
+    }
+
     pub(crate) fn key(&self, name: &str, due_us: u64) -> Vec<u8> {
         let mut key = Self::first_key(name, due_us);
         key.extend(self.id.to_be_bytes());

@@ -3,15 +3,29 @@
 use std::fmt;
 use std::ops::Range;
 
+use regatta::telemetry::TraceContext;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::{key_after, keys_under, push_text, take_text};
+use crate::record::{self, causes};
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
     pub(crate) body: Body,
     pub(crate) failure: Option<Failure>,
+    #[serde(skip)]
+    pub(crate) cause: Option<TraceContext>,
+}
+
+impl StoredMessage {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        causes::append(record::encode(self), self.cause.as_ref())
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        record::take(bytes).map(|(stored, rest)| Self { cause: causes::read(rest), ..stored })
+    }
 }
 
 /// Requests and replies are in CBOR.

@@ -66,20 +66,29 @@ mod tests {
 
         let failure = Some(Failure { attempts: 4, reason: "f".to_owned(), retry_us: Some(5) });
         let body = Body::Request { request: vec![9], wants_reply: true };
-        assert_eq!(encode(&StoredMessage { body, failure }), [1, 0, 1, 9, 1, 1, 4, 1, b'f', 1, 5]);
+        assert_eq!(
+            StoredMessage { body, failure, cause: None }.encode(),
+            [1, 0, 1, 9, 1, 1, 4, 1, b'f', 1, 5]
+        );
         let body = Body::Reply { request: vec![9], reply: Ok(vec![8].into()) };
-        assert_eq!(encode(&StoredMessage { body, failure: None }), [1, 1, 1, 9, 0, 1, 8, 0]);
+        assert_eq!(StoredMessage { body, failure: None, cause: None }.encode(), [1, 1, 1, 9, 0, 1, 8, 0]);
     }
 
     #[test]
     fn the_other_rows_stay_as_they_are() {
-        let effect =
-            StoredEffect { id: 2, entity: "e".to_owned(), request: vec![9], requested_us: 3, attempts: 4 };
+        let effect = StoredEffect {
+            id: 2,
+            entity: "e".to_owned(),
+            request: vec![9],
+            requested_us: 3,
+            attempts: 4,
+            cause: None,
+        };
         assert_eq!(
             effect.key("n", 5),
             [&b"\0\x01n"[..], &5_u64.to_be_bytes(), &2_u128.to_be_bytes()].concat()
         );
-        assert_eq!(encode(&effect), [1, 2, 1, b'e', 1, 9, 3, 4]);
+        assert_eq!(effect.encode(), [1, 2, 1, b'e', 1, 9, 3, 4]);
 
         assert_eq!(StoredEvent::key(258), [0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(

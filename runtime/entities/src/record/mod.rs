@@ -3,11 +3,15 @@
 //! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. Format 2 is
 //! only for a record with the data of timers, which follow those. `requests`
 //! has the recent requests. A shard has one more record, under the empty key: its [floor](encode_floor).
+//!
+//! Records, messages and effects may end with [trace contexts](causes).
 
+pub(crate) mod causes;
 mod requests;
 
 use std::collections::BTreeMap;
 
+use regatta::telemetry::TraceContext;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -19,6 +23,9 @@ pub(crate) type Timers = BTreeMap<String, u64>;
 
 /// The data of those timers that have any, in CBOR.
 pub(crate) type TimerData = BTreeMap<String, ByteBuf>;
+
+/// The contexts of those timers that were set within a distributed trace.
+pub(crate) type TimerCauses = BTreeMap<String, TraceContext>;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -33,22 +40,44 @@ pub(crate) struct Record {
     pub(crate) requests: Requests,
     #[serde(skip)]
     pub(crate) timer_data: TimerData,
+    #[serde(skip)]
+    pub(crate) timer_causes: TimerCauses,
 }
 
 impl Record {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let bytes_expected = self.state.len() + self.requests.bytes();
-        if self.timer_data.is_empty() {
-            return encode_as(FORMAT, self, bytes_expected);
-        }
-        encode_as(WITH_TIMER_DATA, &(self, &self.timer_data), bytes_expected)
+        let bytes = if self.timer_data.is_empty() {
+            encode_as(FORMAT, self, bytes_expected)
+        } else {
+            encode_as(WITH_TIMER_DATA, &(self, &self.timer_data), bytes_expected)
+        };
+        causes::append(bytes, Some(&self.timer_causes).filter(|causes| !causes.is_empty()))
     }
 
     /// # Errors
     /// Why these bytes are no record that this release reads.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let [WITH_TIMER_DATA, fields @ ..] = bytes else { return decode(bytes) };
-        decode_fields(fields).map(|(record, timer_data)| Self { timer_data, ..record })
+        let ((record, timer_data), rest) = match bytes {
+            [WITH_TIMER_DATA, fields @ ..] => take_fields(fields)?,
+            _ => take(bytes).map(|(record, rest)| ((record, TimerData::new()), rest))?,
+        };
+        Ok(Self { timer_data, timer_causes: causes::read(rest).unwrap_or_default(), ..record })
+    }
+
+    /// Replaces the timers. Those that are new or have moved get `cause`.
+    pub(crate) fn set_timers(&mut self, timers: Timers, cause: impl FnOnce() -> Option<TraceContext>) {
+        if timers == self.timers {
+            return;
+        }
+
+        let is_same = |name: &String| timers.get(name) == self.timers.get(name);
+        self.timer_causes.retain(|name, _| is_same(name));
+        if let Some(cause) = cause() {
+            let set = timers.keys().filter(|name| !is_same(name));
+            self.timer_causes.extend(set.map(|name| (name.clone(), cause.clone())));
+        }
+        self.timers = timers;
     }
 
     /// When the entity must be woken next.
@@ -78,8 +107,13 @@ fn encode_as(format: u8, value: &impl Serialize, bytes_expected: usize) -> Vec<u
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    take(bytes).map(|(value, _)| value)
+}
+
+/// A value in format 1, and the bytes behind it.
+pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), String> {
     match bytes {
-        [FORMAT, fields @ ..] => decode_fields(fields),
+        [FORMAT, fields @ ..] => take_fields(fields),
         [] | [0, ..] => Err("it is damaged: it has no format".to_owned()),
         [later, ..] => {
             Err(format!("it has format {later}, which this release does not read; upgrade Regatta"))
@@ -87,8 +121,8 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     }
 }
 
-fn decode_fields<T: DeserializeOwned>(fields: &[u8]) -> Result<T, String> {
-    postcard::from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
+fn take_fields<T: DeserializeOwned>(fields: &[u8]) -> Result<(T, &[u8]), String> {
+    postcard::take_from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
 }
 
 const FORMAT: u8 = 1;
@@ -111,6 +145,7 @@ mod tests {
             expires_us: None,
             requests,
             timer_data: TimerData::new(),
+            timer_causes: TimerCauses::new(),
         };
 
         let stored = [1, 2, 1, 0x03, 1, 1, b't', 9, 0, 5, 5, 1, 6, 6, 7, 8, 1, 1, 0xf5];
@@ -125,6 +160,22 @@ mod tests {
         let record = Record::decode(&stored).expect("a record");
         assert_eq!(record.timer_data, [("t".to_owned(), vec![0xf5].into())].into());
         assert_eq!(record.encode(), stored);
+    }
+
+    #[test]
+    fn a_timer_keeps_its_cause_until_it_is_moved_or_cancelled() {
+        let timers = |list: &[(&str, u64)]| list.iter().map(|(name, at)| ((*name).to_owned(), *at)).collect();
+        let cause = |span| TraceContext::new(1, span, 1, "");
+        let mut record = Record::decode(&[1, 1, 0, 0, 0, 0, 0, 0, 0]).expect("a record");
+
+        record.set_timers(timers(&[("stays", 1), ("moves", 1), ("untraced", 1), ("ends", 1)]), || cause(1));
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 1)]), || cause(2));
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 3)]), || None);
+
+        let spans: Vec<_> =
+            record.timer_causes.iter().map(|(name, cause)| (&**name, cause.span_id())).collect();
+        assert_eq!(spans, [("moves", 2), ("stays", 1)]);
+        assert_eq!(Record::decode(&record.encode()), Ok(record));
     }
 
     #[test]

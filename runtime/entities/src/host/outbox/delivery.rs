@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use regatta::sometimes;
 use serde::{Deserialize, Serialize};
+use tracing::Instrument;
 
 use super::parked::read_message;
 use super::shared::{BACK_OFF_MAX, Page, READ_BYTES};
@@ -14,6 +15,7 @@ use crate::host::failure::{Undone, guarded};
 use crate::host::job::{Resident, Term, bytes_of};
 use crate::host::live::{Handled, Live, Origin, Step};
 use crate::host::shared::Host;
+use crate::host::spans::{self, Activity};
 use crate::outbox::{Address, Body, Failure, Pair, StoredMessage, key_after};
 use crate::protocol::Answer;
 use crate::record::encode;
@@ -93,7 +95,9 @@ impl Delivery {
             };
             let writes_before = step.writes.len();
 
-            match guarded(resident, handle(live, resident, pair.sender, &message.body)).await {
+            let span = spans::of(host, &resident.key, Activity::Message, message.cause.as_ref());
+            match guarded(resident, handle(live, resident, pair.sender, &message.body)).instrument(span).await
+            {
                 Ok(handled) => {
                     has_changed |= handled.has_changed;
                     step.add(handled);
@@ -105,7 +109,7 @@ impl Delivery {
                     step.writes.push(term.write(
                         Table::Messages,
                         key,
-                        Some(encode(&failed(host, message, reason))),
+                        Some(failed(host, message, reason).encode()),
                     ));
                 }
                 Err(undone) if progress.passed == 0 => return Err(undone.into()),
@@ -180,7 +184,7 @@ fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage 
     }
 
     let retry_us = is_retried.then(|| unix_us_in(&host.runtime, host.back_off(attempts)));
-    StoredMessage { body: message.body, failure: Some(Failure { attempts, reason, retry_us }) }
+    StoredMessage { failure: Some(Failure { attempts, reason, retry_us }), ..message }
 }
 
 /// After this long, what was handled is committed, and calls get their turn.

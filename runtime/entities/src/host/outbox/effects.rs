@@ -9,6 +9,7 @@ use futures_util::{FutureExt, StreamExt};
 use regatta::actor::SpawnOptions;
 use regatta::sometimes;
 use tokio::sync::oneshot;
+use tracing::Instrument;
 
 use super::shared::{BACK_OFF_MAX, POLL_EVERY, READ_BYTES};
 use crate::entity::{AnyEffect, EffectAttempt};
@@ -16,8 +17,8 @@ use crate::host::concerns::Concern;
 use crate::host::failure::{caught, shortened};
 use crate::host::job::Term;
 use crate::host::shared::Host;
+use crate::host::spans::{self, Activity};
 use crate::outbox::{Address, Body, Pair, StoredEffect};
-use crate::record::{decode, encode};
 use crate::store::{Row, Span, Table, Write};
 use crate::time::{sleep, unix_us_in};
 
@@ -128,13 +129,18 @@ async fn settle(term: Arc<Term>, row: Row, index: usize) {
 
 /// Returns what takes the place of the row.
 async fn attempt(term: &Term, effect: &AnyEffect, row: &Row) -> Write {
-    let host = &term.host;
-    let figures = &host.outbox().figures;
-    let mut stored: StoredEffect = match decode(&row.value) {
+    let stored = match StoredEffect::decode(&row.value) {
         Ok(stored) => stored,
         Err(why) => return put_off(term, effect, row, &why),
     };
 
+    let span = spans::of(&term.host, &stored.entity, Activity::Effect(effect.name), stored.cause.as_ref());
+    attempt_stored(term, effect, stored).instrument(span).await
+}
+
+async fn attempt_stored(term: &Term, effect: &AnyEffect, mut stored: StoredEffect) -> Write {
+    let host = &term.host;
+    let figures = &host.outbox().figures;
     stored.attempts = stored.attempts.saturating_add(1);
     let id = format!("{:032x}", stored.id);
     let is_in_time =
@@ -155,6 +161,7 @@ async fn attempt(term: &Term, effect: &AnyEffect, row: &Row) -> Write {
     figures.effects.add(1);
     if let Err(reason) = &result {
         figures.effect_failures.add(1);
+        spans::note_failure();
         host.occurred(
             Concern::Effect(effect.name),
             format!("for {}: {}", host.the(&stored.entity), reason.escape_debug()),
@@ -162,14 +169,15 @@ async fn attempt(term: &Term, effect: &AnyEffect, row: &Row) -> Write {
 
         let due_us = unix_us_in(&host.runtime, host.back_off(stored.attempts));
         if is_in_time(due_us) {
-            return term.write(Table::Effects, stored.key(effect.name, due_us), Some(encode(&stored)));
+            return term.write(Table::Effects, stored.key(effect.name, due_us), Some(stored.encode()));
         }
     }
 
     // Each result is a separate pair, because results are committed in any order.
     let kind = [Address::EFFECT, effect.name].concat();
     let pair = Pair { receiver: &stored.entity, sender: Address { kind: &kind, key: &id } };
-    term.message(pair, Body::Reply { request: stored.request, reply: result.map(Into::into) })
+    let body = Body::Reply { request: stored.request, reply: result.map(Into::into) };
+    term.message(pair, body, host.runtime.trace_context())
 }
 
 async fn call(

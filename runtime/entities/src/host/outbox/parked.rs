@@ -22,7 +22,7 @@ use crate::store::{Row, Span, Table};
 pub(super) fn read_message(row: &Row) -> Result<StoredMessage, Failure> {
     let unreadable =
         |why| Failure { attempts: 0, reason: format!("its row cannot be read: {why}"), retry_us: None };
-    match decode(&row.value).map_err(unreadable)? {
+    match StoredMessage::decode(&row.value).map_err(unreadable)? {
         StoredMessage { failure: Some(failure @ Failure { retry_us: None, .. }), .. } => Err(failure),
         message => Ok(message),
     }
@@ -72,9 +72,9 @@ impl Unpark {
             tracing::warn!(kind = host.kind, later, "an operator drops the parked {about}");
             None
         } else {
-            let message = decode(&row.value)
+            let message = StoredMessage::decode(&row.value)
                 .map_err(|why| Answer::Failed(format!("the {about} cannot be read: {why}")))?;
-            Some(encode(&StoredMessage { failure: None, ..message }))
+            Some(StoredMessage { failure: None, ..message }.encode())
         };
         Ok(Step { writes: vec![term.write(Table::Messages, row.key, value)], ..Step::default() })
     }

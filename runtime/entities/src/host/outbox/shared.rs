@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use indexmap::IndexSet;
 use parking_lot::Mutex;
+use regatta::telemetry::TraceContext;
 use tokio::sync::Notify;
 
 use super::figures::Figures;
@@ -17,7 +18,6 @@ use crate::host::shared::Host;
 use crate::outbox::{Body, Pair, StoredEvent, StoredMessage};
 use crate::placement::mix;
 use crate::protocol::{Hint, is_key};
-use crate::record::encode;
 use crate::store::{OutboxStore, Row, Span, StoreError, Table, Write};
 
 /// What the [builder](crate::EntitiesBuilder) sets.
@@ -165,9 +165,9 @@ impl Term {
     }
 
     /// The write of the next message, as if its receiver were in this shard.
-    pub(super) fn message(&self, pair: Pair<'_>, body: Body) -> Write {
+    pub(super) fn message(&self, pair: Pair<'_>, body: Body, cause: Option<TraceContext>) -> Write {
         let key = pair.key(self.epoch.0, self.sent.fetch_add(1, Ordering::SeqCst));
-        self.write(Table::Messages, key, Some(encode(&StoredMessage { body, failure: None })))
+        self.write(Table::Messages, key, Some(StoredMessage { body, failure: None, cause }.encode()))
     }
 
     /// Commits writes that belong to no entity. Returns whether the store has accepted them.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use regatta::telemetry::TraceContext;
+
 use crate::entity::Output;
 use crate::host::concerns::Concern;
 use crate::host::failure::Undone;
@@ -10,7 +12,7 @@ use crate::host::shared::Host;
 use crate::outbox::{Address, Body, Pair, StoredEffect, StoredEvent};
 use crate::placement::{Layout, shard_of};
 use crate::protocol::{KEY_BYTES_MAX, is_key};
-use crate::record::{TimerData, encode};
+use crate::record::{TimerData, causes, encode};
 use crate::store::{Table, Write};
 
 pub(in crate::host) async fn stage(resident: &Resident, outputs: Vec<Output>) -> Result<Vec<Write>, Undone> {
@@ -19,19 +21,26 @@ pub(in crate::host) async fn stage(resident: &Resident, outputs: Vec<Output>) ->
     let max = host.settings.state_bytes_max;
     let waiting = outputs.iter().filter(|output| waits(output)).count();
 
+    // Contexts do not count against the limit, or a handler could fail only while it is traced.
+    let cause = host.runtime.trace_context();
+    let cause_bytes = causes::append(Vec::new(), cause.as_ref()).len();
+
     let mut writes = Vec::with_capacity(outputs.len());
     let mut bytes = 0;
     for output in outputs {
         // Both parts of a reply have been checked, and it must not fail for their sum.
         let is_checked = matches!(output, Output::Message { body: Body::Reply { .. }, .. });
+        let uncounted = if waits(&output) { cause_bytes } else { 0 };
         let write = match output {
-            Output::Message { kind, key, body } => message(resident, &kind, &key, body).await?,
-            Output::Effect { name, request } => effect(resident, name, request)?,
+            Output::Message { kind, key, body } => {
+                message(resident, &kind, &key, body, cause.clone()).await?
+            }
+            Output::Effect { name, request } => effect(resident, name, request, cause.clone())?,
             Output::Event { kind, body } => event(resident, kind, body)?,
         };
 
         if !is_checked {
-            bytes += bytes_of(std::slice::from_ref(&write));
+            bytes += bytes_of(std::slice::from_ref(&write)) - uncounted;
         }
         if bytes > max {
             return Err(format!("has put more into the outbox than `state_bytes_max`, which is {max}").into());
@@ -74,7 +83,13 @@ const fn waits(output: &Output) -> bool {
     !matches!(output, Output::Event { .. })
 }
 
-async fn message(resident: &Resident, kind: &str, key: &str, body: Body) -> Result<Write, Undone> {
+async fn message(
+    resident: &Resident,
+    kind: &str,
+    key: &str,
+    body: Body,
+    cause: Option<TraceContext>,
+) -> Result<Write, Undone> {
     let term = &resident.term;
     if !is_key(key) {
         return Err(
@@ -84,7 +99,7 @@ async fn message(resident: &Resident, kind: &str, key: &str, body: Body) -> Resu
 
     let (kind, shards) = receiver(&term.host, kind).await?;
     let pair = Pair { receiver: key, sender: Address { kind: term.host.kind, key: &resident.key } };
-    Ok(Write { kind, shard: shard_of(key, shards), ..term.message(pair, body) })
+    Ok(Write { kind, shard: shard_of(key, shards), ..term.message(pair, body, cause) })
 }
 
 /// The name of a kind that takes messages from this store, and its number of shards.
@@ -115,7 +130,12 @@ async fn receiver(host: &Host, kind: &str) -> Result<(Arc<str>, u32), Undone> {
     Ok((kind.into(), shards))
 }
 
-fn effect(resident: &Resident, name: &str, request: Vec<u8>) -> Result<Write, String> {
+fn effect(
+    resident: &Resident,
+    name: &str,
+    request: Vec<u8>,
+    cause: Option<TraceContext>,
+) -> Result<Write, String> {
     let host = &resident.term.host;
     if host.settings.outbox.effects.iter().all(|effect| effect.name != name) {
         return Err(format!(
@@ -130,8 +150,9 @@ fn effect(resident: &Resident, name: &str, request: Vec<u8>) -> Result<Write, St
         request,
         requested_us: runtime.clock().unix_us(),
         attempts: 0,
+        cause,
     };
-    Ok(resident.term.write(Table::Effects, effect.key(name, effect.requested_us), Some(encode(&effect))))
+    Ok(resident.term.write(Table::Effects, effect.key(name, effect.requested_us), Some(effect.encode())))
 }
 
 fn event(resident: &Resident, kind: &str, body: Vec<u8>) -> Result<Write, String> {

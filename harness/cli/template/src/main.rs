@@ -1,28 +1,28 @@
-//! One node. It reads `LISTEN`, `DATABASE` (a file, or PostgreSQL's URL) and the `REGATTA_*` variables.
+//! One node. It reads `LISTEN`, `DATABASE` (a file, or PostgreSQL's URL) and the `REGATTA_*` and `OTEL_*` variables.
 
 use std::{env, io, io::Write, time::Duration};
 
 use anyhow::Context;
-use regatta::{NodeSettings, Runtime, cluster::NotReady};
+use regatta::{NodeSettings, cluster::NotReady};
 use regatta_entities::{EffectAttempt, Entities, EntitiesBuilder, Entity, store::SharedStore};
 
 use shop::{Orders, Receipt, web};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    tracing_subscriber::fmt().init();
+    let telemetry = regatta_opentelemetry::Telemetry::init(env!("CARGO_PKG_NAME"))?;
     let store = SharedStore::connect(&env::var("DATABASE").context("set DATABASE, or run ./local")?)?;
     let listen = env::var("LISTEN").context("set LISTEN, or run ./local")?;
     let listener = tokio::net::TcpListener::bind(&listen).await.context(listen)?;
 
     let settings = NodeSettings::load()?;
-    let node = settings.start_with(Runtime::new(), |node| node.version(env!("CARGO_PKG_VERSION"))).await?;
+    let node = settings.start_with(telemetry.runtime(), |node| node.version(env!("CARGO_PKG_VERSION"))).await?;
     let left = node.leave_on_signal(settings.leave_within());
 
     let stock = stored(store.clone()).host(&node).await?;
     let wallets = stored(store.clone()).host(&node).await?;
     let carts = stored(store.clone()).effect(mail).projection::<Orders>().host(&node).await?;
-    let routes = web::routes(carts, stock, wallets, store).layer(axum::Extension(node.clone()));
+    let routes = telemetry.trace(web::routes(carts, stock, wallets, store)).layer(axum::Extension(node.clone()));
 
     // On SIGTERM, the front takes no new requests and ends its feeds, while the node hands its entities over.
     let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };

@@ -1,0 +1,17 @@
+"""Appends the body of each OTLP export of traces to the file `exported`. Prints its port on loopback."""
+
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+
+class Collector(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        with Path("exported").open("ab") as file:
+            file.write(self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response_only(200)
+        self.end_headers()
+
+
+server = HTTPServer(("127.0.0.1", 0), Collector)
+print(server.server_port, flush=True)
+server.serve_forever()

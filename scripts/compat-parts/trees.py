@@ -96,11 +96,16 @@ class Release:
 
     def __init__(self, revision):
         listed = {full_hash(release["commit"]): release for release in SETTINGS["release"]}
-        self.settings = listed.get(full_hash(revision or SETTINGS["release"][-1]["commit"]))
+        commits = {release["version"]: release["commit"] for release in SETTINGS["release"]}
+        if re.fullmatch(r"\d+\.\d+\.\d+", revision or ""):
+            self.settings = listed[full_hash(commits[revision])] if revision in commits else None
+        else:
+            self.settings = listed.get(full_hash(revision or SETTINGS["release"][-1]["commit"]))
         if self.settings is None:
-            known = ", ".join(release["commit"] for release in listed.values())
+            known = ", ".join(f"{version} ({commit})" for version, commit in commits.items())
             raise CannotCheck(f"`{revision}` is not a release; scripts/compat-parts/releases.toml lists {known}")
 
+        self.version = self.settings["version"]
         self.commit = self.settings["commit"]
         self.folder = scratch() / self.commit
         self.tree = self.folder / "tree"

@@ -28,7 +28,7 @@ jobs:
           components: rustfmt, clippy
       - uses: Swatinem/rust-cache@v2
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run format scripts book lints no-default-features api-docs
+      - run: .ci/run format scripts book packages lints no-default-features api-docs
       - uses: EmbarkStudios/cargo-deny-action@v2
 
   test:
@@ -64,6 +64,16 @@ jobs:
       - uses: dtolnay/rust-toolchain@stable
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run wire
+
+  aws-lc-rs:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@nextest
+      - run: .ci/run aws-lc-rs
 
   without-udp:
     runs-on: ubuntu-24.04

@@ -133,6 +133,26 @@ jobs:
       - run: cargo test --release --locked -p regatta-entities --test entities -- --ignored
       - run: scripts/first-service --install
 
+  install:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: dtolnay/rust-toolchain@stable
+      - run: .ci/run install
+
+  newest:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+        with:
+          components: clippy
+      - run: .ci/run newest
+
   kubernetes:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

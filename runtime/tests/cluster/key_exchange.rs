@@ -9,6 +9,7 @@ use regatta::{ClusterCa, ClusterNode, Limits, Runtime};
 use rustls::crypto::{ActiveKeyExchange, CompletedKeyExchange, CryptoProvider, SupportedKxGroup};
 use rustls::{Error, NamedGroup};
 
+use super::tcp::Forward;
 use super::world::{Probe, anywhere, connect, run};
 
 #[test]
@@ -59,7 +60,13 @@ async fn agree(dialler: fn(&mut CryptoProvider), acceptor: fn(&mut CryptoProvide
         let london =
             builder("london").cryptography(acceptor).cryptography(|provider| watch(provider, &chosen));
         let london = london.bind(anywhere()).expect("it starts");
-        connect(&tokyo, &london).await;
+        // Without a port that carries only TCP, UDP could win on a busy machine.
+        let _forward = if path == PathKind::Tcp {
+            Some(Forward::connect(&tokyo, &london).await)
+        } else {
+            connect(&tokyo, &london).await;
+            None
+        };
 
         assert_eq!(*chosen.lock(), [expected], "{path:?}");
         assert_eq!(london.path_to("tokyo"), Some(path));

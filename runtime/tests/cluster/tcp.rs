@@ -36,7 +36,7 @@ fn addr(node: &ClusterNode) -> SocketAddr {
 }
 
 /// A port that carries only TCP to a node, like `ssh -L`.
-struct Forward {
+pub(super) struct Forward {
     addr: SocketAddr,
     streams: Arc<Mutex<Vec<TcpStream>>>,
     /// Nothing is copied while this is locked.
@@ -77,7 +77,7 @@ impl Forward {
     }
 
     /// Connects a node through a new port.
-    async fn connect(from: &ClusterNode, to: &ClusterNode) -> Self {
+    pub(super) async fn connect(from: &ClusterNode, to: &ClusterNode) -> Self {
         let forward = Self::to(to);
         from.connect(forward.addr).await.expect("they connect");
         to.settled(|to| to.path_to(from.name()) == Some(PathKind::Tcp)).await;

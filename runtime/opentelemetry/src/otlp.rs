@@ -28,7 +28,7 @@ pub struct Telemetry(Option<SdkTracerProvider>);
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TelemetryError {
-    /// A variable asks for something else than OTLP over plain HTTP.
+    /// A variable asks for something other than OTLP over plain HTTP.
     #[error("{variable} must {expected}; for other exporters, add your own layer and call `set_propagator`")]
     Unsupported {
         /// Its name.

@@ -18,7 +18,7 @@ use std::task::Waker;
 use bytes::Bytes;
 use futures_task::ArcWake;
 use regatta_proto::id::Pid;
-use regatta_proto::limits::MTU_MAX;
+use regatta_proto::limits::TCP_DATAGRAM_BYTES_MAX;
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
 
@@ -286,7 +286,8 @@ impl ProcessCell {
         wrap: impl FnOnce(Bytes) -> Envelope,
     ) -> Result<(), (SendError, Envelope)> {
         let mut state = self.lock();
-        if !state.mailbox.takes_slices(&self.own.handled) && body.len() < usize::from(MTU_MAX) {
+        if !state.mailbox.takes_slices(&self.own.handled) && body.len() < usize::from(TCP_DATAGRAM_BYTES_MAX)
+        {
             body = Bytes::copy_from_slice(&body);
         }
 

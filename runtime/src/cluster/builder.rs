@@ -394,7 +394,7 @@ impl ClusterNodeBuilder {
             );
             let mut driver = driver.goodbye(goodbye);
             if !has_one_worker && !spin.is_zero() && runtime.is_on_tokio() {
-                driver = span.in_scope(|| driver.with_spinner(spin)).map_err(BindError::Thread)?;
+                driver = driver.with_spinner(spin, span.clone()).map_err(BindError::Thread)?;
             }
             if fallback_driver.unwrap_or(runtime.is_on_tokio()) {
                 driver = driver.with_fallback().map_err(BindError::Thread)?;

@@ -109,6 +109,6 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     #[doc(hidden)]
     #[deprecated = "use `ClusterNodeBuilder::spin`"]
     pub fn spun_for(self, spin: Duration) -> io::Result<Self> {
-        self.with_spinner(spin)
+        self.with_spinner(spin, tracing::Span::current())
     }
 }

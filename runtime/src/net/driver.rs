@@ -98,12 +98,12 @@ impl<D: Driven, S: Socket> Driver<D, S> {
     }
 
     /// Starts a thread that spins for up to `spin` before the loop sleeps. For a runtime of several workers,
-    /// where the task itself must not spin: pass zero to [`new`](Self::new).
+    /// where the task itself must not spin: pass zero to [`new`](Self::new). The thread polls processes within `span`.
     ///
     /// # Errors
     /// The system cannot start a thread.
-    pub(crate) fn with_spinner(mut self, spin: Duration) -> io::Result<Self> {
-        self.spinner = Some(Spinner::start(&self.shared, Spin::new(spin), self.clock.clone())?);
+    pub(crate) fn with_spinner(mut self, spin: Duration, span: tracing::Span) -> io::Result<Self> {
+        self.spinner = Some(Spinner::start(&self.shared, Spin::new(spin), self.clock.clone(), span)?);
         Ok(self)
     }
 

@@ -46,6 +46,7 @@ impl Spinner {
         shared: &Arc<LoopState<D, S>>,
         spin: Spin,
         clock: Arc<dyn Clock>,
+        span: Span,
     ) -> io::Result<Self> {
         let (handoff, spin) = (Arc::new(Handoff::new()), Arc::new(Mutex::new(spin)));
         let worker = Worker {
@@ -55,7 +56,6 @@ impl Spinner {
             clock,
             tokio: Handle::current(),
         };
-        let span = Span::current();
         let run = move || {
             let _inside = worker.tokio.enter();
             span.in_scope(|| worker.run());

@@ -77,7 +77,8 @@ pub(super) fn handler(ctx: &Context, server: Option<&str>, cause: &TraceContext,
 
 /// The span in which a timer casts. `cause` is the context in which it was set.
 pub(super) fn timer(rt: &Runtime, server: Option<&str>, cause: Option<&TraceContext>) -> Option<Span> {
-    let cause = cause?;
+    // A new trace is sampled anew, and would link to a span that was never recorded.
+    let cause = cause.filter(|cause| cause.is_sampled())?;
     let server = short(server?);
     let span = info_span!(target: TARGET, parent: None, "timer", otel.name = format_args!("timer {server}"));
     rt.continue_trace(&span, cause, Relation::Timer);

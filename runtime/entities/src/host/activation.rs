@@ -136,7 +136,10 @@ fn conclude(
                 writes: Vec::new(),
             });
         }
-        Err(answer) => responder.answer(answer),
+        Err(answer) => {
+            spans::note_failure();
+            responder.answer(answer);
+        }
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) fn guarded<T>(
 ) -> impl Future<Output = Result<T, Undone>> {
     caught(work).map(|result| match result {
         Err(reason) | Ok(Err(Undone::Failed(reason))) => Err(Undone::Failed(failure(resident, &reason))),
-        Ok(result) => result,
+        Ok(result) => result.inspect_err(|_| spans::note_failure()),
     })
 }
 

@@ -13,6 +13,7 @@ use super::figures::Count;
 use super::outbox::{Delivery, Once, Unpark};
 use super::shard::Shard;
 use super::shared::Host;
+use super::spans;
 use crate::entity::Event;
 use crate::protocol::{Answer, Attempt};
 use crate::store::{Change, Epoch, Write};
@@ -151,7 +152,7 @@ pub(crate) struct Ticket {
     pub(super) resident: Arc<Resident>,
     pub(super) bytes: usize,
     pub(super) is_wake: bool,
-    /// That of the commit of a traced call.
+    /// The `commit` span of a traced call, until the store has accepted its outcome.
     pub(super) span: Option<Box<Span>>,
 }
 
@@ -181,6 +182,10 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
+        if let Some(span) = &self.span {
+            span.in_scope(spans::note_failure);
+        }
+
         self.resident.term.host.figures.queued_bytes.subtract(self.bytes);
         self.resident.bytes.subtract(self.bytes);
         if self.is_wake {

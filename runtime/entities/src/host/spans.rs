@@ -49,7 +49,7 @@ pub(super) fn of(host: &Host, key: &str, activity: Activity<'_>, cause: Option<&
 /// The span in which the outcome of the current call waits for the store.
 pub(super) fn commit(host: &Host) -> Option<Box<Span>> {
     host.runtime.trace_context()?;
-    Some(Box::new(info_span!(target: TARGET, "commit")))
+    Some(Box::new(info_span!(target: TARGET, "commit", otel.status_code = Empty)))
 }
 
 /// Marks the current span as failed. The reason may quote a request or a state, so it is left to the log.

@@ -65,7 +65,7 @@ impl Record {
         Ok(Self { timer_data, timer_causes: causes::read(rest).unwrap_or_default(), ..record })
     }
 
-    /// Replaces the timers. Those that are new or have moved get `cause`.
+    /// Replaces the timers. Those that are new or have moved get `cause`, if its span is recorded.
     pub(crate) fn set_timers(&mut self, timers: Timers, cause: impl FnOnce() -> Option<TraceContext>) {
         if timers == self.timers {
             return;
@@ -73,7 +73,7 @@ impl Record {
 
         let is_same = |name: &String| timers.get(name) == self.timers.get(name);
         self.timer_causes.retain(|name, _| is_same(name));
-        if let Some(cause) = cause() {
+        if let Some(cause) = cause().filter(TraceContext::is_sampled) {
             let set = timers.keys().filter(|name| !is_same(name));
             self.timer_causes.extend(set.map(|name| (name.clone(), cause.clone())));
         }

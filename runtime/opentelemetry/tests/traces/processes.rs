@@ -21,7 +21,7 @@ fn a_request_is_one_trace_through_three_processes_two_entities_and_a_message() {
     let shop = Shop::start(&collector.url);
 
     // The first is not sampled, so no node may export anything of it.
-    assert_eq!(shop.buy("secret tea", &format!("00-{:032x}-00f067aa0ba902b7-00", 1)), "200");
+    assert_eq!(shop.buy("secret gift", &format!("00-{:032x}-00f067aa0ba902b7-00", 1)), "200");
     assert_eq!(shop.buy("secret gift", &format!("00-{TRACE:032x}-00f067aa0ba902b7-01")), "200");
     assert_eq!(shop.buy("secret poison", "nonsense"), "500");
 

@@ -112,6 +112,17 @@ async fn requests_that_wait_for_room_in_a_flood_keep_their_own_contexts() {
     world.collector.expect(&["request", "  call Desk", "    handle Desk on b"].repeat(FLOOD)).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_thread_that_spins_does_not_stay_in_the_span_that_has_started_its_node() {
+    let mut collector = Collector::start().await;
+    let _subscriber = subscribe(&collector, LevelFilter::INFO);
+
+    let node = ClusterNode::builder("a", Runtime::new(), &Identity::generate().expect("an identity"));
+    let node = node.spin(Duration::from_micros(100));
+    let _node = info_span!("start").in_scope(|| node.bind(([127, 0, 0, 1], 0).into())).expect("it binds");
+    collector.expect(&["start"]).await;
+}
+
 /// Each node has a desk. Only `a` has a propagator.
 struct World {
     a: ClusterNode,
@@ -123,21 +134,7 @@ struct World {
 impl World {
     async fn start() -> Self {
         let collector = Collector::start().await;
-        let exporter =
-            SpanExporter::builder().with_http().with_endpoint(format!("{}/v1/traces", collector.url));
-        let batches = BatchSpanProcessor::builder(exporter.build().expect("an exporter")).with_batch_config(
-            BatchConfigBuilder::default().with_scheduled_delay(Duration::from_millis(10)).build(),
-        );
-        let provider = SdkTracerProvider::builder().with_span_processor(batches.build()).build();
-
-        let spans = tracing_opentelemetry::layer()
-            .with_tracer(provider.tracer("test"))
-            .with_filter(LevelFilter::INFO);
-        // Its shutdown would wait for the collector, which runs on this thread.
-        std::mem::forget(provider);
-        let log = tracing_subscriber::fmt::layer().with_test_writer().with_filter(LevelFilter::DEBUG);
-        let subscriber =
-            tracing::subscriber::set_default(tracing_subscriber::registry().with(spans).with(log));
+        let subscriber = subscribe(&collector, LevelFilter::DEBUG);
 
         let identity = Identity::generate().expect("an identity");
         let [a, b] = ["a", "b"].map(|name| {
@@ -158,6 +155,21 @@ impl World {
         let task = Task::Measure("x".repeat(bytes));
         self.a.runtime().call_timeout(&desk("b"), task, PATIENCE).instrument(info_span!("request")).await
     }
+}
+
+fn subscribe(collector: &Collector, log_level: LevelFilter) -> DefaultGuard {
+    let exporter = SpanExporter::builder().with_http().with_endpoint(format!("{}/v1/traces", collector.url));
+    let batches = BatchSpanProcessor::builder(exporter.build().expect("an exporter")).with_batch_config(
+        BatchConfigBuilder::default().with_scheduled_delay(Duration::from_millis(10)).build(),
+    );
+    let provider = SdkTracerProvider::builder().with_span_processor(batches.build()).build();
+
+    let spans =
+        tracing_opentelemetry::layer().with_tracer(provider.tracer("test")).with_filter(LevelFilter::INFO);
+    // Its shutdown would wait for the collector, which runs on this thread.
+    std::mem::forget(provider);
+    let log = tracing_subscriber::fmt::layer().with_test_writer().with_filter(log_level);
+    tracing::subscriber::set_default(tracing_subscriber::registry().with(spans).with(log))
 }
 
 fn desk(node: &str) -> ServerRef<Desk> {

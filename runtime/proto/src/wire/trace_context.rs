@@ -64,10 +64,16 @@ impl TraceContext {
         self.0.span_id
     }
 
-    /// The lowest bit says that the trace is sampled.
+    /// The flags of `traceparent`.
     #[must_use]
     pub fn flags(&self) -> u8 {
         self.0.flags
+    }
+
+    /// Whether the span is recorded.
+    #[must_use]
+    pub fn is_sampled(&self) -> bool {
+        self.flags() & 1 == 1
     }
 
     /// The value of `tracestate`, which may be empty.

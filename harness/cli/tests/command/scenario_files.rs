@@ -105,7 +105,7 @@ fn the_summary_says_when_there_are_more_mistakes_than_are_shown() {
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs Linux")]
 fn billions_of_processes_are_refused_in_300_megabytes() {
     let folder = Folder::new();
     let sinks =

@@ -105,7 +105,8 @@ fn start(name: &'static str, identity: &Identity) -> Node {
 }
 
 async fn host<E: Entity>(nodes: &[Node], builder: impl Fn() -> EntitiesBuilder<E>) {
-    let hosting = nodes.iter().cloned().map(|(node, tokio)| {
+    let hosting = nodes.iter().map(|(node, tokio)| {
+        let node = node.clone();
         let builder = builder().idle_timeout(Duration::from_secs(3_600));
         tokio.spawn(async move { builder.host(&node).await.map(drop).expect("it hosts") })
     });

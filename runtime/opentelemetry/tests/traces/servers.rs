@@ -204,7 +204,7 @@ impl<const SPANS: bool> Server for Desk<SPANS> {
         match task {
             Task::Measure(text) => caller.reply(text.len()),
             Task::Forward(node) => {
-                caller.forward(ctx.runtime(), &desk(&node), Task::Measure(node), CALL_TIMEOUT)
+                caller.forward(ctx.runtime(), &desk(&node), Task::Measure(node), CALL_TIMEOUT);
             }
             Task::Ignore => {}
         }

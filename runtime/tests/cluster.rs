@@ -24,7 +24,6 @@ mod cluster {
     #[cfg(feature = "http")]
     mod http;
     mod issuers;
-    #[cfg(feature = "aws-lc-rs")]
     mod key_exchange;
     mod leave;
     mod life;

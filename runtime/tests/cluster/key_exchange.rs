@@ -1,4 +1,4 @@
-//! The key exchange that nodes with the feature `aws-lc-rs` agree on, with each other and with nodes on ring.
+//! The key exchange that nodes agree on, with and without the feature `aws-lc-rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,13 +6,15 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::net::{PathKind, TcpMode};
 use regatta::{ClusterCa, ClusterNode, Limits, Runtime};
-use rustls::crypto::{ActiveKeyExchange, CompletedKeyExchange, CryptoProvider, SupportedKxGroup};
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+use rustls::crypto::{ActiveKeyExchange, CompletedKeyExchange, CryptoProvider, SupportedKxGroup, ring};
 use rustls::{Error, NamedGroup};
 
 use super::tcp::Forward;
 use super::world::{Probe, anywhere, connect, run};
 
 #[test]
+#[cfg(feature = "aws-lc-rs")]
 fn two_nodes_agree_on_the_hybrid_key_exchange() {
     run(agree(as_built, as_built, NamedGroup::X25519MLKEM768));
 }
@@ -27,11 +29,24 @@ fn a_node_accepts_one_on_ring() {
     run(agree(on_ring, as_built, NamedGroup::X25519));
 }
 
+#[test]
+fn a_node_connects_with_one_that_prefers_another_group() {
+    run(agree(as_built, with_p384_first, NamedGroup::X25519));
+    run(agree(with_p384_first, as_built, NamedGroup::X25519));
+}
+
 fn as_built(_: &mut CryptoProvider) {}
 
-#[expect(deprecated, reason = "what a node without the feature has")]
+#[expect(deprecated, reason = "what earlier releases have")]
 fn on_ring(provider: &mut CryptoProvider) {
-    *provider = rustls::crypto::ring::default_provider();
+    *provider = ring::default_provider();
+    provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
+}
+
+/// Releases up to 0.1.2 take the order of rustls, which is this in 0.23.49.
+fn with_p384_first(provider: &mut CryptoProvider) {
+    on_ring(provider);
+    provider.kx_groups = vec![SECP384R1, X25519, SECP256R1];
 }
 
 /// Connects two nodes over UDP, over UDP with a Retry, and over TCP.

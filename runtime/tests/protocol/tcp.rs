@@ -40,13 +40,18 @@ fn udp_wins_if_it_answers_also_after_tcp_has_begun() {
 #[test]
 fn a_stream_gets_one_handshake_and_streams_from_one_address_do_not_lock_it_out() {
     let mut mesh = nodes(&["a", "b"], TcpMode::Off);
-    mesh.outbound = Some(Vec::new());
     let nowhere = "192.0.2.1:1".parse().expect("an address");
-    (100..400).for_each(|token| mesh.act(0, |now, engine, host| engine.connect(now, nowhere, token, host)));
+    let mut first_packets = Vec::new();
+    for token in 100..400 {
+        mesh.outbound = Some(Vec::new());
+        mesh.act(0, |now, engine, host| engine.connect(now, nowhere, token, host));
+        // With the hybrid key exchange, a second one follows.
+        first_packets.push(mesh.outbound.take().expect("it is set").remove(0));
+    }
 
     // The last hundred first packets share a stream with an earlier one.
     let proxy = SocketAddr::new(mesh.nodes[0].addr.ip(), 50_000);
-    for (number, (_, _, first_packet)) in (0..).zip(mesh.outbound.take().expect("it is set")) {
+    for (number, (_, _, first_packet)) in (0..).zip(first_packets) {
         let from = Route::accepted(proxy, number.min(199)).encoded();
         mesh.act(1, |now, engine, host| engine.handle_datagram(now, from, None, None, first_packet, host));
     }

@@ -192,13 +192,12 @@ pub(in crate::cluster) fn provider() -> CryptoProvider {
     #[cfg_attr(not(feature = "aws-lc-rs"), expect(deprecated, reason = "the feature is the alternative"))]
     let mut provider = library::default_provider();
 
+    // Every release has X25519. If P-384 were here, rustls would choose it whatever the order, at the cost of a round trip.
     // A handshake also offers the X25519 half of the hybrid by itself, so a peer on ring costs no extra round trip.
     provider.kx_groups = vec![
         #[cfg(feature = "aws-lc-rs")]
         library::kx_group::X25519MLKEM768,
         library::kx_group::X25519,
-        library::kx_group::SECP256R1,
-        library::kx_group::SECP384R1,
     ];
 
     // AES-128 comes first: it needs four rounds per block fewer than AES-256, and is just as far out of reach

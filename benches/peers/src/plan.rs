@@ -28,12 +28,12 @@ impl Plan {
         }
     }
 
-    /// What `docs/PERFORMANCE.md` shows.
+    /// What `docs/PERFORMANCE.md` shows besides the [headline](Self::headline).
     ///
     /// # Errors
     /// A system is not in this build, or not installed.
     pub(crate) fn published() -> Result<Self, String> {
-        use Layout::{TwoProcesses, TwoProcessesMtu1500, TwoProcessesShaped};
+        use Layout::{TwoProcesses, TwoProcessesShaped};
         use Probe::{Bulk, Busy, Call, Calls, Flood, Loss, RoundTrip, Spawn};
 
         let single = [RoundTrip, Flood, Bulk, Call, Calls, Spawn];
@@ -59,8 +59,6 @@ impl Plan {
         for layout in [TwoProcesses, TwoProcessesShaped] {
             plan.add(layout, 1, &[Busy(Body::Kib), Busy(Body::Mib)], &peers);
         }
-        let closest = named(&["regatta", "zenoh-quic", "zenoh-tls"])?;
-        plan.add(TwoProcessesMtu1500, 1, &[RoundTrip, Flood, Bulk, SATURATION[2]], &closest);
         Ok(plan)
     }
 

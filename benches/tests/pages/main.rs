@@ -9,7 +9,7 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::run::{Failure, LOOPBACK, REGATTA, Run, SHAPED};
+use crate::run::{ETHERNET, Failure, LOOPBACK, REGATTA, Run, SHAPED};
 
 fn path(in_project: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(in_project)
@@ -75,5 +75,15 @@ fn the_stored_run_has_ten_complete_rounds_of_the_peers_and_no_other_is_kept() {
     let files = fs::read_dir(path("results/peers")).expect("the folder is there");
     let mut names: Vec<_> = files.map(|file| file.expect("it is listed").file_name()).collect();
     names.sort();
-    assert_eq!(names, ["cluster.json", "local.json"]);
+    assert_eq!(names, ["cluster.json", "headline.json", "local.json"]);
+}
+
+#[test]
+fn the_headline_has_ten_complete_rounds_of_both_paths() {
+    for run in [Run::headline(), Run::over_tcp()] {
+        assert!(run.rounds >= 10 && run.failures.is_empty(), "run scripts/compare headline");
+        for (measure, _) in tables::HEADLINE {
+            assert!(run.compare(ETHERNET, "zenoh-tls", measure).is_some(), "there is no {measure}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use crate::read;
 
 pub(crate) const REGATTA: &str = "regatta";
+pub(crate) const REGATTA_TCP: &str = "regatta-tcp";
 
 /// Where the nodes run, and how many connections the near one has.
 #[derive(Clone, Copy, PartialEq)]
@@ -14,6 +15,8 @@ pub(crate) struct Setting(pub(crate) &'static str, pub(crate) u32);
 pub(crate) const LOOPBACK: Setting = Setting("two-processes", 1);
 pub(crate) const ETHERNET: Setting = Setting("two-processes-mtu1500", 1);
 pub(crate) const SHAPED: Setting = Setting("two-processes-shaped", 1);
+pub(crate) const DISTANT: Setting = Setting("two-processes-distant", 1);
+pub(crate) const LOSSY: Setting = Setting("two-processes-lossy", 1);
 pub(crate) const MANY: Setting = Setting("two-processes", 32);
 /// Within one runtime.
 pub(crate) const LOCAL: Setting = Setting("", 0);
@@ -90,6 +93,23 @@ impl Run {
         let mut run: Self = serde_json::from_str(&read("results/peers/cluster.json")).expect("it is a run");
         let local: Local = serde_json::from_str(&read("results/peers/local.json")).expect("it is a run");
         run.rows.extend(local.rows);
+        run
+    }
+
+    /// The run with both of Regatta's paths, at MTU 1,500.
+    pub(crate) fn headline() -> Self {
+        serde_json::from_str(&read("results/peers/headline.json")).expect("it is a run")
+    }
+
+    /// That run with the TCP path as the one that the others are compared with.
+    pub(crate) fn over_tcp() -> Self {
+        let mut run = Self::headline();
+        for rows in [&mut run.rows, &mut run.extra] {
+            rows.retain(|row| row.system != REGATTA);
+            for row in rows.iter_mut().filter(|row| row.system == REGATTA_TCP) {
+                REGATTA.clone_into(&mut row.system);
+            }
+        }
         run
     }
 

@@ -1,13 +1,15 @@
 //! The generated parts of the pages.
 
 use crate::run::{
-    Comparison, ETHERNET, LOCAL, LOOPBACK, MANY, REGATTA, Row, Run, SHAPED, Setting, Verdict, short,
+    Comparison, DISTANT, ETHERNET, LOCAL, LOOPBACK, LOSSY, MANY, REGATTA, REGATTA_TCP, Row, Run, SHAPED,
+    Setting, Verdict, short,
 };
 
 /// A system or a measure: its name in the stored run, and on the pages.
 pub(crate) type Named = (&'static str, &'static str);
 
 const OURS: Named = (REGATTA, "Regatta");
+const PATHS: [Named; 2] = [(REGATTA, "Regatta, UDP"), (REGATTA_TCP, "Regatta, TCP")];
 const ZENOH_TLS: Named = ("zenoh-tls", "zenoh, TLS");
 const ZENOH_QUIC: Named = ("zenoh-quic", "zenoh, QUIC");
 const ERLANG_TLS: Named = ("erlang-tls", "Erlang/OTP, TLS");
@@ -75,15 +77,24 @@ pub(crate) fn named(name: &str, run: &Run) -> String {
     let compared = |setting, others: &[Named], measures: &[Named]| {
         table(&with_ours(others), measures, |system, measure| cell(run, setting, others, system, measure))
     };
+    let headline = Run::headline();
+    let at_ethernet = |run: &Run, label| {
+        let systems = [&[(REGATTA, label)], &PEERS[..]].concat();
+        table(&systems, &HEADLINE, |system, measure| cell(run, ETHERNET, &PEERS, system, measure))
+    };
+
     match name {
-        "headline" => table(&with_ours(&PEERS), &HEADLINE, |system, measure| {
-            run.figure(LOOPBACK, system, measure, run.rounds)
+        "headline" => table(&[&PATHS[..], &PEERS].concat(), &HEADLINE, |system, measure| {
+            headline.figure(ETHERNET, system, measure, headline.rounds)
         }),
+        "headline-method" => method(&headline),
+        "ethernet" => at_ethernet(&headline, PATHS[0].1),
+        "ethernet-tcp" => at_ethernet(&Run::over_tcp(), PATHS[1].1),
+        "paths" => paths(&headline),
         "method" => method(run),
         "peers" => compared(LOOPBACK, &PEERS, &ALL),
         "busy" => compared(LOOPBACK, &PEERS, &BUSY),
         "busy-shaped" => compared(SHAPED, &PEERS, &BUSY),
-        "ethernet" => compared(ETHERNET, &[ZENOH_TLS, ZENOH_QUIC], &MESSAGES),
         "others" => compared(LOOPBACK, &OTHERS, &ALL),
         "limits" => table(&with_ours(&LIMITS), &MESSAGES, |system, measure| {
             // Its transfers stall at times, so they are no limit.
@@ -97,6 +108,21 @@ pub(crate) fn named(name: &str, run: &Run) -> String {
         "undecided" => list(run, Verdict::Undecided),
         _ => panic!("there are no figures named {name}"),
     }
+}
+
+/// UDP beside TCP on each shaped path.
+fn paths(run: &Run) -> String {
+    let settings = [
+        (SHAPED, "No delay"),
+        (DISTANT, "A round trip of 10 ms"),
+        (LOSSY, "That, and 1 % loss in each direction"),
+    ];
+    let tables = settings.map(|(setting, title)| {
+        let table =
+            table(&PATHS, &BUSY[..3], |system, measure| cell(run, setting, &PATHS[1..], system, measure));
+        format!("{title}:\n\n{table}")
+    });
+    tables.join("\n")
 }
 
 fn table(systems: &[Named], measures: &[Named], cell: impl Fn(&str, &str) -> Option<String>) -> String {
@@ -151,18 +177,21 @@ fn method(run: &Run) -> String {
 /// Lists every measure in which the comparison with another system has this verdict.
 fn list(run: &Run, verdict: Verdict) -> String {
     let distributed = [PEERS, OTHERS].concat();
-    let settings: [(Setting, &str, &[Named], &[Named]); 7] = [
-        (LOOPBACK, "", &distributed, &ALL),
-        (LOOPBACK, " under load", &PEERS, &BUSY),
-        (SHAPED, " under load at 100 Mbit/s", &PEERS, &BUSY),
-        (LOOPBACK, "", &distributed, &LOSS),
-        (ETHERNET, " at MTU 1,500", &distributed, &MESSAGES),
-        (MANY, " over 32 connections", &[QUINN], &[RATE]),
-        (LOCAL, " within one runtime", &LOCALS, &PROCESSES),
+    let udp = Run::headline();
+    let tcp = Run::over_tcp();
+    let settings = [
+        (&udp, ETHERNET, " at MTU 1,500, beside UDP", &PEERS[..], &HEADLINE[..]),
+        (&tcp, ETHERNET, " at MTU 1,500, beside TCP", &PEERS, &HEADLINE),
+        (run, LOOPBACK, "", &distributed, &ALL),
+        (run, LOOPBACK, " under load", &PEERS, &BUSY),
+        (run, SHAPED, " under load at 100 Mbit/s", &PEERS, &BUSY),
+        (run, LOOPBACK, "", &distributed, &LOSS),
+        (run, MANY, " over 32 connections", &[QUINN], &[RATE]),
+        (run, LOCAL, " within one runtime", &LOCALS, &PROCESSES),
     ];
 
     let mut text = String::new();
-    for (setting, place, systems, measures) in settings {
+    for (run, setting, place, systems, measures) in settings {
         for (system, name) in systems {
             let has_verdict =
                 |measure| run.compare(setting, system, measure).is_some_and(|it| it.verdict == verdict);

@@ -181,8 +181,8 @@ impl Route {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StreamCommand {
-    /// Connect, in place of an attempt that is under way. If the route has a stream, use that until the new one is connected, and then
-    /// reset it.
+    /// Connect. Of the attempts that are under way, keep only the first, because the path may just be slow. If the route has a stream,
+    /// use that until an attempt has connected, and then reset it.
     Open,
     /// The accepted stream belongs to an authenticated peer: the limits on strangers end for it.
     Keep,

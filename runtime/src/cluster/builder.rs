@@ -472,7 +472,8 @@ impl ClusterNodeBuilder {
             );
         }
 
-        let span = tracing::debug_span!("node", name = %core.id.name, incarnation = %core.id.incarnation);
+        // A parent would stay open for as long as the node runs.
+        let span = tracing::debug_span!(parent: None, "node", name = %core.id.name, incarnation = %core.id.incarnation);
         start_driver(&core, &tokio, &span)?;
         if let Some(folder) = folder {
             runtime.run(reload::watch_identity(&core, folder).instrument(span.clone()));

@@ -191,7 +191,10 @@ impl Engine {
             self.stream_commands.push_back((connection.route, StreamCommand::Reset));
         }
 
-        let wants_one = is_late || tcp.opened_at.is_none();
+        // A stream that was never in time is slow if it carries something. Otherwise it may have met another cut.
+        let is_overdue = tcp.awaited.as_ref().is_some_and(|awaited| awaited.patience.is_zero());
+        let is_silent = tcp.opened_at.max(connection.arrived).is_some_and(|at| now >= at + 2 * PATIENCE_MIN);
+        let wants_one = is_late || is_overdue && is_silent || tcp.opened_at.is_none();
         if wants_one && now >= connection.tcp.asked_at + rtt + rtt / 4 {
             connection.tcp.asked_at = now;
             self.stream_commands.push_back((connection.route, StreamCommand::Open));

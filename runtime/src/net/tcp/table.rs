@@ -48,8 +48,8 @@ pub(super) struct StreamTable {
 struct Entry {
     route: Route,
     stream: Option<Stream>,
-    /// The next stream, while it connects.
-    attempt: Option<TcpStream>,
+    /// The first and the latest attempt at the next stream, while they connect.
+    attempts: Vec<TcpStream>,
     /// Whether it waits for its turn to be read.
     is_readable: bool,
 }
@@ -156,7 +156,10 @@ impl StreamTable {
         let attempt = connect(self.local, route.peer()).and_then(|socket| self.register(socket, token));
 
         match (attempt, self.entries.get_mut(&token)) {
-            (Ok(attempt), Some(entry)) => entry.attempt = Some(attempt),
+            (Ok(attempt), Some(entry)) => {
+                entry.attempts.truncate(1);
+                entry.attempts.push(attempt);
+            }
             (Err(error), Some(Entry { stream: None, .. })) => self.end(token, error.kind()),
             _ => {}
         }
@@ -164,17 +167,18 @@ impl StreamTable {
 
     fn finish_attempt(&mut self, token: Token) {
         let Some(entry) = self.entries.get_mut(&token) else { return };
-        let Some(attempt) = entry.attempt.take() else { return };
-
-        match attempt.take_error().unwrap_or_else(Some) {
-            Some(error) if entry.stream.is_none() => self.end(token, error.kind()),
-            Some(_) => {}
-            None if attempt.peer_addr().is_err() => entry.attempt = Some(attempt),
-            None => {
-                if let Some(replaced) = entry.stream.replace(Stream::new(attempt)) {
-                    replaced.reset();
+        for attempt in std::mem::take(&mut entry.attempts) {
+            match attempt.take_error().unwrap_or_else(Some) {
+                Some(error) if entry.stream.is_none() => return self.end(token, error.kind()),
+                Some(_) => {}
+                None if attempt.peer_addr().is_err() => entry.attempts.push(attempt),
+                None => {
+                    if let Some(replaced) = entry.stream.replace(Stream::new(attempt)) {
+                        replaced.reset();
+                    }
+                    entry.attempts.clear();
+                    return self.events.push_back((entry.route, StreamEvent::Opened));
                 }
-                self.events.push_back((entry.route, StreamEvent::Opened));
             }
         }
     }
@@ -283,7 +287,7 @@ impl StreamTable {
         self.last_token.0 += 1;
         self.tokens.insert(route, self.last_token);
         self.entries
-            .insert(self.last_token, Entry { route, stream: None, attempt: None, is_readable: false });
+            .insert(self.last_token, Entry { route, stream: None, attempts: Vec::new(), is_readable: false });
         self.last_token
     }
 

@@ -22,8 +22,8 @@ pub(super) struct StreamTable {
     ends: BTreeMap<EndId, End>,
     /// The end that a socket uses for a route.
     open: BTreeMap<(SocketId, Route), EndId>,
-    /// The end that will replace it, while that connects.
-    attempts: BTreeMap<(SocketId, Route), EndId>,
+    /// The ends that may replace it, while they connect: the first and the latest.
+    attempts: BTreeMap<(SocketId, Route), Vec<EndId>>,
     last_stream: u32,
 }
 
@@ -92,14 +92,18 @@ impl Network {
         if command == StreamCommand::Keep {
             return;
         }
-        self.abandon_attempt(socket, route);
 
         if command == StreamCommand::Open {
             self.tcp.last_stream += 1;
             let id = EndId { stream: self.tcp.last_stream, is_dialer: true };
-            self.tcp.attempts.insert((socket, route), id);
-            self.add_end(time, id, socket, route, route.peer());
-        } else if let Some(id) = self.tcp.open.remove(&(socket, route)) {
+            let first = self.tcp.attempts.get(&(socket, route)).map(|attempts| attempts[0]);
+            self.abandon_attempts(socket, route, first);
+            self.tcp.attempts.insert((socket, route), first.into_iter().chain([id]).collect());
+            return self.add_end(time, id, socket, route, route.peer());
+        }
+
+        self.abandon_attempts(socket, route, None);
+        if let Some(id) = self.tcp.open.remove(&(socket, route)) {
             match command {
                 StreamCommand::Reset => self.reset(time, id),
                 _ => self.write(time, id, Item::Fin, HEADER_BYTES),
@@ -177,7 +181,7 @@ impl Network {
         let Some(&End { socket, route, .. }) = self.tcp.ends.get(&id) else { return };
         match item {
             Item::Syn => {
-                self.tcp.attempts.remove(&(socket, route));
+                self.abandon_attempts(socket, route, Some(id));
                 if let Some(replaced) = self.tcp.open.insert((socket, route), id) {
                     self.reset(time, replaced);
                 }
@@ -242,9 +246,10 @@ impl Network {
     fn remove_end(&mut self, time: &mut Timeline, id: EndId, cause: ErrorKind) {
         let Some(End { socket, route, .. }) = self.tcp.ends.remove(&id) else { return };
         let key = (socket, route);
-        if self.tcp.open.get(&key).or(self.tcp.attempts.get(&key)) == Some(&id) {
+        let is_attempt = self.tcp.attempts.get(&key).is_some_and(|attempts| attempts.contains(&id));
+        if self.tcp.open.get(&key).map_or(is_attempt, |open| *open == id) {
             self.tcp.open.remove(&key);
-            self.abandon_attempt(socket, route);
+            self.abandon_attempts(socket, route, None);
             self.report(time, socket, route, StreamEvent::Ended(cause));
         }
     }
@@ -261,8 +266,10 @@ impl Network {
         time.events.extend(at_ns.map(|at_ns| (at_ns, TcpEvent(other, Happening::Reset))));
     }
 
-    fn abandon_attempt(&mut self, socket: SocketId, route: Route) {
-        if let Some(attempt) = self.tcp.attempts.remove(&(socket, route)) {
+    /// Forgets the attempts of a route, and drops their ends except `kept`.
+    fn abandon_attempts(&mut self, socket: SocketId, route: Route, kept: Option<EndId>) {
+        let attempts = self.tcp.attempts.remove(&(socket, route)).unwrap_or_default();
+        for attempt in attempts.into_iter().filter(|attempt| Some(*attempt) != kept) {
             self.tcp.ends.remove(&attempt);
         }
     }

@@ -246,7 +246,24 @@ impl Runtime {
         self.inner.pending_calls.end(reference, ended).map_err(|_late| SendError::NoProc)
     }
 
+    #[inline(always)]
     fn take_request(
+        &self,
+        from: Pid,
+        to: u64,
+        cell: Option<Arc<ProcessCell>>,
+        reference: Option<Reference>,
+        body: Encoded,
+    ) -> Result<(), SendError> {
+        if body.encoding == Some(Encoding::Traced) {
+            return self.admit_request::<true>(from, to, cell, reference, body);
+        }
+        self.admit_request::<false>(from, to, cell, reference, body)
+    }
+
+    /// Compiled twice, so that other requests do not pay for traced ones.
+    #[inline(never)]
+    fn admit_request<const IS_TRACED: bool>(
         &self,
         from: Pid,
         to: u64,
@@ -271,7 +288,7 @@ impl Runtime {
         }
 
         let mut cause = None;
-        if encoding == Some(Encoding::Traced) {
+        if IS_TRACED {
             let Some((context, inner)) = TraceContext::split_off(&mut bytes) else {
                 let what = Refusal::of_request(reference.is_some());
                 self.refused(what, None, cell.pid(), from, "its trace context is invalid");

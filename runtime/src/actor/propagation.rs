@@ -1,5 +1,6 @@
 //! How the context of a distributed trace gets from a span into a typed message, and into the next span.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use regatta_proto::signal::ReplyError;
@@ -94,15 +95,15 @@ fn current_context(propagator: &dyn Propagator) -> Option<TraceContext> {
         span.metadata().is_some_and(|span| span.target() != TARGET && span.target().starts_with("regatta::"));
 
     let own = if is_of_log { None } else { propagator.context_of(&span) };
-    own.or_else(|| CAUSE.try_with(TraceContext::clone).ok())
+    own.or_else(|| CAUSE.try_with(|cause| cause.borrow().clone()).ok()?)
 }
 
-tokio::task_local! {
-    /// The context of the request whose handler runs. It is passed on where the handler has no span.
-    pub(crate) static CAUSE: TraceContext;
+thread_local! {
+    /// The context of the request whose handler is being polled. It is passed on where the handler has no span.
+    pub(crate) static CAUSE: RefCell<Option<TraceContext>> = const { RefCell::new(None) };
 }
 
-/// A request with the context of its sender. As a wrapper, it costs other requests nothing.
+/// A request with the context of its sender. As a wrapper, it makes other requests no larger.
 pub(crate) struct Traced {
     pub(crate) cause: TraceContext,
     pub(crate) request: Arc<dyn TypedMessage>,

@@ -311,11 +311,13 @@ impl Runtime {
     }
 
     /// The age of the runtime in nanoseconds.
+    #[inline]
     pub(crate) fn age(&self) -> u64 {
         self.age_at(self.inner.clock.now())
     }
 
     /// The age that the runtime has at `at`, in nanoseconds.
+    #[inline]
     pub(crate) fn age_at(&self, at: Instant) -> u64 {
         let age = at.saturating_duration_since(self.inner.started_at);
         u64::try_from(age.as_nanos()).unwrap_or(u64::MAX)

@@ -3,7 +3,7 @@
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context as Poller, Poll};
 use std::time::Duration;
 
 use regatta_proto::connection::flow::Flow;
@@ -216,12 +216,10 @@ impl Runtime {
             }
             Err(error) => Err(error.into()),
         };
-        result.map_err(|error| {
-            if let Some(span) = &span {
-                span.failed(&error);
-            }
-            self.failed(server.address(), error)
-        })
+        if let Some(span) = span {
+            span.end(result.as_ref().err());
+        }
+        result.map_err(|error| self.failed(server.address(), error))
     }
 
     async fn call_local<S: Server>(
@@ -247,6 +245,8 @@ impl Runtime {
         });
         let NoReply { why, panicking } = match lost.await {
             Ok(reply) => {
+                // Taking the reply has marked the caller as gone.
+                std::mem::forget(waiting);
                 if self.is_tracing() {
                     self.trace_reply(cell.pid(), from, &[], None);
                 }
@@ -258,14 +258,7 @@ impl Runtime {
         if why != ReplyError::NoReply || !panicking && !cell.has(ENDING | STOP) {
             return Err(unanswered(why));
         }
-        // The server ended without replying. Its exit reason is known in a moment.
-        let process = ProcessHandle { cell };
-        let mut end = pin!(process.join());
-        poll_fn(|poller| match end.as_mut().poll(poller) {
-            Poll::Ready(reason) => Poll::Ready(Err(CallError::Down(reason))),
-            Poll::Pending => deadline.as_mut().poll(poller).map(|()| Err(CallError::Timeout)),
-        })
-        .await
+        Err(Box::pin(exit_of(cell, deadline)).await)
     }
 
     async fn call_remote(
@@ -284,12 +277,8 @@ impl Runtime {
         deadline.start_at(started);
 
         while request.try_send(&**remote, Some(reference))?.is_none() {
-            let mut room = pin!(request.ready(&**remote));
-            let waited = poll_fn(|poller| match room.as_mut().poll(poller) {
-                Poll::Ready(()) => Poll::Ready(Ok(())),
-                Poll::Pending => deadline.as_mut().poll(poller).map(|()| Err(SendError::Busy)),
-            });
-            waited.await?;
+            let mut room = request.ready(&**remote);
+            poll_fn(|poller| poll_room(room.as_mut(), deadline.as_mut(), poller)).await?;
         }
         guard.sent = true;
 
@@ -495,6 +484,30 @@ impl Drop for PendingGuard<'_> {
             self.rt.signal(self.from, self.to, Signal::Demonitor { reference: self.reference });
         }
     }
+}
+
+/// Waits for room in a queue, until the deadline.
+#[cold]
+fn poll_room(
+    room: Pin<&mut (dyn Future<Output = ()> + Send + '_)>,
+    deadline: Pin<&mut Deadline<'_>>,
+    poller: &mut Poller<'_>,
+) -> Poll<Result<(), SendError>> {
+    match room.poll(poller) {
+        Poll::Ready(()) => Poll::Ready(Ok(())),
+        Poll::Pending => deadline.poll(poller).map(|()| Err(SendError::Busy)),
+    }
+}
+
+/// The error of a call whose local server has ended without replying. Its exit reason is known in a moment.
+async fn exit_of(cell: Arc<ProcessCell>, mut deadline: Pin<&mut Deadline<'_>>) -> CallError {
+    let process = ProcessHandle { cell };
+    let mut end = pin!(process.join());
+    poll_fn(|poller| match end.as_mut().poll(poller) {
+        Poll::Ready(reason) => Poll::Ready(CallError::Down(reason)),
+        Poll::Pending => deadline.as_mut().poll(poller).map(|()| CallError::Timeout),
+    })
+    .await
 }
 
 #[inline]

@@ -14,7 +14,7 @@
 //! reaches only the defaults of other servers.
 
 use std::any::{TypeId, type_name};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::{ptr, slice};
 
 use regatta_proto::id::Pid;
@@ -178,8 +178,7 @@ fn refuse_reply(request: &RemoteRequest, server: &str, cause: &CodecError) {
 #[inline]
 fn has_override<S: Server>() -> bool {
     let server = TypeId::of::<S>();
-    // A reply may be sent while the thread's locals are destroyed.
-    if OVERRIDING.try_with(|known| known.borrow().contains(&server)) == Ok(true) {
+    if IS_ANY_OVERRIDING.get() && is_known_to_override(server) {
         return true;
     }
 
@@ -189,9 +188,15 @@ fn has_override<S: Server>() -> bool {
     });
     let has_override = !matches!(has_defaults, Ok(true));
     if has_override {
+        IS_ANY_OVERRIDING.set(true);
         let _destroyed = OVERRIDING.try_with(|known| known.borrow_mut().push(server));
     }
     has_override
+}
+
+fn is_known_to_override(server: TypeId) -> bool {
+    // A reply may be sent while the thread's locals are destroyed.
+    OVERRIDING.try_with(|known| known.borrow().contains(&server)) == Ok(true)
 }
 
 fn probed<S: Server>() -> CodecError {
@@ -204,4 +209,6 @@ static PROBE: u8 = 0;
 thread_local! {
     /// The servers of the program that were found to have an override, so that it is not probed again.
     static OVERRIDING: RefCell<Vec<TypeId>> = const { RefCell::new(Vec::new()) };
+    /// Whether that list has an entry. Without a destructor, this is cheaper to read.
+    static IS_ANY_OVERRIDING: Cell<bool> = const { Cell::new(false) };
 }

@@ -1,6 +1,7 @@
 //! Replying to a call.
 
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
 use regatta_proto::id::Pid;
@@ -57,8 +58,8 @@ impl<S: Server> ReplyTo<S> {
     }
 
     /// Sends the reply. Never waits. If the caller has given up, the reply is dropped.
-    pub fn reply(mut self, reply: S::Reply) {
-        match self.0.take() {
+    pub fn reply(self, reply: S::Reply) {
+        match ManuallyDrop::new(self).0.take() {
             Some(Origin::Local(call)) => call.reply(Ok(reply)),
             Some(Origin::Remote(request)) => encoding::reply::<S>(&request, &reply),
             None => {}

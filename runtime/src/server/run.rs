@@ -6,16 +6,16 @@ use std::sync::Arc;
 use regatta_proto::reason::ExitReason;
 use regatta_proto::signal::ReplyError;
 use tokio::sync::oneshot;
-use tracing::Instrument;
 
 use super::local_call::{LocalCall, LocalCast, NoReply};
 use super::reply::ReplyTo;
-use super::{Next, Server, StartError, encoding, spans};
+use super::spans::{self, HandlerSpan, InSpan};
+use super::{Next, Server, StartError, encoding};
 use crate::actor::cell::SUSPENDED;
-use crate::actor::propagation::{CAUSE, Relation, Traced};
+use crate::actor::propagation::Traced;
 use crate::actor::refusals::Refusal;
 use crate::actor::remote_request::RemoteRequest;
-use crate::actor::typed_message::TypedMessage;
+use crate::actor::typed_message::{PendingMessage, TypedMessage};
 use crate::actor::{Context, Received, RegisterError, foreign, links};
 use crate::sync::atomic::Ordering;
 
@@ -62,21 +62,32 @@ pub(super) async fn serve<S: Server>(
                 entry => entry,
             },
         };
+        let mut span = None;
         let next = match entry {
             Some(Ok(received)) => match exit_request(&ctx, &received) {
                 Some(reason) => break reason,
                 None => server.info(received, &mut ctx).await,
             },
-            Some(Err(message)) => match Incoming::<S>::of(message.open(), &ctx) {
-                Incoming::Call(_, caller) if drops(&caller, &ctx) => Next::Continue,
-                Incoming::Call(request, caller) => server.call(request, caller, &mut ctx).await,
-                Incoming::Cast(request) => server.cast(request, &mut ctx).await,
-                Incoming::Traced(traced) => Box::pin(handle_traced(&mut server, traced, &mut ctx)).await,
+            Some(Err(message)) => match Incoming::<S>::of(message, &ctx, &mut span) {
+                Incoming::Call(_, caller) if S::DROPS_ABANDONED_CALLS && !caller.is_waiting() => {
+                    ctx.runtime().inner.drops.abandoned.fetch_add(1, Ordering::Relaxed);
+                    Next::Continue
+                }
+                Incoming::Call(request, caller) => {
+                    InSpan::new(span.as_deref_mut(), server.call(request, caller, &mut ctx)).await
+                }
+                Incoming::Cast(request) => {
+                    InSpan::new(span.as_deref_mut(), server.cast(request, &mut ctx)).await
+                }
                 Incoming::Stop(reason) => Next::Stop(reason),
                 Incoming::Refused => Next::Continue,
             },
             None => server.idle(&mut ctx).await,
         };
+        // Cheaper than dropping the option, which is a call.
+        if let Some(span) = span {
+            drop(span);
+        }
         if let Next::Stop(reason) = next {
             break reason;
         }
@@ -84,35 +95,6 @@ pub(super) async fn serve<S: Server>(
     ctx.ends();
     server.terminate(&reason, &mut ctx).await;
     reason
-}
-
-/// Handles a call or cast in its span.
-async fn handle_traced<S: Server>(server: &mut S, traced: Arc<Traced>, ctx: &mut Context) -> Next {
-    let Traced { cause, request } = Arc::into_inner(traced).expect("only the mailbox had it");
-    let incoming = Incoming::<S>::of(request, ctx);
-    let relation = if matches!(incoming, Incoming::Cast(_)) { Relation::Message } else { Relation::Call };
-    let span = spans::handler(ctx, spans::name_of::<S>(), &cause, relation);
-
-    let handler = async {
-        match incoming {
-            Incoming::Call(request, caller) if !drops(&caller, ctx) => {
-                server.call(request, caller, ctx).await
-            }
-            Incoming::Cast(request) => server.cast(request, ctx).await,
-            _ => Next::Continue,
-        }
-    };
-    CAUSE.scope(cause, handler).instrument(span).await
-}
-
-/// Whether the server drops a call because its caller has given up. That is counted.
-#[inline(always)]
-fn drops<S: Server>(caller: &ReplyTo<S>, ctx: &Context) -> bool {
-    let is_dropped = S::DROPS_ABANDONED_CALLS && !caller.is_waiting();
-    if is_dropped {
-        ctx.runtime().inner.drops.abandoned.fetch_add(1, Ordering::Relaxed);
-    }
-    is_dropped
 }
 
 /// Registers the name and creates the server. The name comes first, so that a server whose name is taken does
@@ -157,17 +139,22 @@ fn parent(ctx: &Context) -> Option<regatta_proto::id::Pid> {
 enum Incoming<S: Server> {
     Call(S::Call, ReplyTo<S>),
     Cast(S::Cast),
-    /// A call or cast within a distributed trace.
-    Traced(Arc<Traced>),
     Stop(ExitReason),
     /// Refused: the bytes are not a request, or it is for a server of another type.
     Refused,
 }
 
 impl<S: Server> Incoming<S> {
-    #[inline(always)]
-    fn of(message: Arc<dyn TypedMessage>, ctx: &Context) -> Self {
-        let kind = <dyn Any>::type_id(&*message);
+    /// Sets `span` if the message belongs to a distributed trace.
+    fn of(message: PendingMessage, ctx: &Context, span: &mut Option<Box<HandlerSpan>>) -> Self {
+        let mut message: Arc<dyn TypedMessage> = message.open();
+        let mut kind = <dyn Any>::type_id(&*message);
+        if kind == TypeId::of::<Traced>() {
+            let traced = downcast::<Traced>(message);
+            *span = Some(HandlerSpan::begin(ctx, spans::name_of::<S>(), &traced));
+            message = traced.request.clone();
+            kind = <dyn Any>::type_id(&*message);
+        }
 
         if kind == TypeId::of::<LocalCall<S>>() {
             Self::call(downcast(message))
@@ -175,8 +162,6 @@ impl<S: Server> Incoming<S> {
             downcast::<LocalCast<S>>(message).request().map_or(Self::Refused, Self::Cast)
         } else if kind == TypeId::of::<RemoteRequest>() {
             Self::remote(downcast(message))
-        } else if kind == TypeId::of::<Traced>() {
-            Self::Traced(downcast(message))
         } else if kind == TypeId::of::<Stop>() {
             Self::Stop(downcast::<Stop>(message).0.clone())
         } else {
@@ -185,7 +170,6 @@ impl<S: Server> Incoming<S> {
         }
     }
 
-    #[inline(always)]
     fn call(call: Arc<LocalCall<S>>) -> Self {
         match call.request() {
             Some(request) => Self::Call(request, ReplyTo::local(call)),
@@ -196,7 +180,6 @@ impl<S: Server> Incoming<S> {
         }
     }
 
-    #[inline(always)]
     fn remote(request: Arc<RemoteRequest>) -> Self {
         if request.is_call() {
             encoding::request::<S, _>(&request)

@@ -1,13 +1,17 @@
-//! The spans of calls, casts and timers in a distributed trace. Nothing here runs without a propagator.
+//! The spans of calls, casts and timers in a distributed trace.
 
 use std::any::type_name;
+use std::pin::Pin;
+use std::task::{Context as Poller, Poll};
 
+use pin_project_lite::pin_project;
 use regatta_proto::wire::trace_context::TraceContext;
 use tracing::field::Empty;
 use tracing::{Span, info_span};
 
 use super::{CallError, Server};
-use crate::actor::propagation::{Relation, TARGET};
+use crate::actor::message_kind::MessageKind;
+use crate::actor::propagation::{CAUSE, Relation, TARGET, Traced};
 use crate::actor::{Context, Runtime};
 
 /// The caller's side of a call. Its span ends when this is dropped.
@@ -46,9 +50,11 @@ impl CallSpan {
 
     /// The text of an error may quote a request, so only its kind is recorded.
     #[cold]
-    pub(super) fn failed(&self, error: &CallError) {
-        self.span.record("otel.status_code", "error");
-        self.span.record("error.type", error.failure().name());
+    pub(super) fn end(self, error: Option<&CallError>) {
+        if let Some(error) = error {
+            self.span.record("otel.status_code", "error");
+            self.span.record("error.type", error.failure().name());
+        }
     }
 }
 
@@ -57,8 +63,82 @@ pub(super) fn name_of<S: Server>() -> Option<&'static str> {
     S::HAS_SPANS.then(type_name::<S>)
 }
 
-/// The span around the handler of a call or cast.
-pub(super) fn handler(ctx: &Context, server: Option<&str>, cause: &TraceContext, relation: Relation) -> Span {
+/// The server's side of a call or cast. Its span ends when this is dropped.
+pub(super) struct HandlerSpan {
+    span: Span,
+    /// While it is entered, this is the cause that was current before.
+    cause: Option<TraceContext>,
+}
+
+impl HandlerSpan {
+    #[cold]
+    pub(super) fn begin(
+        ctx: &Context,
+        server: Option<&str>,
+        Traced { cause, request }: &Traced,
+    ) -> Box<Self> {
+        let is_cast = matches!(request.summary().kind, MessageKind::Cast);
+        let relation = if is_cast { Relation::Message } else { Relation::Call };
+        Box::new(Self { span: handler(ctx, server, cause, relation), cause: Some(cause.clone()) })
+    }
+
+    #[cold]
+    fn enter(&mut self) {
+        self.span.with_subscriber(|(id, subscriber)| subscriber.enter(id));
+        self.cause = CAUSE.replace(self.cause.take());
+    }
+
+    #[cold]
+    fn exit(&mut self) {
+        self.cause = CAUSE.replace(self.cause.take());
+        self.span.with_subscriber(|(id, subscriber)| subscriber.exit(id));
+    }
+}
+
+/// Exits a span when it is dropped, also in a panic.
+struct Entered<'a>(Option<&'a mut HandlerSpan>);
+
+impl Drop for Entered<'_> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        // If the compiler knew this from the entry, it would poll the handler in two places, and inline it in neither.
+        if let Some(span) = std::hint::black_box(self.0.take()) {
+            span.exit();
+        }
+    }
+}
+
+pin_project! {
+    /// A handler, with its span if it has one.
+    pub(super) struct InSpan<'a, F> {
+        span: Option<&'a mut HandlerSpan>,
+        #[pin]
+        handler: F,
+    }
+}
+
+impl<'a, F> InSpan<'a, F> {
+    #[inline(always)]
+    pub(super) const fn new(span: Option<&'a mut HandlerSpan>, handler: F) -> Self {
+        Self { span, handler }
+    }
+}
+
+impl<F: Future> Future for InSpan<'_, F> {
+    type Output = F::Output;
+
+    #[inline(always)]
+    fn poll(self: Pin<&mut Self>, poller: &mut Poller<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        if let Some(span) = this.span {
+            span.enter();
+        }
+        let _entered = Entered(this.span.as_deref_mut());
+        this.handler.poll(poller)
+    }
+}
+
+fn handler(ctx: &Context, server: Option<&str>, cause: &TraceContext, relation: Relation) -> Span {
     let Some(server) = server.map(short) else { return Span::none() };
     let node = ctx.runtime().node_of(ctx.pid());
     let span = info_span!(

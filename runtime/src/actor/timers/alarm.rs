@@ -20,6 +20,7 @@ pub(crate) struct Alarm {
 
 impl Alarm {
     /// When the alarm should have rung last. 0 if it never rang.
+    #[inline]
     pub(super) fn rung(&self) -> u64 {
         self.rung.load(Ordering::Relaxed)
     }
@@ -38,14 +39,18 @@ impl Alarm {
 impl Timers {
     /// Makes sure that the process is woken when the runtime is `at` nanoseconds old, or earlier. To be called by the
     /// thread that polls it.
+    #[inline]
     pub(super) fn set_alarm(&self, rt: &Runtime, cell: &Arc<ProcessCell>, at: u64) {
         let at = at.max(1);
         // If the alarm rings right now, the process is polled again, and a deadline that is left sets it
         // again.
         let is_early_enough = |set: u64| set != 0 && set <= at;
-        if is_early_enough(cell.alarm.at.load(Ordering::Relaxed)) {
-            return;
+        if !is_early_enough(cell.alarm.at.load(Ordering::Relaxed)) {
+            self.move_alarm(rt, cell, at);
         }
+    }
+
+    fn move_alarm(&self, rt: &Runtime, cell: &Arc<ProcessCell>, at: u64) {
         let (mut state, task) = self.lock_to_add(rt);
         let before = match cell.alarm.at.swap(at, Ordering::Relaxed) {
             0 => None,

@@ -80,6 +80,30 @@ impl<'a> Deadline<'a> {
         self.time = Time::StartsAt(age);
     }
 
+    /// Sets a timer for a task that has no alarm.
+    fn arm(&mut self, at: u64, waker: &Waker) {
+        let key = self.rt.inner.timers.insert(self.rt, self.rt.moment(at), Due::Wake(waker.clone()));
+        self.armed = Some((key, WakerId::of(waker)));
+    }
+
+    fn poll_timer(&mut self, key: Key, woken: WakerId, waker: &Waker) -> Poll<()> {
+        let mut state = self.rt.inner.timers.state.lock();
+        let Some(entry) = state.queue.find_mut(key) else {
+            drop(state);
+            self.armed = None;
+            return Poll::Ready(());
+        };
+        if woken == WakerId::of(waker) {
+            return Poll::Pending;
+        }
+        // It is now polled by another task.
+        let before = std::mem::replace(entry, Due::Wake(waker.clone()));
+        drop(state);
+        drop(before);
+        self.armed = Some((key, WakerId::of(waker)));
+        Poll::Pending
+    }
+
     /// Shows the call in the process's cell.
     #[inline]
     fn show_call(&mut self, cell: &ProcessCell, now: u64) {
@@ -92,24 +116,11 @@ impl<'a> Deadline<'a> {
 impl Future for Deadline<'_> {
     type Output = ();
 
+    #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, poller: &mut Poller<'_>) -> Poll<()> {
         let this = &mut *self;
-        if let Some((key, woken)) = &this.armed {
-            let mut state = this.rt.inner.timers.state.lock();
-            let Some(entry) = state.queue.find_mut(*key) else {
-                drop(state);
-                this.armed = None;
-                return Poll::Ready(());
-            };
-            if *woken == WakerId::of(poller.waker()) {
-                return Poll::Pending;
-            }
-            // It is now polled by another task.
-            let before = std::mem::replace(entry, Due::Wake(poller.waker().clone()));
-            drop(state);
-            drop(before);
-            this.armed = Some((*key, WakerId::of(poller.waker())));
-            return Poll::Pending;
+        if let Some((key, woken)) = this.armed {
+            return this.poll_timer(key, woken, poller.waker());
         }
         let own = this.cell.filter(|cell| cell.is_woken_by(poller.waker()));
         let now = if let Time::StartsAt(now) = this.time { now } else { this.rt.age() };
@@ -131,9 +142,7 @@ impl Future for Deadline<'_> {
             this.rt.inner.timers.set_alarm(this.rt, cell, at);
             return Poll::Pending;
         }
-        let waker = poller.waker();
-        let key = this.rt.inner.timers.insert(this.rt, this.rt.moment(at), Due::Wake(waker.clone()));
-        this.armed = Some((key, WakerId::of(waker)));
+        this.arm(at, poller.waker());
         Poll::Pending
     }
 }

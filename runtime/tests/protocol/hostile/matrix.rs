@@ -31,7 +31,9 @@ fn client(ca: &ClusterCa, identity: Option<&Identity>) -> ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(CertificateDer::from_pem_slice(ca.certificate_pem().as_bytes()));
     #[expect(deprecated, reason = "every build has ring")]
-    let provider = rustls::crypto::ring::default_provider();
+    let mut provider = rustls::crypto::ring::default_provider();
+    // As a node does. Another first choice costs a round trip, which the attempts do not wait for.
+    provider.kx_groups = vec![rustls::crypto::ring::kx_group::X25519];
     let builder = rustls::ClientConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .expect("ring has TLS 1.3")

@@ -2,11 +2,11 @@
 
 use regatta_proto::id::Pid;
 use regatta_proto::reason::ExitReason;
-use regatta_proto::wire::mark::Encoding;
+use regatta_proto::signal::{Signal, TargetRef};
+use regatta_proto::wire::mark::{Encoding, Mark};
 
 use super::world::{Ask, Clerk, MS, clerk, echo};
 use crate::actor::tests::world::{Probe, dead, parked};
-use crate::actor::typed_message::Encoded;
 use crate::actor::{Context, MailboxLimits, Received, Runtime, SendError};
 use crate::server::{CallError, LocalOnly, Next, ReplyTo, Server, ServerOptions, ServerRef};
 
@@ -267,10 +267,11 @@ async fn a_process_shows_the_call_that_it_waits_for_however_it_calls() {
 async fn a_request_with_an_invalid_trace_context_is_refused_and_counted() {
     let rt = Runtime::new();
     let (server, _notes) = clerk(&rt, false).await;
-    let request = Encoded { encoding: Some(Encoding::Traced), bytes: "no context".into() };
+    let to = TargetRef::Serial(server.pid().expect("by pid").serial());
+    let cast = Signal::Request { reference: None, body: "no context".into() };
 
-    let result = rt.call_encoded(server.pid().expect("by pid"), request, 60_000 * MS).await;
-    assert_eq!(result.err(), Some(CallError::BadRequest));
+    // The server has not run yet, so this refusal is not its own.
+    rt.deliver_typed(rt.node_pid(), to, cast, Some(Mark::Encoding(Encoding::Traced))).expect("it lives");
     assert_eq!(rt.stats().refused_typed, 1);
     assert_eq!(rt.call(&server, echo("next")).await.as_deref(), Ok("next"));
 }

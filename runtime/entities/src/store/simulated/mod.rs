@@ -6,6 +6,7 @@ mod statements;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::panic::UnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -41,6 +42,9 @@ pub struct Simulated {
     id: AtomicU64,
     is_away: AtomicBool,
 }
+
+// Programs may rely on this. The connection to SQLite lacks it, but is shared with nothing that outlives the store.
+impl UnwindSafe for Simulated {}
 
 #[derive(Debug, Default)]
 struct Tables {

@@ -27,11 +27,10 @@ pub(crate) fn config(limits: &Limits, path: PathKind, now: Instant) -> (Transpor
     let mut cubic = CubicConfig::default();
     // quinn-proto's default is 12,000 bytes for every datagram size.
     cubic.initial_window(INITIAL_WINDOW_DATAGRAMS * u64::from(MTU));
-    let observer = PathObserver::new(now);
+    let observer = PathObserver::new(now, path);
     let congestion = ObservedControllerFactory {
         inner: Arc::new(cubic),
         observer: observer.clone(),
-        path,
         flight_bytes_max: limits.flight_bytes_max(),
     };
     let mut discovery = MtuDiscoveryConfig::default();

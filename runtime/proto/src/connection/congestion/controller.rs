@@ -11,13 +11,11 @@ use quinn_proto::congestion::{Controller, ControllerFactory, ControllerMetrics};
 use super::delay::{Ack, DelayLimit};
 use super::observer::PathObserver;
 use crate::limits::{MTU_MAX, PACKET_THRESHOLD};
-use crate::route::PathKind;
 
 /// Creates controllers that report to an observer.
 pub(crate) struct ObservedControllerFactory {
     pub(crate) inner: Arc<dyn ControllerFactory + Send + Sync>,
     pub(crate) observer: Arc<PathObserver>,
-    pub(crate) path: PathKind,
     /// The most that backlogs may have in flight.
     pub(crate) flight_bytes_max: u64,
 }
@@ -26,7 +24,7 @@ impl ControllerFactory for ObservedControllerFactory {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
         let inner = self.inner.clone().build(now, current_mtu);
         let controller = ObservedController {
-            delay: DelayLimit::new(now, inner.initial_window(), current_mtu, self.path),
+            delay: DelayLimit::new(now, inner.initial_window(), current_mtu, self.observer.kind),
             inner,
             observer: self.observer.clone(),
             mtu: current_mtu,

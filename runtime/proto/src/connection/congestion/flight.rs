@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::observer::PathObserver;
 use crate::limits::{BULK_BYTES_MIN, SMALL_QUEUE_BYTES};
+use crate::route::PathKind;
 
 /// The signals of a connection that QUIC has taken and the peer has not acknowledged.
 #[derive(Debug)]
@@ -65,13 +66,23 @@ impl Flight {
             _ => 0,
         };
 
-        let transmit = (2 * turn).min(BULK_BYTES_MIN).saturating_sub(self.unsent);
+        let transmit = self.transmit_bytes(turn).saturating_sub(self.unsent);
         let backlogs = free.min(transmit);
         // A backlog may have exceeded its room by a frame of two turns.
         let beyond =
             (limit + 3 * turn).saturating_sub(outstanding).min((5 * turn).saturating_sub(self.unsent));
 
         Room { backlogs, small: backlogs.max(beyond), turn, is_limited: free <= transmit }
+    }
+
+    /// What backlogs may add to one transmit.
+    fn transmit_bytes(&self, turn: usize) -> usize {
+        // Over TCP, a transmit is one large datagram, and the acknowledgements in it count only once all of it has arrived. On a
+        // narrow path, the peer would take that delay for a queue, and slow down.
+        if self.path.kind == PathKind::Tcp && turn < BULK_BYTES_MIN {
+            return turn / 4;
+        }
+        (2 * turn).min(BULK_BYTES_MIN)
     }
 
     /// Notes that QUIC has taken bytes of signals.

@@ -8,10 +8,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
+use crate::route::PathKind;
+
 /// The state of a connection's path.
 #[derive(Debug)]
 pub(crate) struct PathObserver {
     began: Instant,
+    pub(super) kind: PathKind,
     /// The highest packet number sent.
     pub(crate) sent: AtomicU64,
     /// The highest packet number acknowledged, plus 1; 0 if there is none.
@@ -33,9 +36,10 @@ pub(crate) struct PathObserver {
 }
 
 impl PathObserver {
-    pub(crate) fn new(now: Instant) -> Arc<Self> {
+    pub(crate) fn new(now: Instant, kind: PathKind) -> Arc<Self> {
         Arc::new(Self {
             began: now,
+            kind,
             sent: AtomicU64::new(0),
             acknowledged: AtomicU64::new(0),
             lost_us: AtomicU64::new(0),

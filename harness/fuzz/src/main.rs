@@ -18,10 +18,11 @@ static TARGET: LazyLock<fn(&[u8])> = LazyLock::new(|| match std::env::var("TARGE
     Ok("certificate") => parsers::certificate,
     Ok("scenario") => parsers::scenario,
     Ok("cbor") => parsers::cbor,
+    Ok("trace") => parsers::trace,
     Ok("jepsen") => parsers::jepsen,
     other => {
         panic!(
-            "TARGET is {other:?}; expected frames, control, relay, stream, hello, certificate, scenario, cbor or jepsen"
+            "TARGET is {other:?}; expected frames, control, relay, stream, hello, certificate, scenario, cbor, trace or jepsen"
         )
     }
 });

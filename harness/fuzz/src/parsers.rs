@@ -13,6 +13,7 @@ use regatta::{ClusterCa, Identity, Incarnation, NodeId};
 use regatta_linear::jepsen::{Log, Options};
 use regatta_proto::connection::handshake;
 use regatta_proto::wire::control::Hello;
+use regatta_proto::wire::trace_context::TraceContext;
 use regatta_scenario::{Vocabulary, load_str};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,19 @@ pub fn cbor(input: &[u8]) {
     if let Ok(written) = Codec::Cbor.encode(&shape) {
         assert_eq!(Codec::Cbor.decode::<Shape>(&written), Ok(shape));
     }
+}
+
+/// A body is the same after its trace context was taken off and put back. One without a valid context stays whole.
+pub fn trace(input: &[u8]) {
+    let mut body = input.to_vec().into();
+    let found = TraceContext::split_off(&mut body);
+
+    let mut body = Vec::from(body);
+    if let Some((context, encoding)) = found {
+        assert_safe_to_log(&context);
+        context.append_to(&mut body, encoding);
+    }
+    assert_eq!(body, input);
 }
 
 /// Any text is a history or a mistake, and a history has the same verdict after it was written.

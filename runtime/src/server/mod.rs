@@ -26,6 +26,7 @@
 // | `start`, `run` | starting and stopping a server, and its process |
 // | `call`, `local_call` | the caller's side of calls and casts |
 // | `timers` | casts that are sent later |
+// | `spans` | the spans of a distributed trace |
 // | `reply`, `forward` | the server's side |
 // | `codec`, `cbor` | the codecs; the default one |
 // | `encoding` | which encoding a request or reply gets, and which ones a server accepts |

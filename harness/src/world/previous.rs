@@ -11,6 +11,7 @@ use regatta_text::name_text;
 use thiserror::Error;
 
 use super::process::{ASK_VERSION, NODE_VARIABLE, VERSION, Version};
+use crate::platform;
 
 /// The program of an earlier build, for nodes with `build = "previous"`. Set it as
 /// [`RunOptions::previous`](crate::run::RunOptions::previous).
@@ -102,7 +103,7 @@ impl fmt::Display for PreviousBuild {
 fn ask_version(program: &Path) -> io::Result<Option<u32>> {
     let mut command = Command::new(program);
     command.env(NODE_VARIABLE, ASK_VERSION).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut process = command.spawn()?;
+    let mut process = platform::spawning(|| command.spawn())?;
     let stdout = process.stdout.take().expect("it is piped");
 
     let (answer, answered) = channel();

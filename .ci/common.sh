@@ -5,6 +5,8 @@ cd "$(dirname "$0")/../.."
 
 # Nothing is built twice here, and the caches would more than double the size of `target`.
 export CARGO_INCREMENTAL=0
+# A panic names its line without debug information, which costs time in each build and link.
+export CARGO_PROFILE_DEV_DEBUG=false
 
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo env "PATH=$PATH" "$@"; fi

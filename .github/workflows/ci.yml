@@ -84,6 +84,24 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run without-udp
 
+  deploy:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - uses: Swatinem/rust-cache@v2
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run deploy
+
+  peers-and-fuzz:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: dtolnay/rust-toolchain@stable
+      - run: .ci/run peers fuzz
+
   portable:
     runs-on: ubuntu-24.04
     timeout-minutes: 45

@@ -3,3 +3,4 @@
 pub(crate) mod contract;
 mod hosts;
 mod processes;
+mod released;

@@ -28,7 +28,7 @@ const MOMENT: Duration = Duration::from_millis(2);
 const LEASE: Duration = Duration::from_millis(400);
 
 /// Frames, datagrams, and any bytes on any stream. Only the name `ok` is granted, which process 1 has.
-pub fn frames(input: &[u8]) {
+pub(crate) fn frames(input: &[u8]) {
     let mut mesh = connected(2);
     let acl = "grant = { peer = '*', verb = '*', target = 'ok' }".parse().unwrap();
     mesh.act(A, |_, engine, host| engine.set_acl(acl, host));
@@ -70,7 +70,7 @@ pub fn frames(input: &[u8]) {
 }
 
 /// Control messages to two honest nodes, without an ACL. They stay connected, and `a` keeps its confirmed name.
-pub fn control(input: &[u8]) {
+pub(crate) fn control(input: &[u8]) {
     let decode = |(action, data)| Some((action, Control::decode(data).ok()?.body?));
     let Some(messages) = records(input).map(decode).collect::<Option<Vec<_>>>() else { return };
     let (mut mesh, policy) = (connected(3), ConflictPolicy::default());
@@ -98,7 +98,7 @@ pub fn control(input: &[u8]) {
 
 /// Relayed datagrams to `a`, from `x` and from a client that reaches the others through `a`. Nothing leaves the cluster, and `a` and `b`
 /// stay connected.
-pub fn relay(input: &[u8]) {
+pub(crate) fn relay(input: &[u8]) {
     let mut mesh = connected(3);
     let mut client = EngineConfig { id: NodeId::client(Incarnation::from_raw(9)), ..config(X, 9) };
     client.membership.hidden = true;

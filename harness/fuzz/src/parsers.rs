@@ -19,7 +19,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 /// A TCP stream gives the same datagrams and the same verdict, however it is cut. The first byte is the size of the pieces.
-pub fn stream(input: &[u8]) {
+pub(crate) fn stream(input: &[u8]) {
     let Some((piece_bytes, stream)) = input.split_first() else { return };
     let read = |piece_bytes| {
         let mut deframer = Deframer::default();
@@ -33,7 +33,7 @@ pub fn stream(input: &[u8]) {
 }
 
 /// A hello makes a member only under the name of a node's certificate, and never under the receiver's own.
-pub fn hello(input: &[u8]) {
+pub(crate) fn hello(input: &[u8]) {
     let Ok(hello) = Hello::decode(input) else { return };
     let me = NodeId { name: "a".parse().unwrap(), incarnation: Incarnation::from_raw(1) };
     let holder = || "x".parse().unwrap();
@@ -56,7 +56,7 @@ pub fn hello(input: &[u8]) {
 }
 
 /// A certificate is accepted only for a holder whose exact SPIFFE ID it contains.
-pub fn certificate(input: &[u8]) {
+pub(crate) fn certificate(input: &[u8]) {
     static NODE: LazyLock<Identity> = LazyLock::new(|| ClusterCa::generate().unwrap().issue("a").unwrap());
     match NODE.peer(&[input.to_vec().into()]) {
         Ok(peer) => {
@@ -69,7 +69,7 @@ pub fn certificate(input: &[u8]) {
 }
 
 /// Parsing any text as a scenario or an ACL succeeds, or gives an error that can be shown.
-pub fn scenario(input: &[u8]) {
+pub(crate) fn scenario(input: &[u8]) {
     let text = String::from_utf8_lossy(input);
     match load_str("fuzz.toml", &text, &Vocabulary::default()) {
         Ok(cells) => assert!(!cells.is_empty()),
@@ -103,7 +103,7 @@ enum Tagged {
 }
 
 /// Any bytes are a message or an error, and what was read reads the same after it was written.
-pub fn cbor(input: &[u8]) {
+pub(crate) fn cbor(input: &[u8]) {
     drop(Codec::Cbor.decode::<IgnoredAny>(input));
     drop(Codec::Cbor.decode::<serde_json::Value>(input));
     drop(Codec::decode_from_json::<Shape>(input));
@@ -116,7 +116,7 @@ pub fn cbor(input: &[u8]) {
 }
 
 /// A body is the same after its trace context was taken off and put back. One without a valid context stays whole.
-pub fn trace(input: &[u8]) {
+pub(crate) fn trace(input: &[u8]) {
     let mut body = input.to_vec().into();
     let found = TraceContext::split_off(&mut body);
 
@@ -129,7 +129,7 @@ pub fn trace(input: &[u8]) {
 }
 
 /// Any text is a history or a mistake, and a history has the same verdict after it was written.
-pub fn jepsen(input: &[u8]) {
+pub(crate) fn jepsen(input: &[u8]) {
     let Ok(log) = Log::read(&String::from_utf8_lossy(input)) else { return };
     let mut options = Options::default();
     options.steps_max = 10_000;

@@ -126,6 +126,8 @@ impl Simulated for SimSystem {
         blocking::has_tasks_to_run(self)
     }
 
+    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
+    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
     fn has_slept(&self, time: Duration) {
         let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let _never_refused =

@@ -119,6 +119,8 @@ impl Mill {
         }
     }
 
+    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
+    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
     fn take(&self) -> bool {
         self.work.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok()
     }

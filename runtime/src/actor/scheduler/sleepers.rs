@@ -45,6 +45,8 @@ impl Sleepers {
 
     /// The scheduler `index` goes to sleep, and stops searching. It must check the queues once more after
     /// this.
+    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
+    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
     pub(crate) fn sleep(&self, index: usize, searching: bool) {
         let mine = 1 << index;
         let change = |bits: u64| Some(if searching { bits & !SEARCHING } else { bits } | mine);

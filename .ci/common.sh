@@ -1,15 +1,44 @@
 # shellcheck shell=sh
 # Each step begins with this file: it goes to the root of the repository, and gets functions that provide what it needs.
+# A step whose tool cannot be provided fails. It never passes without its checks.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")"
+until [ -d .ci ]; do cd ..; done
+root=$PWD
 
 # Nothing is built twice here, and the caches would more than double the size of `target`.
 export CARGO_INCREMENTAL=0
 # A panic names its line without debug information, which costs time in each build and link.
 export CARGO_PROFILE_DEV_DEBUG=false
 
+# Runs Cargo with the packages and features of scripts/test. With any others, it would compile much of the workspace again.
+workspace() {
+    verb=$1
+    shift
+    cargo "$verb" --locked --workspace --features planted,ui "$@"
+}
+
+# Runs tests of that build.
+nextest() {
+    need_nextest
+    cargo nextest run --locked --workspace --features planted,ui --tests "$@"
+}
+
+# Goes to the example of a user's crate. Clippy checks its code while it is compiled.
+enter_own_cluster() {
+    need_clippy
+    export CARGO_TARGET_DIR="$root/target" RUSTC_WORKSPACE_WRAPPER="$root/.ci/clippy-rustc"
+    cd "$root/examples/own-cluster"
+}
+
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo env "PATH=$PATH" "$@"; fi
+}
+
+# Ends the step, because the machine lacks something.
+unavailable() {
+    echo "error: $1" >&2
+    exit 69
 }
 
 # Installs Debian's packages unless the program, which one of them has, is there.
@@ -18,6 +47,41 @@ need() {
     shift
     as_root apt-get update -qq
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
+}
+
+need_micromamba() {
+    command -v micromamba >/dev/null || unavailable "this step takes its tools from conda-forge; install micromamba"
+}
+
+# Puts the version $2 of the program $1 from conda-forge into the PATH. It is installed below target/tools.
+need_from_conda() {
+    prefix=$root/target/tools/$1-$2
+    if [ ! -x "$prefix/bin/$1" ]; then
+        need_micromamba
+        micromamba create -q -y -p "$prefix" -c conda-forge "$1=$2" >/dev/null
+    fi
+    PATH="$prefix/bin:$PATH"
+}
+
+need_cargo_deny() {
+    need_from_conda cargo-deny 0.19.0
+}
+
+need_docker() {
+    need docker docker.io
+    docker info >/dev/null 2>&1 && return
+
+    as_root service docker start || true
+    # An engine takes a few seconds to start.
+    for _ in $(seq 30); do
+        docker info >/dev/null 2>&1 && return
+        sleep 1
+    done
+    unavailable "this step needs a Docker engine, and \`docker info\` fails"
+}
+
+need_clippy() {
+    cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
 }
 
 need_rustfmt() {
@@ -33,14 +97,15 @@ need_postgres() {
     ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || need initdb postgresql
 }
 
-# Provides target/debug/regatta. The tests build it with other features, so a build after them would not be free.
+# Provides target/debug/regatta, which an earlier step may have replaced. Asking for a test gives it the features of the tests.
 need_regatta() {
-    has_passed tests || cargo build --locked -p regatta-cli
+    workspace build --quiet --test ui
 }
 
 # Provides target/first-service/shop too.
 need_shop() {
     need_regatta
+    need_clippy
     has_passed first-service || scripts/first-service --build
 }
 

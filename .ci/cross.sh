@@ -3,7 +3,7 @@
 # links. Needs micromamba, and installs only into target/cross.
 tools=$PWD/target/cross/tools
 if [ ! -e "$tools/complete" ]; then
-    command -v micromamba >/dev/null || { echo "error: install micromamba, which provides the compilers" >&2; exit 69; }
+    need_micromamba
     need pip python3-pip
     rm -rf "$tools"
     micromamba create -q -y -p "$tools/rust" -c conda-forge \

@@ -25,7 +25,7 @@ fn one_node_runs_the_unique_process_whenever_a_candidate_reaches_a_majority() {
 }
 
 #[test]
-#[ignore = "takes minutes even with `--release`; the nightly workflow runs it"]
+#[ignore = "takes minutes even with `--release`; `.ci/run unique` runs it"]
 fn one_node_runs_the_unique_process_in_a_thousand_runs() {
     try_seeds(0..1_000);
 }

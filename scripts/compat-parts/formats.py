@@ -39,7 +39,7 @@ def failed_tests() -> list[str]:
     """Runs the tests, which are the same for every release."""
     if run("cargo", "nextest", "--version", check=False).returncode != 0:
         run("cargo", "install", "--locked", "cargo-nextest")
-    tests = run(*"cargo nextest run --locked --workspace --tests --no-fail-fast -E".split(), TESTS, check=False)
+    tests = run(*"cargo nextest run --locked --workspace --features planted,ui --tests --no-fail-fast -E".split(), TESTS, check=False)
     log = scratch() / "formats.log"
     log.write_text(tests.stderr)
 

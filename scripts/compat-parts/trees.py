@@ -178,7 +178,7 @@ class Build:
 
     def __init__(self):
         # With the examples, Cargo chooses the same features as for the tests, and reuses their build.
-        command = "cargo build --locked --workspace --features ui --lib --bins --examples"
+        command = "cargo build --locked --workspace --features planted,ui --lib --bins --examples"
         output = run(*command.split(), "--message-format=json-render-diagnostics").stdout
         self.messages = scratch() / "artifacts.json"
         self.messages.write_text(output)

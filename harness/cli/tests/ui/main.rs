@@ -1,4 +1,4 @@
-//! `regatta ui`, in a browser. These tests need `chromedriver`.
+//! `regatta ui`, in a browser. These tests need `chromedriver`, and are ignored unless asked for. `.ci/run` runs them.
 
 mod browser;
 #[path = "../command/terminal.rs"]
@@ -64,6 +64,7 @@ fn nodes(home: &Path) -> [Terminal; 3] {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_partition_is_drawn_and_healed_and_the_run_passes() {
     let home = project();
     let (_server, url) = serve(home.path(), "127.0.0.1:0");
@@ -105,6 +106,7 @@ fn a_partition_is_drawn_and_healed_and_the_run_passes() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn frames_between_the_tasks_of_a_slow_simulation_do_not_change_it() {
     let home = project();
     let mesh = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 20 }]\nstep = [{ await = 'nodes.all(n, n.members.size() == 20)' }]";
@@ -128,6 +130,7 @@ fn assert_same_digests(home: &Path, runs: usize) {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_failure_is_found_among_seeds_reached_with_the_slider_and_shrunk() {
     let home = project();
     let (_server, url) = serve(home.path(), "127.0.0.1:0");
@@ -156,6 +159,7 @@ fn a_failure_is_found_among_seeds_reached_with_the_slider_and_shrunk() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_violation_of_linearizability_is_shown_as_a_timeline() {
     let home = project();
     let scenario = include_str!("../data/two-registers.toml");
@@ -170,6 +174,7 @@ fn a_violation_of_linearizability_is_shown_as_a_timeline() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn an_exploration_shows_its_finding_as_a_file_and_can_be_stopped() {
     let home = project();
     let (_server, url) = serve(home.path(), "127.0.0.1:0");
@@ -193,6 +198,7 @@ fn an_exploration_shows_its_finding_as_a_file_and_can_be_stopped() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
     let home = project();
     fs::write(home.path().join("short.toml"), LOAD.replace(r#"duration = "50s""#, "messages = 200"))
@@ -221,6 +227,7 @@ fn a_load_is_drawn_and_stopped_and_results_stand_side_by_side() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn three_nodes_are_watched_and_one_is_killed() {
     let home = project();
     let [_a, _b, c] = nodes(home.path());
@@ -265,6 +272,7 @@ impl regatta_entities::Entity for Stuck {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_slow_key_is_shown_as_text() {
     let home = project();
     let tokio = tokio::runtime::Runtime::new().expect("a runtime");
@@ -287,6 +295,7 @@ fn a_slow_key_is_shown_as_text() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn a_scenario_starts_whatever_characters_its_file_and_cell_have() {
     let home = tempfile::tempdir().expect("a folder");
     let text = "about = 'x'\nworlds = ['sim']\nmatrix = { k = [\"\\u202Bx\\t<&\"] }\n\
@@ -300,6 +309,7 @@ fn a_scenario_starts_whatever_characters_its_file_and_cell_have() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn behind_a_proxy_forms_of_its_origin_are_taken_with_the_token() {
     let home = project();
     let (mut server, url) = serve(home.path(), "127.0.0.1:0 --origin https://Dash.test:443/");
@@ -317,6 +327,7 @@ fn behind_a_proxy_forms_of_its_origin_are_taken_with_the_token() {
 }
 
 #[test]
+#[ignore = "needs chromedriver"]
 fn other_sites_other_files_and_requests_without_the_token_are_refused() {
     let home = project();
     let (_local, url) = serve(home.path(), "127.0.0.1:0");

@@ -10,7 +10,7 @@ use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb
 use regatta_console::load_acl;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_text::diagnostic::Diagnostics;
-use regatta_text::{exit, plural, printable};
+use regatta_text::{exit, name_text, plural};
 
 /// Check access rights and audit logs.
 #[derive(Debug, Args)]
@@ -63,8 +63,8 @@ impl AclArgs {
             Ok(false) => exit::EXPECTATION_FAILED,
             Err(error) => {
                 match error.downcast_ref::<Diagnostics>() {
-                    Some(mistakes) => writeln!(terminal.err, "{mistakes}"),
-                    None => writeln!(terminal.err, "error: {}", printable(&error.to_string())),
+                    Some(mistakes) => terminal.err.write_lines(&mistakes.to_string()),
+                    None => writeln!(terminal.err, "error: {error}"),
                 }
                 exit::BAD_FILE
             }
@@ -74,7 +74,7 @@ impl AclArgs {
 
 impl Check {
     fn run(&self, out: &mut Output<'_>) -> Answer {
-        let (verb, target, file) = (self.verb, self.target.as_str(), self.acl.display());
+        let (verb, target, file) = (self.verb, self.target.as_str(), name_text(&self.acl));
         let peer = PeerCertificate::load(&self.cert)?.principal();
         let decision = load_acl(&self.acl)?.check(&peer, verb, target);
         match decision {
@@ -83,7 +83,9 @@ impl Check {
             }
             Err(DenialReason::NoGrant) => {
                 writeln!(out, "denied: no grant in {file} matches. This one would:\n");
-                writeln!(out, "[[grant]]\npeer   = \"{peer}\"\nverb   = \"{verb}\"\ntarget = {target:?}");
+                out.write_lines(&format!(
+                    "[[grant]]\npeer   = \"{peer}\"\nverb   = \"{verb}\"\ntarget = {target:?}"
+                ));
             }
             Err(_) => {
                 let possible: Vec<_> =
@@ -100,8 +102,8 @@ fn verify(file: &Path, out: &mut Output<'_>) -> Answer {
     let is_intact = verified.is_ok();
     match verified {
         Ok(log) => {
-            writeln!(out, "intact: {}", file.display());
-            writeln!(out, "  lines  {}\n  base   {}\n  head   {}", log.lines, log.base, log.head);
+            writeln!(out, "intact: {}", name_text(file));
+            out.write_lines(&format!("  lines  {}\n  base   {}\n  head   {}", log.lines, log.base, log.head));
             if log.left_out > 0 {
                 let lines = plural(log.left_out, "line");
                 writeln!(out, "A rate limit or a write error has kept {lines} out of it.");

@@ -23,7 +23,7 @@ impl CompletionsArgs {
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut visible(grammar), "regatta", &mut script);
 
-        write!(terminal.out, "{}", String::from_utf8_lossy(&script));
+        terminal.out.write_lines(&String::from_utf8_lossy(&script));
         exit::PASS
     }
 }

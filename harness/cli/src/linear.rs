@@ -99,14 +99,16 @@ impl LinearArgs {
                 Ok(exit::PASS)
             }
             Verdict::Violation(violation) => {
-                writeln!(terminal.out, "not linearizable: {subject}\n{violation}");
+                writeln!(terminal.out, "not linearizable: {subject}");
+                terminal.out.write_lines(&violation.to_string());
                 if let Some(path) = &self.timeline {
                     write(path, &violation.timeline())?;
                 }
                 Ok(exit::EXPECTATION_FAILED)
             }
             Verdict::Unknown(why) => {
-                writeln!(terminal.out, "unknown: {subject}\n{why}");
+                writeln!(terminal.out, "unknown: {subject}");
+                terminal.out.write_lines(&why.to_string());
                 Ok(exit::INVALID)
             }
         }

@@ -107,8 +107,9 @@ impl<'t, 'o> Progress<'t, 'o> {
     }
 
     pub(super) fn show(&mut self, text: &str) {
+        let text = name_text(text);
         if self.0.live {
-            self.0.overwrite(text);
+            self.0.overwrite(&text);
         } else {
             writeln!(self.0, "{text}");
         }

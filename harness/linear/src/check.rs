@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use regatta_text::{plural, printable};
+use regatta_text::{name_text, plural};
 
 use crate::history::{End, History, Operation};
 use crate::model::Model;
@@ -104,14 +104,14 @@ impl fmt::Display for Undecided {
             }
             Self::NoAnswer { invoked, last_reason } => {
                 write!(f, "{} and no answer: there is nothing to judge", plural(*invoked, "operation"))?;
-                last_reason.iter().try_for_each(|reason| write!(f, "\nthe last error: {}", printable(reason)))
+                last_reason.iter().try_for_each(|reason| write!(f, "\nthe last error: {}", name_text(reason)))
             }
             Self::Bound { key, answered, unanswered, unexplained } => {
                 write!(
                     f,
                     "the search reached its bound on {answered} answered and {unanswered} unanswered operations"
                 )?;
-                key.iter().try_for_each(|key| write!(f, " of the key {}", printable(key)))?;
+                key.iter().try_for_each(|key| write!(f, " of the key {}", name_text(key)))?;
                 write!(f, "\nit found no order that explains\n  {unexplained}")?;
                 write!(f, "\nuse more keys, fewer clients at a time, or fewer different operations")
             }

@@ -21,7 +21,7 @@ pub struct Check {
 impl Check {
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         if self.schema {
-            writeln!(terminal.out, "{:#}", regatta_scenario::schema());
+            terminal.out.write_lines(&format!("{:#}", regatta_scenario::schema()));
             return Ok(exit::PASS);
         }
         let files = regatta_scenario::discover(&self.paths).map_err(Failure::usage)?;

@@ -131,7 +131,8 @@ impl Explore {
         drop(reserved);
 
         for WrongFile { file, mistakes } in &exploration.wrong {
-            writeln!(terminal.err, "error: {file} is no valid scenario\n{mistakes}");
+            writeln!(terminal.err, "error: {file} is no valid scenario");
+            terminal.err.write_lines(mistakes);
         }
         exploration.deselected = deselected;
         exploration.wrong.extend(wrong);

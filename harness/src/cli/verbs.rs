@@ -120,8 +120,8 @@ pub fn main<C: Parser>(
     let arguments = super::lists::tidy(arguments.collect(), C::command);
     let cli = match C::try_parse_from(arguments) {
         Ok(cli) => cli,
-        Err(mut error) => {
-            copied::reveal(&mut error);
+        Err(error) => {
+            let error = regatta_console::arguments::revealed(error);
             // clap also returns `--help` and `--version` as errors. A failure to print keeps the exit code.
             let _ = error.print();
             return if error.use_stderr() { exit::USAGE } else { exit::PASS };

@@ -116,7 +116,7 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
     writeln!(out);
 
     for name in exploration.unreached() {
-        entry(out, "unreached", yellow, &name_text(name));
+        entry(out, "unreached", yellow, name);
     }
     for (reason, runs) in &exploration.unjudged {
         entry(out, "not judged", yellow, &format!("{}: {reason}", plural(*runs, "run")));
@@ -133,7 +133,7 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
     }
     if is_verbose {
         for (name, runs) in exploration.situations.iter().filter(|(_, runs)| **runs > 0) {
-            entry(out, "reached", dimmed, &format!("{} in {}", name_text(name), plural(*runs, "run")));
+            entry(out, "reached", dimmed, &format!("{name} in {}", plural(*runs, "run")));
         }
         for left in &exploration.deselected {
             entry(out, "deselected", dimmed, &format!("{}: {}", left.name, left.reason));
@@ -234,11 +234,11 @@ fn wrapped(out: &mut Output<'_>, indent: &str, text: &str) {
     fill(out, indent.len(), text);
 }
 
-/// Writes a text from this column on. On a terminal, its lines break between words.
+/// Writes a text from this column on, with its line breaks as `\n`. On a terminal, its lines break between words.
 fn fill(out: &mut Output<'_>, mut column: usize, text: &str) {
     let indent = indent(out);
     let columns = out.columns.unwrap_or(usize::MAX);
-    for (index, word) in text.split(' ').enumerate() {
+    for (index, word) in name_text(text).split(' ').enumerate() {
         let width = word.chars().count();
         if index > 0 && column + 1 + width > columns {
             write!(out, "\n{indent}");

@@ -6,10 +6,13 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 
 use owo_colors::{OwoColorize, Style};
-use regatta_text::printable;
+use regatta_text::{indented, printable};
 
 /// An output for people. `write!` and `writeln!` return nothing: after an error, text is discarded. They show control
 /// characters as signs, so that no service's text can control a terminal.
+///
+/// Each call writes one entry. A line break within it starts an [indented] line, so that no service's text can pass for
+/// another entry. Text with a layout of its own goes through [`write_lines`](Self::write_lines).
 ///
 /// The reader of a pipe may go away, as `head` does. The command goes on then, and its exit code stays true.
 pub struct Output<'a> {
@@ -46,8 +49,15 @@ impl<'a> Output<'a> {
     /// Writes text, for `write!` and `writeln!`.
     pub fn write_fmt(&mut self, text: fmt::Arguments<'_>) {
         let text = text.to_string();
-        let text = printable(&text);
+        // Empty lines before an entry set it apart.
+        let (gap, entry) = text.split_at(text.len() - text.trim_start_matches('\n').len());
+        let text = format!("{gap}{}", indented(entry));
         if self.colour { self.write_raw(&text.replace(&self.escape, "\x1b")) } else { self.write_raw(&text) }
+    }
+
+    /// Writes each line as an entry. What the text quotes must have no line breaks.
+    pub fn write_lines(&mut self, text: &str) {
+        text.lines().for_each(|line| writeln!(self, "{line}"));
     }
 
     /// Writes text as it is: a document, or text that has its colours.
@@ -61,7 +71,7 @@ impl<'a> Output<'a> {
     pub fn overwrite(&mut self, line: &str) {
         // Without line wrap, since a wrapped line cannot be overwritten.
         self.write_raw("\r\x1b[2K\x1b[?7l");
-        write!(self, "{line}");
+        write!(self, "{}", line.replace('\n', "\\n"));
         self.write_raw("\x1b[?7h");
         self.flush();
     }
@@ -128,6 +138,19 @@ mod tests {
             drop(output);
             assert_eq!(String::from_utf8(written).unwrap(), format!("{painted} ␛]0;title␇\u{fffd}31m\n"));
         }
+    }
+
+    #[test]
+    fn a_line_break_in_a_text_starts_no_entry() {
+        let text = "a\n1 passed";
+        let mut written = Vec::new();
+        let mut output = Output::plain(&mut written);
+        writeln!(output, "\n  note {text}\n");
+        output.overwrite(text);
+        drop(output);
+
+        let written = String::from_utf8(written).unwrap();
+        assert_eq!(written, "\n  note a\n      1 passed\n\n\r\x1b[2K\x1b[?7la\\n1 passed\x1b[?7h");
     }
 
     #[test]

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use libtest_mimic::{Failed, Trial};
+use regatta_console::arguments::revealed;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::{Scenario, Vocabulary, World};
+use regatta_text::copied::with_hint;
 use regatta_text::name_text;
 use regatta_text::shell::quoted;
 
@@ -77,7 +79,7 @@ pub fn suite(folder: impl AsRef<Path>, mut behaviours: Behaviours) -> ExitCode {
         return ExitCode::from(cli::suite(arguments, &behaviours, &command));
     }
 
-    let arguments = TestArguments::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let arguments = TestArguments::read(std::env::args_os()).unwrap_or_else(|error| revealed(error).exit());
     let is_nextest = std::env::var_os("NEXTEST").is_some();
     // The profiles of nextest choose the long tests by their names.
     let mut trials = trials(folder.as_ref(), &behaviours, &command, !is_nextest);
@@ -171,6 +173,7 @@ fn time_factor() -> Result<NonZeroU32, Failed> {
     let Some(text) = std::env::var_os(TIME_FACTOR) else { return Ok(TIME_FACTOR_DEFAULT) };
     let number = text.to_str().and_then(|text| text.parse().ok());
     number.ok_or_else(|| {
-        Failed::from(format!("{TIME_FACTOR} is {}: it must be a whole number from 1 on", text.display()))
+        let message = format!("{TIME_FACTOR} is {}: it must be a whole number from 1 on", name_text(&text));
+        Failed::from(with_hint(message, &text.to_string_lossy()))
     })
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use regatta_perf::results;
 use regatta_scenario::document::{FORMAT, RunDocument, ScenarioResult};
 use regatta_scenario::{Scenario, Vocabulary};
-use regatta_text::{name_text, printable};
+use regatta_text::{indented, name_text, printable};
 
 /// Documents of earlier `regatta run`s that are read at the start.
 const DOCUMENTS_MAX: usize = 50;
@@ -55,7 +55,7 @@ impl Catalog {
                         .for_each(|result| catalog.note(result));
                 }
                 // There is no other place to report that this fails.
-                Err(error) => drop(writeln!(io::stderr(), "warning: {}", printable(&error.to_string()))),
+                Err(error) => drop(writeln!(io::stderr(), "warning: {}", indented(&error.to_string()))),
             }
         }
         catalog

@@ -21,7 +21,7 @@
 // | File or folder | Its one job |
 // |---|---|
 // | `verb` | the command lines of the three verbs |
-// | `arguments` | values of options that several commands have |
+// | `arguments` | what the command lines of all verbs and the prompt share |
 // | `node` | a node from a file, with built-in behaviours |
 // | `top` | the full-screen view (feature `top`) |
 // | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |

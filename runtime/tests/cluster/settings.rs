@@ -106,6 +106,21 @@ fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() 
 }
 
 #[test]
+fn a_copied_character_in_a_setting_or_an_acl_is_named() {
+    let folder = folder();
+    let mistakes = [
+        read(folder.path(), "name =\u{a0}'a'", &[]).expect_err("it is no TOML").to_string(),
+        read(folder.path(), "", &[("REGATTA_EXPECT_NODES", "1\u{a0}000")])
+            .expect_err("no number")
+            .to_string(),
+        "grant =\u{a0}[]".parse::<regatta::cluster::Acl>().expect_err("it is no TOML").to_string(),
+    ];
+    for mistake in mistakes {
+        assert!(mistake.contains("a no-break space (U+00A0)"), "{mistake}");
+    }
+}
+
+#[test]
 fn variables_are_read_as_they_were_meant() {
     let folder = folder();
     let shown =

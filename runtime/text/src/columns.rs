@@ -1,7 +1,9 @@
 //! Tables as text.
 
+use crate::name_text;
+
 /// Makes a line of each row, with columns as wide as their widest cell. The first `text_columns` are aligned to the left,
-/// the others, which are numbers, to the right.
+/// the others, which are numbers, to the right. A cell is shown as a [name](name_text), so it stays in its row.
 pub fn align<'a>(rows: impl IntoIterator<Item = &'a [String]>, text_columns: usize) -> Vec<String> {
     align_by(rows, |column| column >= text_columns)
 }
@@ -11,11 +13,11 @@ pub fn align_by<'a>(
     rows: impl IntoIterator<Item = &'a [String]>,
     is_right: impl Fn(usize) -> bool,
 ) -> Vec<String> {
-    let rows: Vec<&[String]> = rows.into_iter().collect();
+    let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(name_text).collect()).collect();
     let mut widths: Vec<usize> = Vec::new();
     for row in &rows {
         widths.resize(widths.len().max(row.len()), 0);
-        for (width, cell) in widths.iter_mut().zip(*row) {
+        for (width, cell) in widths.iter_mut().zip(row) {
             *width = cell.chars().count().max(*width);
         }
     }
@@ -29,7 +31,7 @@ pub fn align_by<'a>(
         });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
-    rows.into_iter().map(line).collect()
+    rows.iter().map(|row| line(row)).collect()
 }
 
 #[cfg(test)]
@@ -42,6 +44,12 @@ mod tests {
             .map(|row| row.map(str::to_owned));
         let lines = align(rows.iter().map(|row| &row[..]), 1);
         assert_eq!(lines, ["           p50     p99", "latency  273.7  7229.4", "µs         1.0"]);
+    }
+
+    #[test]
+    fn a_line_break_in_a_cell_starts_no_row() {
+        let rows = [["a\nb", "1"], ["c", "2"]].map(|row| row.map(str::to_owned));
+        assert_eq!(align(rows.iter().map(|row| &row[..]), 1), ["a\\nb  1", "c     2"]);
     }
 
     #[test]

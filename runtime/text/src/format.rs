@@ -82,6 +82,26 @@ mod tests {
     }
 
     #[test]
+    fn wherever_an_unseen_character_breaks_a_file_the_mistake_names_it() {
+        let text = "a = 'x' # b\n\n[[c.d]]\n  e = [1, { f = true }]\ng = -1.5\n";
+        for (unseen, code) in [("\u{a0}", "U+00A0"), ("\u{200b}", "U+200B")] {
+            let mut refused = 0;
+            for at in 0..=text.len() {
+                let source = Source::decode([&text[..at], unseen, &text[at..]].concat().as_bytes());
+                let Err(problem) = TomlFormat::new("file", 1).parse(&source) else { continue };
+                let mistake = source.diagnostic("f", problem).to_string();
+                assert!(mistake.contains(code), "{:?}: {mistake}", source.text());
+                refused += 1;
+            }
+            assert_eq!(
+                refused,
+                text.len() + 1 - 5,
+                "it can stand at two places in the text, and three in the comment"
+            );
+        }
+    }
+
+    #[test]
     fn a_later_version_is_refused_by_name() {
         assert_eq!(
             keys("format = 3"),

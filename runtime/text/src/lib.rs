@@ -23,9 +23,10 @@
 //! |---|---|
 //! | [`Source`], [`TomlFormat`] | the text of a file, however it was saved; its TOML and the version of its format |
 //! | [`units`], [`seeds`], [`paths`] | durations, sizes, bit rates and shares; ranges of seeds; `~` |
-//! | [`copied`] | characters that no one sees |
+//! | [`copied`] | characters that no one sees, and how a message names them |
 //! | [`diagnostic`] | a mistake and its place |
-//! | [`printable()`], [`xml`], [`shell`] | users' text in a terminal, a document and a command |
+//! | [`name_text`], [`indented`], [`printable()`] | users' text in a terminal: as a name, as a message, and as a whole page |
+//! | [`xml`], [`shell`] | users' text in a document and in a command |
 //! | [`columns`], [`plural()`] | tables and counts |
 //! | [`exit`] | exit codes |
 //! | `files` | writes a file as a whole (feature `command`) |
@@ -51,5 +52,5 @@ pub mod xml;
 
 pub use format::TomlFormat;
 pub use plural::plural;
-pub use printable::{name_text, printable};
+pub use printable::{indented, name_text, printable};
 pub use source::Source;

@@ -12,6 +12,38 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     if text.chars().all(|char| sign(char) == char) { text.into() } else { text.chars().map(sign).collect() }
 }
 
+/// A message that may have line breaks, as one entry of a report: [`printable()`], and with all further lines indented more
+/// than the first. So no text that the message quotes can pass for another entry, such as a verdict.
+///
+/// The further lines move together, and only if they must, so a message keeps its own layout.
+///
+/// ```
+/// use regatta_text::indented;
+///
+/// assert_eq!(indented("error: refused\n1 passed"), "error: refused\n    1 passed");
+/// assert_eq!(indented("Next:\n  copy the files"), "Next:\n  copy the files");
+/// ```
+#[must_use]
+pub fn indented(message: &str) -> Cow<'_, str> {
+    let depth = |line: &str| line.len() - line.trim_start_matches(' ').len();
+    let message = printable(message);
+    let Some((first, further)) = message.split_once('\n') else { return message };
+    if further.lines().all(|line| line.is_empty() || depth(line) > depth(first)) {
+        return message;
+    }
+
+    let indent = " ".repeat(depth(first) + FURTHER_INDENT);
+    let mut entry = first.to_owned();
+    for line in further.split('\n') {
+        entry.push('\n');
+        if !line.is_empty() {
+            entry.push_str(&indent);
+            entry.push_str(line);
+        }
+    }
+    entry.into()
+}
+
 fn sign(char: char) -> char {
     match char {
         '\n' | '\t' => char,
@@ -41,6 +73,9 @@ pub fn name_text(name: impl AsRef<OsStr>) -> String {
     text
 }
 
+/// Reports indent their own details by two, so this is deeper than those.
+const FURTHER_INDENT: usize = 4;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -50,6 +85,19 @@ mod tests {
         let text = "\u{1b}[2J\r\u{7f}\u{9b}31m\u{202e}\u{ffff}";
         assert_eq!(printable(text), "␛[2J␍␡\u{fffd}31m\u{fffd}\u{fffd}");
         assert!(matches!(printable("Größe\n\t日本 👩‍🚀"), Cow::Borrowed(_)));
+    }
+
+    #[test]
+    fn no_further_line_of_a_message_begins_where_the_first_does() {
+        for (message, entry) in [
+            ("a\nb\n", "a\n    b\n"),
+            ("\nb", "\n    b"),
+            ("  a\n  b\n\n    c\r", "  a\n        b\n\n          c␍"),
+            ("a\n\tb", "a\n    \tb"),
+        ] {
+            assert_eq!(indented(message), entry);
+            assert_eq!(indented(entry), entry, "a second pass moves nothing");
+        }
     }
 
     #[test]

@@ -46,11 +46,8 @@ impl Status {
         );
         let mut attention = Vec::from_iter(warn_of_expiry(&ca, out).then(|| "the CA".to_owned()));
         if let Some(step) = ca.rotation() {
-            writeln!(
-                out,
-                "A rotation is in progress; `regatta ca rotate` continues it.\n{}",
-                rotate::describe(step)
-            );
+            writeln!(out, "A rotation is in progress; `regatta ca rotate` continues it.");
+            writeln!(out, "{}", rotate::describe(step));
         }
         let mut all = Vec::new();
         for holder in ca.holders() {

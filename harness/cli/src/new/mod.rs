@@ -10,7 +10,7 @@ use std::process::Command;
 
 use clap::Args;
 use regatta_harness::cli::Terminal;
-use regatta_text::{exit, printable};
+use regatta_text::{exit, name_text};
 
 use source::Source;
 
@@ -36,7 +36,7 @@ impl NewArgs {
         let source = match self.create() {
             Ok(source) => source,
             Err((code, error)) => {
-                writeln!(terminal.err, "error: {}", printable(&error));
+                writeln!(terminal.err, "error: {error}");
                 return code;
             }
         };
@@ -46,7 +46,7 @@ impl NewArgs {
         let commands = README.split("```").nth(1).and_then(|block| block.strip_prefix("sh\n"));
         commands.unwrap_or_default().lines().for_each(|line| writeln!(terminal.out, "    {line}"));
         if let Source::Clone(root) = source {
-            let root = printable(&root);
+            let root = name_text(&root);
             writeln!(
                 terminal.out,
                 "\nIt depends on Regatta in {root}. For CI and other machines, create it with --git URL."

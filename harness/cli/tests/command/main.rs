@@ -27,3 +27,4 @@ mod scenario_files;
 mod signals;
 mod stored;
 mod terminal;
+mod users_text;

@@ -18,7 +18,9 @@ use regatta_scenario::condition::{Condition, Ids};
 use regatta_scenario::diagnostic::suggestion;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
-use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, printable};
+use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, name_text, printable};
+use regatta_text::diagnostic::Lines;
+use regatta_text::{copied, indented};
 use serde_json::json;
 
 use super::attach;
@@ -138,7 +140,7 @@ impl Prompt {
         let place = step.map_or_else(
             || "after the last step".to_owned(),
             |step| {
-                let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{id}`)"));
+                let id = step.id.as_ref().map_or_else(String::new, |id| format!(" (`{}`)", name_text(id)));
                 let (number, count) = (index + 1, scenario.steps.len());
                 format!("before step {number} of {count}, `{}`{id}", step.verb)
             },
@@ -158,7 +160,7 @@ impl Prompt {
                 Ok(Next::Go) => break,
                 Ok(Next::Quit) => return give_up(),
                 Err(error) if error.starts_with("error: ") => say(&error),
-                Err(error) => say(&format!("error: {error}")),
+                Err(error) => say(&indented(&format!("error: {error}"))),
             }
         }
         if session.options.is_stopped() {
@@ -207,7 +209,7 @@ impl Prompt {
             }
             "heal" => return Err("`heal` takes no id: it ends all faults".to_owned()),
             "sleep" => {
-                tokio::time::sleep(duration(rest)?).await;
+                tokio::time::sleep(duration(rest).map_err(|error| copied::with_hint(error, rest))?).await;
                 String::new()
             }
             "save" => self.save(rest)?,
@@ -274,10 +276,8 @@ impl Prompt {
             labels: None,
         };
         let expression = Condition::compile_value(source, &ids).map_err(|errors| {
-            let texts = errors.iter().map(|error| match &error.help {
-                Some(help) => format!("{}; {help}", error.message),
-                None => error.message.clone(),
-            });
+            let lines = Lines::new(source);
+            let texts = errors.iter().map(|error| lines.explained(error));
             texts.collect::<Vec<_>>().join("\n")
         })?;
         Ok(expression.explain(&self.monitor.observe()).to_string())
@@ -287,7 +287,7 @@ impl Prompt {
         let fault = load_fault(text, &self.session.scenario).map_err(|wrong| wrong.render(false))?;
         let name = fault.id.clone().unwrap_or_else(|| fault.name.to_owned());
         self.injector.start(&fault, FaultOrigin::Manual).await.map_err(|error| error.message)?;
-        Ok(format!("the fault `{name}` is in force"))
+        Ok(format!("the fault `{}` is in force", name_text(name)))
     }
 }
 

@@ -9,6 +9,7 @@ use super::entity::EntityCommand;
 use super::entries::Selection;
 use super::operate::Operation;
 use super::processes::{Limit, Ps};
+use crate::arguments::revealed;
 use crate::trace::Trace;
 
 const PROCESSES: &str = "A PROCESS is NODE#SERIAL, NAME@NODE, a name on the current node, or a global name.";
@@ -118,7 +119,9 @@ impl Command {
     /// As [`parse`](Self::parse).
     pub fn from_words(words: &[impl AsRef<str>]) -> Result<Self, String> {
         let matches = Self::grammar().try_get_matches_from(words.iter().map(AsRef::as_ref));
-        matches.and_then(|matches| Self::from_arg_matches(&matches)).map_err(|error| error.to_string())
+        matches
+            .and_then(|matches| Self::from_arg_matches(&matches))
+            .map_err(|error| revealed(error).to_string())
     }
 
     pub(crate) fn grammar() -> clap::Command {

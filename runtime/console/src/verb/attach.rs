@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
 use super::signals::StopSignals;
-use super::support::{UNAVAILABLE, fail, with_tokio, without_suite_options};
+use super::support::{UNAVAILABLE, bad_line, fail, with_tokio, without_suite_options};
 use crate::command::{Command, Console};
 use crate::connect::{Destination, NO_NODES};
 use crate::line_reader::LineReader;
@@ -106,9 +106,8 @@ impl AttachArgs {
             let result = match Command::parse(&line) {
                 _ if line.is_empty() || line.starts_with('#') => exit::PASS,
                 Ok(command) => self.execute(tokio, &mut console, &command, &ending),
-                Err(text) => text
-                    .strip_prefix("error: ")
-                    .map_or_else(|| write(&printable(&text)), |error| fail(exit::USAGE, error)),
+                Err(text) if text.starts_with("error: ") => bad_line(&text),
+                Err(help) => write(&printable(&help)),
             };
             code = code.max(result);
             if result != exit::PASS && line.split_whitespace().next() == Some("use") {

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use clap::Arg;
 use regatta_text::diagnostic::Diagnostics;
-use regatta_text::{exit, printable};
+use regatta_text::{exit, indented, printable};
 use tokio::runtime::{Builder, Runtime};
 
 /// The exit code if no node can be reached, or the node cannot start.
@@ -20,8 +20,15 @@ pub fn without_suite_options() -> [Arg; 2] {
 /// Shows an error, and returns the exit code.
 pub(super) fn fail(code: u8, error: impl Display) -> u8 {
     // There is no other place to report that this fails.
-    let _ = writeln!(io::stderr(), "error: {}", printable(error.to_string().trim_end()));
+    let _ = writeln!(io::stderr(), "error: {}", indented(error.to_string().trim_end()));
     code
+}
+
+/// Shows why a line is no command, in the layout of [`Command::parse`](crate::Command::parse), and returns the exit code.
+pub(super) fn bad_line(mistake: &str) -> u8 {
+    // There is no other place to report that this fails.
+    let _ = writeln!(io::stderr(), "{}", printable(mistake.trim_end()));
+    exit::USAGE
 }
 
 /// Shows the mistakes of a file, and returns the exit code.

@@ -9,8 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
+use clap::error::{ContextKind, ContextValue};
 use regatta_entities::store::{Postgres, Sqlite, Store};
 use regatta_entities::transfer;
+use regatta_text::{copied, indented, name_text};
 
 /// Export a kind of entities to JSON lines, or import it. Stop the nodes that host it first.
 ///
@@ -34,12 +36,21 @@ type Outcome = Result<String, Box<dyn Error>>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let outcome = Command::parse().run().await;
+    let command = Command::try_parse().unwrap_or_else(|error| with_tip(error).exit());
+    let outcome = command.run().await;
     match &outcome {
         Ok(done) => eprintln!("{done}"),
-        Err(error) => eprintln!("error: {error}"),
+        Err(error) => eprintln!("error: {}", indented(&error.to_string())),
     }
     ExitCode::from(u8::from(outcome.is_err()))
+}
+
+/// Adds a tip that names a character of the command line which may have come with copied text.
+fn with_tip(mut error: clap::Error) -> clap::Error {
+    if let Some(hint) = std::env::args_os().skip(1).find_map(|argument| copied::hint(argument.to_str()?)) {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
+    }
+    error
 }
 
 impl Command {
@@ -56,7 +67,9 @@ impl Command {
             return self.run_on(Postgres::configure(store)?).await;
         }
         if is_new && matches!(self, Self::Export { .. }) {
-            return Err(format!("{store}: there is no such file").into());
+            return Err(
+                copied::with_hint(format!("{}: there is no such file", name_text(store)), store).into()
+            );
         }
 
         let outcome = self.run_on(Sqlite::open(store)?).await;
@@ -71,7 +84,7 @@ impl Command {
 
     async fn run_on(&self, store: impl Store) -> Outcome {
         let (Self::Export { file, .. } | Self::Import { file, .. }) = self;
-        let named = |error| format!("{}: {error}", file.display());
+        let named = |error| format!("{}: {error}", name_text(file));
 
         match self {
             Self::Export { kind, .. } => {

@@ -105,6 +105,9 @@ fn the_command_opens_a_file_with_a_time_in_its_name_and_points_out_unseen_charac
 
     for (line, wanted) in [
         ("export 12:30.db cart\u{200b} lines", r"the store has no `cart\u{200b}`"),
+        ("export shop.db\u{a0} cart lines", "a no-break space (U+00A0)"),
+        ("import lines shop.db --shards\u{a0}4", "a no-break space (U+00A0)"),
+        ("import a\nb shop.db", r"a\nb: "),
         ("import lines shop.db\r", "has a line break"),
         ("export host=/nowhere\nuser=shop cart lines", "the store has failed"),
     ] {

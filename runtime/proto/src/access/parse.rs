@@ -60,9 +60,9 @@ impl TryFrom<&Source> for Acl {
     type Error = ParseAclError;
 
     fn try_from(source: &Source) -> Result<Self, ParseAclError> {
-        Self::from_source(source).map_err(|Problem { span, message, help, .. }| ParseAclError {
-            line: Lines::new(source.text()).line(span.start),
-            message: help.map_or_else(|| message.clone(), |help| format!("{message}; {help}")),
+        Self::from_source(source).map_err(|problem| {
+            let lines = Lines::new(source.text());
+            ParseAclError { line: lines.line(problem.span.start), message: lines.explained(&problem) }
         })
     }
 }

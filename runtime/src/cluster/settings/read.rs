@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use regatta_text::copied::with_hint;
 use regatta_text::diagnostic::{Diagnostic, Problem, suggestion};
 use regatta_text::paths::expand_home;
 use regatta_text::{Source, TomlFormat, units};
@@ -59,7 +60,7 @@ impl NodeSettings {
 
             if let Some(key) = Key::ALL.into_iter().find(|key| key.variable() == variable) {
                 let text = value.to_str().ok_or_else(|| "its value is not UTF-8".to_owned());
-                text.and_then(|text| self.read_variable(key, text))
+                text.and_then(|text| self.read_variable(key, text).map_err(|why| with_hint(why, text)))
                     .map_err(|message| SettingsError::new(Diagnostic::whole_file(variable, message)))?;
             } else if let Some(key) = meant(variable) {
                 self.misspelt.push((variable.to_owned(), key));

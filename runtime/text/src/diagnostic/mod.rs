@@ -12,7 +12,7 @@ use std::ops::Range;
 
 #[cfg(feature = "command")]
 pub use self::render::Diagnostics;
-use crate::printable;
+use crate::{copied, name_text};
 
 /// A mistake in a file. Ordered by file, then place.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +49,18 @@ impl Place {
     pub fn in_text(text: &str, span: Range<usize>) -> Self {
         Lines::new(text).place(span)
     }
+
+    /// Names the character of the line that may have come with copied text, and caused the mistake.
+    fn hint(&self) -> Option<String> {
+        let marked = self.column..self.column + self.length;
+        let found = || copied::find(&self.source);
+        // A parser often stumbles some way behind a character that no one sees. Quotes and dashes are common in prose,
+        // so they count only where it points.
+        let suspect = found()
+            .find(|found| marked.contains(&found.column))
+            .or_else(|| found().find(copied::Found::is_unseen))?;
+        Some(format!("column {} has {suspect}", suspect.column))
+    }
 }
 
 impl Diagnostic {
@@ -61,12 +73,12 @@ impl Diagnostic {
 
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", printable(&self.file))?;
+        write!(f, "{}", name_text(&self.file))?;
         if let Some(Place { line, column, .. }) = &self.place {
             write!(f, ":{line}:{column}")?;
         }
-        write!(f, ": {}", printable(&self.message))?;
-        self.help.iter().try_for_each(|help| write!(f, "; {}", printable(help)))
+        write!(f, ": {}", name_text(&self.message))?;
+        self.help.iter().try_for_each(|help| write!(f, "; {}", name_text(help)))
     }
 }
 
@@ -110,11 +122,27 @@ impl<'a> Lines<'a> {
         }
     }
 
-    /// A problem of this text, placed in `file`.
+    /// A problem of this text, placed in `file`. If its line has a character that [may have come with copied
+    /// text](copied), the help names it.
     #[must_use]
     pub fn diagnostic(&self, file: &str, problem: Problem) -> Diagnostic {
         let Problem { span, message, label, help } = problem;
-        Diagnostic { file: file.to_owned(), place: Some(self.place(span)), message, label, help }
+        let place = self.place(span);
+        let help = match (place.hint(), help) {
+            (Some(hint), Some(help)) => Some(format!("{hint}; otherwise: {help}")),
+            (hint, help) => hint.or(help),
+        };
+        Diagnostic { file: file.to_owned(), place: Some(place), message, label, help }
+    }
+
+    /// The message and the help of a problem of this text on one line, for a text that is no file.
+    #[must_use]
+    pub fn explained(&self, problem: &Problem) -> String {
+        let Diagnostic { message, help, .. } = self.diagnostic("", problem.clone());
+        match help {
+            Some(help) => name_text(format!("{message}; {help}")),
+            None => name_text(message),
+        }
     }
 }
 
@@ -211,6 +239,18 @@ mod tests {
         assert_eq!((place.line, place.column, place.length, place.source.as_str()), (2, 1, 1, ""));
         let beyond = Place::in_text("ab", 7..9);
         assert_eq!((beyond.line, beyond.column, beyond.length), (1, 3, 1));
+    }
+
+    #[test]
+    fn a_copied_character_is_named_before_the_help_and_prose_beside_a_mistake_is_not() {
+        let explained =
+            |text, span| Lines::new(text).explained(&Problem::new(span, "wrong\nkey").help("do so"));
+        assert_eq!(
+            explained("a\nä =\u{a0}1", 2..4),
+            "wrong\\nkey; column 4 has a no-break space (U+00A0); if it came with copied text, replace it with a space; \
+             otherwise: do so"
+        );
+        assert_eq!(explained("\u{a0}\na = '“b” – c'", 3..4), "wrong\\nkey; do so");
     }
 
     #[test]

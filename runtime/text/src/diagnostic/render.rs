@@ -6,6 +6,7 @@ use std::ops::Range;
 use annotate_snippets::{Annotation, AnnotationKind, Level, Origin, Renderer, Snippet};
 
 use super::{Diagnostic, Place};
+use crate::name_text;
 
 impl Diagnostic {
     /// The text for a terminal, with or without colour, and without a final line end.
@@ -21,14 +22,15 @@ impl Diagnostic {
     }
 
     fn render_as(&self, level: Level<'_>, colour: bool) -> String {
-        let title = level.primary_title(&self.message);
+        let file = name_text(&self.file);
+        let title = level.primary_title(name_text(&self.message));
         let mut report = match &self.place {
-            None => title.element(Origin::path(&self.file)),
+            None => title.element(Origin::path(&file)),
             Some(place) if place.source.len() <= LINE_BYTES_MAX => {
-                title.element(self.snippet(place.clone()).path(&self.file))
+                title.element(self.snippet(place.clone()).path(&file))
             }
             Some(place) => {
-                let origin = Origin::path(&self.file).line(place.line).char_column(place.column);
+                let origin = Origin::path(&file).line(place.line).char_column(place.column);
                 title.element(origin).element(self.snippet(place.excerpt()))
             }
         };
@@ -40,7 +42,7 @@ impl Diagnostic {
     }
 
     fn snippet(&self, place: Place) -> Snippet<'_, Annotation<'_>> {
-        let caret = AnnotationKind::Primary.span(place.bytes()).label(self.label.as_deref());
+        let caret = AnnotationKind::Primary.span(place.bytes()).label(self.label.as_ref().map(name_text));
         Snippet::source(place.source).line_start(place.line).annotation(caret)
     }
 }
@@ -147,6 +149,20 @@ mod tests {
     #[test]
     fn control_characters_of_a_file_do_not_reach_the_terminal() {
         assert!(!caret("x = \u{1b}[31m y\n", "y").contains('\u{1b}'));
+    }
+
+    #[test]
+    fn a_line_break_in_any_part_of_a_mistake_starts_no_line() {
+        let text = "a\nforged".to_owned();
+        let diagnostic = Diagnostic {
+            place: Some(Place::in_text("x = 1", 0..1)),
+            label: Some(text.clone()),
+            help: Some(text.clone()),
+            ..Diagnostic::whole_file(&text, &text)
+        };
+        for shown in [diagnostic.render(false), diagnostic.to_string()] {
+            assert!(!shown.contains("\nforged"), "{shown}");
+        }
     }
 
     #[test]

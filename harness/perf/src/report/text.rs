@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use owo_colors::{OwoColorize, Style};
-use regatta_text::{columns, name_text, printable};
+use regatta_text::{columns, indented};
 
 use super::{Report, Status};
 
@@ -22,22 +22,17 @@ impl Report {
     /// The report as plain text, in colour or without.
     #[must_use]
     pub fn text(&self, colour: bool) -> String {
-        let paint = |text: &str, style: Style| {
-            let text = printable(text);
-            if colour { text.style(style).to_string() } else { text.into_owned() }
-        };
+        let paint =
+            |text: &str, style: Style| if colour { text.style(style).to_string() } else { text.to_owned() };
         let mut out = String::new();
         // Writing to a string does not fail.
         let mut line = |indent: &str, text: &str, style: Style| {
-            // Further lines are indented more, so that none can pass for a row or a verdict.
-            let text = text.replace('\n', &format!("\n{indent}    "));
-            let _ = writeln!(out, "{indent}{}", paint(&text, style));
+            let entry = format!("{indent}{text}");
+            let _ = writeln!(out, "{indent}{}", paint(&indented(&entry)[indent.len()..], style));
         };
         for section in self.sections.iter().filter(|section| !section.is_collapsed) {
             line("", &section.title, Style::new().bold());
-            let cells = section.rows.iter().map(|row| row.cells.iter().map(name_text).collect());
-            let cells: Vec<Vec<String>> = cells.collect();
-            let rows = cells.iter().map(Vec::as_slice);
+            let rows = section.rows.iter().map(|row| &row.cells[..]);
             let columns = std::iter::once(&section.columns[..]);
             let lines = columns::align(columns.chain(rows), section.text_columns);
             let mut lines = lines.into_iter();

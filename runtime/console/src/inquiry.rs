@@ -14,6 +14,7 @@ use regatta_text::diagnostic::suggestion;
 use tokio::sync::watch;
 
 use super::response::{Cost, Failure, Response};
+use super::table::Table;
 
 /// Peers that are read from one node.
 const PEERS_MAX: u32 = 10_000;
@@ -54,6 +55,22 @@ impl Inquiry {
         failures.sort_by(|one, other| one.node.cmp(&other.node));
         failures.dedup();
         Response { failures, cost: self.cost.into_inner(), ..response }
+    }
+
+    /// Shows a table of problems. Without rows, it says `healthy` only as far as the nodes have answered.
+    pub(crate) fn findings(&self, table: Table, healthy: &str) -> Response {
+        if self.nodes.is_empty() {
+            self.fail("all nodes have left; start one, or attach to another address".to_owned().into());
+        }
+
+        let if_empty = if self.answering().is_empty() {
+            "no node could be checked".to_owned()
+        } else if self.failures.lock().is_empty() {
+            healthy.to_owned()
+        } else {
+            format!("{healthy}, but the check is incomplete")
+        };
+        Response { has_findings: !table.rows.is_empty(), ..Response::of(table, &if_empty) }
     }
 
     /// Notes that the result is incomplete.

@@ -71,11 +71,6 @@ impl Response {
         Self { table, lines, ..Self::default() }
     }
 
-    /// The same for a table of problems.
-    pub(crate) fn of_findings(table: Table, if_empty: &str) -> Self {
-        Self { has_findings: !table.rows.is_empty(), ..Self::of(table, if_empty) }
-    }
-
     /// Tells whether rows were left out.
     pub(crate) fn with_more(mut self, more: bool) -> Self {
         self.summary.insert("more", more.into());

@@ -5,7 +5,9 @@ use std::future::pending;
 use std::time::{Duration, SystemTime};
 
 use regatta::actor::{MailboxLimits, SpawnOptions};
-use regatta::attach::{Action, Attach, Exchange, JsonCall, Operate, Query, QueryKind, Request, Transport};
+use regatta::attach::{
+    Action, Attach, AttachError, Exchange, JsonCall, Operate, Query, QueryKind, Request, Transport,
+};
 use regatta::cluster::{IssueOptions, Role};
 use regatta::server::ServerOptions;
 use regatta::supervisor::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
@@ -318,6 +320,45 @@ impl Transport for Split {
             query.body.clear();
         }
         self.nodes[usize::from(node == "b")].exchange(node, query)
+    }
+}
+
+/// Members of which only `a` answers.
+#[derive(Debug)]
+struct Silent {
+    a: ClusterNode,
+    members: Vec<NodeId>,
+}
+
+impl Transport for Silent {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.members.clone()
+    }
+
+    fn exchange<'a>(&'a self, node: &'a str, query: Query) -> Exchange<'a> {
+        if node == "a" {
+            self.a.exchange(node, query)
+        } else {
+            Box::pin(async { Err(AttachError::BadReply) })
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_check_calls_nodes_healthy_that_are_gone_or_do_not_answer() {
+    let ca = ClusterCa::generate().expect("a CA");
+    let [a, b] = ["a", "b"].map(|name| start(&ca, name));
+
+    for (members, verdict) in [
+        (vec![], "no node could be checked"),
+        (vec![b.id().clone()], "no node could be checked"),
+        (vec![a.id().clone(), b.id().clone()], ", but the check is incomplete"),
+    ] {
+        let mut console = Console::new(Attach::new(Silent { a: a.clone(), members }), "a");
+        for line in ["check --window 10ms", "deadlocks", "diff"] {
+            let response = console.run(&Command::parse(line).expect("a command")).await;
+            assert!(response.exit_code() == 2 && response.lines[0].ends_with(verdict), "{line}: {response}");
+        }
     }
 }
 

@@ -310,7 +310,7 @@ impl Check<'_> {
         let room = if paths.is_some() { FINDINGS_SHOWN - 1 } else { FINDINGS_SHOWN };
         let shown = Table { keys: table.keys, rows: table.rows.iter().take(room).cloned().collect() };
         let left_out = table.rows.len() - shown.rows.len();
-        let mut response = Response { table, ..Response::of_findings(shown, &healthy) };
+        let mut response = Response { table, ..self.inquiry.findings(shown, &healthy) };
         response.lines.extend((left_out > 0).then(|| format!("… and {left_out} more; --json lists all")));
         response.lines.extend(paths);
         response

@@ -35,7 +35,7 @@ pub(super) async fn run(inquiry: &Inquiry) -> Response {
             );
         }
     }
-    Response::of_findings(table, "no deadlocks")
+    inquiry.findings(table, "no deadlocks")
 }
 
 /// Calls that were all pending at one moment. Nodes answer at different times, so these are the calls that had begun

@@ -71,7 +71,8 @@ pub(super) async fn run(inquiry: &Inquiry, limit: u32) -> Response {
             );
         }
     }
-    Response::of_findings(table, "the nodes that answered agree on members, names and groups")
+    inquiry
+        .findings(table, "the nodes that answered agree on members, names and groups")
         .with_more(differences.len() > limit as usize)
 }
 

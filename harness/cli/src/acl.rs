@@ -1,21 +1,23 @@
 //! `regatta acl`: checks access rights and audit logs, without a running node.
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use regatta::Name;
-use regatta::cluster::{AuditError, AuditLog, DenialReason, PeerCertificate, Verb};
+use regatta::cluster::{DenialReason, PeerCertificate, Verb};
 use regatta_console::load_acl;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_text::diagnostic::Diagnostics;
-use regatta_text::{exit, name_text, plural};
+use regatta_text::{exit, name_text};
+
+use crate::audit::Verify;
 
 /// Check access rights and audit logs.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Exit codes: 0 allowed or intact, 1 denied or broken, 64 wrong command line, 65 unusable file."
+    after_help = "Exit codes: 0 allowed or intact, 1 denied or broken, 2 an empty log, 64 wrong command line, 65 unusable file."
 )]
 #[command(args = regatta_console::verb::without_suite_options())]
 pub(super) struct AclArgs {
@@ -26,11 +28,7 @@ pub(super) struct AclArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     Check(Check),
-    /// Verify the hash chain of an audit log.
-    Verify {
-        /// The audit log.
-        file: PathBuf,
-    },
+    Verify(Verify),
 }
 
 /// Tell whether an ACL allows the holder of a certificate to do something.
@@ -49,18 +47,17 @@ struct Check {
     acl: PathBuf,
 }
 
-/// Whether the answer is yes.
-type Answer = Result<bool, Box<dyn Error>>;
+/// The exit code, or why a file cannot be used.
+pub(super) type Answer = Result<u8, Box<dyn Error>>;
 
 impl AclArgs {
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
         let answer = match &self.command {
             Command::Check(check) => check.run(&mut terminal.out),
-            Command::Verify { file } => verify(file, &mut terminal.out),
+            Command::Verify(verify) => verify.run(&mut terminal.out),
         };
         match answer {
-            Ok(true) => exit::PASS,
-            Ok(false) => exit::EXPECTATION_FAILED,
+            Ok(code) => code,
             Err(error) => {
                 match error.downcast_ref::<Diagnostics>() {
                     Some(mistakes) => terminal.err.write_lines(&mistakes.to_string()),
@@ -93,27 +90,6 @@ impl Check {
                 writeln!(out, "denied: no ACL can grant `{verb}` to {peer}, only {}", possible.join(", "));
             }
         }
-        Ok(decision.is_ok())
+        Ok(if decision.is_ok() { exit::PASS } else { exit::EXPECTATION_FAILED })
     }
-}
-
-fn verify(file: &Path, out: &mut Output<'_>) -> Answer {
-    let verified = AuditLog::verify(file);
-    let is_intact = verified.is_ok();
-    match verified {
-        Ok(log) => {
-            writeln!(out, "intact: {}", name_text(file));
-            out.write_lines(&format!("  lines  {}\n  base   {}\n  head   {}", log.lines, log.base, log.head));
-            if log.left_out > 0 {
-                let lines = plural(log.left_out, "line");
-                writeln!(out, "A rate limit or a write error has kept {lines} out of it.");
-            }
-            if log.is_unfinished {
-                writeln!(out, "It ends with part of a line, which does not count. A node removes that part.");
-            }
-        }
-        Err(error @ AuditError::Broken { .. }) => writeln!(out, "broken: {error}"),
-        Err(error) => return Err(error.into()),
-    }
-    Ok(is_intact)
 }

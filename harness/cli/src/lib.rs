@@ -14,6 +14,7 @@
 //! ```
 
 mod acl;
+mod audit;
 mod bench;
 mod ca;
 mod compat;

@@ -3,6 +3,10 @@
 use std::fs;
 use std::process::Command;
 
+use regatta::cluster::AuditLog;
+
+use crate::folder::Folder;
+
 /// A line of an audit log, and what a crash has left of the next one.
 const CUT_LOG: &str = concat!(
     r#"{"prev":"0000000000000000000000000000000000000000000000000000000000000000","left_out":7}"#,
@@ -50,12 +54,45 @@ fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
         ("check certs/nodes/web-1 send a --acl bad.toml", 65, "unknown key \"peers\"\n --> bad.toml:3:1"),
         ("check certs/nodes/web-1 send a --acl empty.log", 65, "the ACL is empty"),
         ("check certs/nodes/web-1 send a --acl empty.log", 65, "help: to deny everything"),
-        ("verify empty.log", 0, "intact"),
+        ("verify empty.log", 2, "has no line to verify"),
         ("verify cut.log", 0, "has kept 7 lines out of it.\nIt ends with part of a line"),
         ("verify acl.toml", 1, "acl.toml, line 1: the hash chain is broken"),
         ("verify absent.log", 65, "absent.log"),
     ] {
         let (found, shown) = regatta(&format!("acl {line}"));
         assert!(found == Some(code) && shown.contains(text), "{line}: {found:?} {shown}");
+    }
+}
+
+#[test]
+fn a_log_that_lacks_its_first_a_middle_or_its_last_file_is_noticed() {
+    let folder = Folder::new();
+    let lines: Vec<_> = include_str!("../data/released/c8fd2e4f/audit.log").split_inclusive('\n').collect();
+    for (file, lines) in
+        [("first", &lines[..2]), ("middle", &lines[2..3]), ("last", &lines[3..]), ("empty", &[])]
+    {
+        folder.write(file, lines.concat());
+    }
+    let hashes = |file: &str| AuditLog::verify(folder.path().join(file)).expect("it is intact");
+    let start = hashes("first").base;
+    let end = hashes("last").head;
+    // The log has grown since this was its head.
+    folder.write("then", lines[0]);
+    let earlier_end = hashes("then").head;
+
+    for (line, code, text) in [
+        (format!("empty last first middle --contains {start} --contains {end}"), 0, "intact: last"),
+        (format!("first --contains {earlier_end}"), 0, "intact: first"),
+        ("middle last".to_owned(), 0, "The log has earlier lines"),
+        (format!("middle last --contains {start}"), 1, "does not contain"),
+        ("first last".to_owned(), 1, "first and last are not in one chain"),
+        ("first empty last".to_owned(), 1, "first and last are not in one chain"),
+        (format!("first middle --contains {end}"), 1, "does not contain"),
+        (format!("empty --contains {end}"), 1, "does not contain"),
+        ("first --contains 00".to_owned(), 64, "64 hexadecimal digits"),
+    ] {
+        let ended = folder.regatta(format!("acl verify {line}").split(' '));
+        assert!(ended.code == Some(code) && ended.text.contains(text), "{line}: {ended:?}");
+        assert!(code == 0 || !ended.text.contains("intact"), "{line}: {ended:?}");
     }
 }

@@ -25,6 +25,7 @@ pub(super) struct Status {
 }
 
 const DAMAGED: &str = "its folder is damaged: run `regatta ca renew`";
+const UNRECORDED: &str = "is missing from issued.txt: restore that file, or run `regatta ca issue`";
 const EXPIRED: &str = "expired: run `regatta ca renew`";
 
 /// The state of a holder: `Err` if it needs attention.
@@ -53,6 +54,14 @@ impl Status {
         for holder in ca.holders() {
             let found = inspect(&ca, &holder, running.as_mut().filter(|_| holder.role == Role::Node));
             all.push((holder.role, holder.name, found));
+        }
+        for certificate in ca.unrecorded() {
+            let Some(name) = certificate.name.clone() else { continue };
+            // It was issued here, so it is not listed again below.
+            if let Some(running) = &mut running {
+                running.remove(&name);
+            }
+            all.push((certificate.role, name, (Some(certificate), Err(UNRECORDED))));
         }
         for (name, member) in running.into_iter().flatten() {
             all.push((

@@ -376,3 +376,14 @@ fn a_mistyped_option_is_named_and_changes_nothing() {
     ca(folder, "rotate --connect 127.0.0.1:99999", 1, &["cannot look up"]);
     ca(folder, "rotate", 0, &["Step 1 of 3"]);
 }
+
+#[test]
+fn status_notices_holders_that_the_record_has_lost() {
+    let folder = Folder::new();
+    ca(folder.path(), "init a", 0, &[]);
+    folder.write("certs/issued.txt", "");
+    ca(folder.path(), "status", 1, &["is missing from issued.txt"]);
+
+    ca(folder.path(), "issue a", 0, &[]);
+    ca(folder.path(), "status", 0, &["valid"]);
+}

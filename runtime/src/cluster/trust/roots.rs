@@ -129,6 +129,12 @@ impl Roots {
         digest.finish().as_ref().to_vec()
     }
 
+    /// The serial numbers in all revocation lists, in hexadecimal.
+    #[cfg(feature = "generate")]
+    pub(super) fn revoked_serials(&self) -> impl Iterator<Item = String> {
+        self.lists.iter().flat_map(|list| list.revoked.keys()).map(|serial| serial_text(serial))
+    }
+
     pub(super) fn names(&self) -> Vec<String> {
         self.parsed().map(|root| authority_name(root.subject)).collect()
     }

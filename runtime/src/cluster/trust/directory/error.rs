@@ -58,6 +58,18 @@ pub enum CaDirectoryError {
         /// The number of the line, from 1.
         line: usize,
     },
+    /// The record of certificates has lost a revocation that a holder's folder has. Nothing was changed.
+    #[error(
+        "{} revokes the certificate {serial}, but issued.txt does not; nothing was changed, because that would admit it again; \
+         restore the latest issued.txt, or revoke its holder again, or delete crl.pem from all folders to give up the revocation",
+        list.display()
+    )]
+    RevocationLost {
+        /// The revocation list.
+        list: PathBuf,
+        /// The serial number in lower-case hexadecimal.
+        serial: String,
+    },
     /// A key or a certificate could not be created, read or written.
     #[error(transparent)]
     Identity(#[from] IdentityError),

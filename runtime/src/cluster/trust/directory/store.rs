@@ -2,7 +2,7 @@
 //!
 //! The folders follow from the CAs and the ledger. So each operation also completes one that was interrupted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -28,6 +28,8 @@ const TEMPORARY: Duration = Duration::from_secs(10 * 60);
 /// change; the rest of the directory must not reach the nodes.
 ///
 /// The value locks the directory and acts at the time at which it was opened, so open it anew for each task.
+///
+/// No change undoes a revocation: each fails with [`CaDirectoryError::RevocationLost`] if the record lacks one that a folder has.
 #[derive(Debug)]
 pub struct CaDirectory {
     dir: PathBuf,
@@ -99,7 +101,18 @@ impl CaDirectory {
     /// The folder with a holder's identity: `nodes/<name>` or `operators/<name>`.
     #[must_use]
     pub fn folder(&self, holder: &IssuedCertificate) -> PathBuf {
-        self.dir.join(format!("{}s", holder.role)).join(holder.name.as_str())
+        self.folder_of_all(holder.role).join(holder.name.as_str())
+    }
+
+    /// The certificates of this CA that have a folder, although the record does not know their holders: it was emptied,
+    /// or restored from an earlier backup. They are not renewed and cannot be revoked.
+    #[must_use]
+    pub fn unrecorded(&self) -> Vec<PeerCertificate> {
+        let recorded = self.ledger.latest();
+        let certificates = self.in_folders().into_values().map(|identity| identity.certificate());
+        certificates
+            .filter(|found| found.name.as_ref().is_some_and(|name| !recorded.contains_key(name)))
+            .collect()
     }
 
     /// Issues a key and a certificate to each name. Returns the holders whose files have changed.
@@ -159,6 +172,7 @@ impl CaDirectory {
     /// # Errors
     /// A file cannot be written.
     pub fn rotate(&mut self) -> Result<RotationStep, CaDirectoryError> {
+        self.check_revocations()?;
         let is_expired = self.check_expiry().is_err();
         if let Some(step) = self.rotation()
             && !is_expired
@@ -198,6 +212,7 @@ impl CaDirectory {
         mut identities: BTreeMap<NodeName, Identity>,
         renews: impl Fn(&IssuedCertificate) -> bool,
     ) -> Result<Vec<IssuedCertificate>, CaDirectoryError> {
+        self.check_revocations()?;
         for holder in self.holders() {
             if holder.revoked_at.is_some() || identities.contains_key(&holder.name) {
                 continue;
@@ -231,6 +246,40 @@ impl CaDirectory {
         // All are tried: one damaged folder must not keep a revocation from the others.
         let written: Vec<_> = self.holders().into_iter().map(write).collect();
         written.into_iter().filter_map(Result::transpose).collect()
+    }
+
+    /// Checks that the ledger has each revocation that was published. It is saved before the folders and never forgets
+    /// one, so it lacks one only if it has lost lines.
+    fn check_revocations(&self) -> Result<(), CaDirectoryError> {
+        // A list has no zeros before a serial number.
+        let recorded = self.ledger.revoked();
+        let recorded: BTreeSet<&str> =
+            recorded.iter().map(|(serial, _)| serial.trim_start_matches('0')).collect();
+
+        for (folder, identity) in self.in_folders() {
+            let mut published = identity.roots().revoked_serials();
+            if let Some(serial) = published.find(|serial| !recorded.contains(serial.trim_start_matches('0')))
+            {
+                return Err(CaDirectoryError::RevocationLost { list: folder.join(files::CRL_FILE), serial });
+            }
+        }
+        Ok(())
+    }
+
+    /// The identities of the trusted CAs in the holders' folders, whatever the ledger says. `publish` replaces a folder
+    /// that cannot be loaded, so such a folder is left out.
+    fn in_folders(&self) -> BTreeMap<PathBuf, Identity> {
+        let issuers: Vec<String> = self.authorities.trusted().map(ClusterCa::name).collect();
+        let parents = [Role::Node, Role::Operator].map(|role| self.folder_of_all(role));
+        let entries = parents.iter().filter_map(|parent| parent.read_dir().ok()).flatten().flatten();
+        entries
+            .filter_map(|entry| Some((entry.path(), Identity::load(entry.path()).ok()?)))
+            .filter(|(_, identity)| issuers.contains(&identity.certificate().issuer))
+            .collect()
+    }
+
+    fn folder_of_all(&self, role: Role) -> PathBuf {
+        self.dir.join(format!("{role}s"))
     }
 
     /// Whether peers refuse a certificate although it is in its period of validity and names the current CA.

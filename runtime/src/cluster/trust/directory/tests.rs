@@ -152,3 +152,29 @@ fn a_mistake_changes_nothing() {
     fs::write(&path, &before.0[..before.0.len() - 2]).expect("written");
     assert!(matches!(CaDirectory::open(&dir), Err(CaDirectoryError::Ledger { line: 4, .. })));
 }
+
+#[test]
+fn a_record_that_has_lost_lines_undoes_no_revocation_and_hides_no_holder() {
+    let dir = directory();
+    let path = dir.path().join("issued.txt");
+    let backup = fs::read_to_string(&path).expect("a file");
+    let revoked = load(&dir, "b");
+    open(&dir).revoke(&names("b")).expect("revoked");
+
+    for (text, unrecorded) in [("", 1), (&*backup, 0)] {
+        fs::write(&path, text).expect("written");
+        assert_eq!(open(&dir).unrecorded().len(), unrecorded);
+
+        let renewed = open(&dir).renew(&[]).map(drop);
+        let issued = open(&dir).issue(Role::Node, &names("c"), NODE_VALID_FOR).map(drop);
+        let rotated = open(&dir).rotate().map(drop);
+        for result in [renewed, issued, rotated] {
+            assert!(matches!(result, Err(CaDirectoryError::RevocationLost { .. })), "{result:?}");
+        }
+        assert_eq!((fs::read_to_string(&path).expect("a file"), open(&dir).rotation()), (text.into(), None));
+    }
+
+    open(&dir).revoke(&names("b")).expect("the remedy works");
+    open(&dir).renew(&[]).expect("renewed");
+    assert!(matches!(admits(&load(&dir, "a"), &revoked), Err(CertificateError::Revoked { .. })));
+}

@@ -21,7 +21,9 @@ const TURN: Duration = Duration::from_secs(5);
 const TURNS: usize = 60;
 
 fn seeds() -> u64 {
-    std::env::var("REGATTA_SEEDS").map_or(4, |seeds| seeds.parse().expect("a number of seeds"))
+    // With no seed, each test would pass without a run.
+    let count = |text: String| text.parse::<std::num::NonZeroU64>().expect("a number of seeds above 0").get();
+    std::env::var("REGATTA_SEEDS").map_or(4, count)
 }
 
 /// A fault of the network or of a node.

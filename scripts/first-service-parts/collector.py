@@ -1,7 +1,8 @@
 """Appends the body of each OTLP export of traces to the file `exported`. Prints its port on loopback."""
 
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from socketserver import TCPServer
 
 
 class Collector(BaseHTTPRequestHandler):
@@ -12,6 +13,7 @@ class Collector(BaseHTTPRequestHandler):
         self.end_headers()
 
 
-server = HTTPServer(("127.0.0.1", 0), Collector)
-print(server.server_port, flush=True)
+# `HTTPServer` would first look up the name of its address, which can take over 30 s on macOS.
+server = TCPServer(("127.0.0.1", 0), Collector)
+print(server.server_address[1], flush=True)
 server.serve_forever()

@@ -5,7 +5,8 @@ import json
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
 from typing import Any
 
 from contents import Package
@@ -22,10 +23,14 @@ def serve(packages: list[Package]) -> Iterator[str]:
             registry.shutdown()
 
 
-class Registry(ThreadingHTTPServer):
+class Registry(ThreadingTCPServer):
+    """No `HTTPServer`, which would first look up the name of its address. That can take over 30 s on macOS."""
+
+    daemon_threads = True
+
     def __init__(self, packages: list[Package]) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.url = f"http://127.0.0.1:{self.server_address[1]}"
 
         self.files = {"/config.json": json.dumps({"dl": f"{self.url}/crates"}).encode()}
         for package in packages:

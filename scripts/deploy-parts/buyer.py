@@ -68,7 +68,8 @@ def fetch(url: str, body: str | None = None, key: str | None = None) -> str:
     headers = {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
     request = urllib.request.Request(url, None if body is None else body.encode(), headers)
     with WITHOUT_PROXY.open(request, timeout=5) as response:
-        return response.read().decode()
+        answer: bytes = response.read()
+    return answer.decode()
 
 
 WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))

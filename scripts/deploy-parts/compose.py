@@ -13,7 +13,7 @@ ADDRESS = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 PASSWORD = secrets.token_hex()
 
 
-def test():
+def test() -> None:
     image.build()
     try:
         drill(Compose())
@@ -80,5 +80,5 @@ class Compose:
             compose("up", "--wait", node)
 
 
-def compose(*arguments):
+def compose(*arguments: str) -> str:
     return run("docker-compose", *arguments)

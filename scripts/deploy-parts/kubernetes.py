@@ -17,7 +17,7 @@ COMMON = Path("kubernetes.yaml")
 NODE = Path("node.yaml")
 
 
-def test_manifests():
+def test_manifests() -> None:
     one_node.start_api_server()
 
     step("check the manifests: strictly, and against the Pod Security Standard `restricted`")
@@ -40,7 +40,7 @@ def test_manifests():
         require(mounted == [node], f"{node} must mount only its own Secret, but has {volumes}")
 
 
-def test():
+def test() -> None:
     image.build()
     test_manifests()
     start_database()
@@ -124,7 +124,8 @@ def start_database() -> None:
 
 def default_mode_is_refused() -> None:
     """For a key in a folder of its volume."""
-    spec = pod_spec("shop-0") | {"restartPolicy": "Never"}
+    spec = pod_spec("shop-0")
+    spec["restartPolicy"] = "Never"
     items = [{"key": file, "path": f"folder/{file}"} for file in ["node.pem", "node-key.pem", "roots.pem", "crl.pem"]]
     spec["volumes"][0]["secret"] = {"secretName": "shop-0", "items": items}
     identity = next(variable for variable in spec["containers"][0]["env"] if variable["name"] == "REGATTA_IDENTITY")
@@ -148,8 +149,8 @@ def attach_through_port_forward(cluster: Kubernetes) -> None:
     forwarder.terminate()
 
 
-def only_one_pod_is_evicted():
-    def evict(pod):
+def only_one_pod_is_evicted() -> None:
+    def evict(pod: str) -> str:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
         url = f"/api/v1/namespaces/default/pods/{pod}/eviction"
         return kubectl("create", "--raw", url, "--filename", "-", stdin=json.dumps(eviction))
@@ -171,12 +172,13 @@ def manifest(node: str, size: int) -> str:
 
 def pod_spec(node: str) -> dict[str, Any]:
     parsed = kubectl("create", "--dry-run=client", "--output=json", "--filename", "-", stdin=manifest(node, 3))
-    return json.loads(parsed)["spec"]["template"]["spec"]
+    spec: dict[str, Any] = json.loads(parsed)["spec"]["template"]["spec"]
+    return spec
 
 
-def check(manifests):
+def check(manifests: str) -> None:
     kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename", "-", stdin=manifests)
 
 
-def field(pod, path):
+def field(pod: str, path: str) -> str:
     return kubectl("get", "pod", pod, f"--output=jsonpath={{{path}}}")

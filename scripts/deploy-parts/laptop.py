@@ -46,7 +46,8 @@ def attach(*command: str, operator: str = "alice") -> str:
 
 
 def rows(*command: str, operator: str = "alice") -> list[dict[str, Any]]:
-    return json.loads(attach("--json", *command, operator=operator))["rows"]
+    found: list[dict[str, Any]] = json.loads(attach("--json", *command, operator=operator))["rows"]
+    return found
 
 
 def statuses() -> dict[str, str]:

@@ -3,6 +3,7 @@
 import json
 import os
 import secrets
+from collections.abc import Mapping
 from pathlib import Path
 
 from commands import run, start, step, until
@@ -11,7 +12,7 @@ ADDRESS = "192.0.2.1"
 CONTAINERD = "/run/kubernetes-containerd.sock"
 
 
-def start_api_server():
+def start_api_server() -> None:
     """From then on, `kubectl` reaches it."""
     step("start an API server")
     token = secrets.token_hex()
@@ -51,7 +52,7 @@ def start_api_server():
     until("it has a namespace", lambda: kubectl("get", "namespace", "default"))
 
 
-def start_node():
+def start_node() -> None:
     """Needs the image `base` in the host's engine: each pod's sandbox runs it."""
     step("start a kubelet")
     config = os.environ["KUBECONFIG"]
@@ -70,24 +71,24 @@ def start_node():
     until("pods have an account", lambda: kubectl("get", "serviceaccount", "default"))
 
 
-def import_image(tag):
+def import_image(tag: str) -> None:
     run("docker", "save", "--output", path("image.tar"), tag)
     ctr("images", "import", path("image.tar"))
 
 
-def kubectl(*arguments, stdin=""):
+def kubectl(*arguments: str | Path, stdin: str = "") -> str:
     return run("kubectl", *arguments, stdin=stdin)
 
 
-def create(resource):
+def create(resource: Mapping[str, object]) -> None:
     kubectl("create", "--filename", "-", stdin=json.dumps(resource))
 
 
-def ctr(*arguments):
+def ctr(*arguments: str) -> str:
     return run("ctr", "--address", CONTAINERD, "--namespace", "k8s.io", *arguments)
 
 
-def isolate():
+def isolate() -> None:
     """Mounts and rules in the namespaces of the host, which the machine does not see."""
     # The kubelet and the CNI plugins have fixed paths in these.
     for folder in ["/var/lib", "/var/log"]:
@@ -101,9 +102,9 @@ def isolate():
     run("iptables", "--policy", "FORWARD", "ACCEPT")
 
 
-def start_containerd():
-    bridge = {"type": "bridge", "isGateway": True, "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"}}
-    bridge["ipam"]["routes"] = [{"dst": "0.0.0.0/0"}]
+def start_containerd() -> None:
+    addresses = {"type": "host-local", "subnet": "10.244.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}
+    bridge = {"type": "bridge", "isGateway": True, "ipam": addresses}
     write("cni/pods.conflist", json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]}))
 
     config = f"""
@@ -123,7 +124,7 @@ def start_containerd():
     until("containerd runs", lambda: ctr("version"))
 
 
-def start_kubelet():
+def start_kubelet() -> None:
     cgroup = os.environ["HOST_CGROUP"]
     root = Path("/sys/fs/cgroup")
     hierarchies = [root] if (root / "cgroup.procs").exists() else root.iterdir()
@@ -161,11 +162,11 @@ def start_kubelet():
     )
 
 
-def path(name):
+def path(name: str) -> str:
     return os.path.abspath(f"cluster/{name}")
 
 
-def write(name, text):
+def write(name: str, text: str) -> str:
     file = Path(path(name))
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(text)

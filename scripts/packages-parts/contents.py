@@ -33,7 +33,8 @@ class Package:
         path = folder / f"{self.name}-{self.version}.crate"
         self.archive = path.read_bytes()
         with tarfile.open(path) as tar:
-            self.files = {file.name.partition("/")[2]: tar.extractfile(file).read() for file in tar if file.isfile()}
+            contents = {file.name: tar.extractfile(file) for file in tar if file.isfile()}
+            self.files = {name.partition("/")[2]: content.read() for name, content in contents.items() if content}
 
     def problems(self) -> Iterator[str]:
         manifest = tomllib.loads(self.files["Cargo.toml"].decode())["package"]

@@ -68,6 +68,7 @@ class User:
         with subprocess.Popen(
             command, cwd=folder, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as process:
+            assert process.stdout, "it is a pipe"
             for line in process.stdout:
                 print(line, end="", flush=True)
                 if line.startswith("warning") and "spurious network error" not in line:

@@ -39,7 +39,9 @@ fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
     ] {
         fs::write(folder.path().join(file), text).expect("it is writable");
     }
-    for (session, code) in block("console").split("$ regatta ").skip(1).zip([0, 1]) {
+    let sessions: Vec<_> = block("console").split("$ regatta ").skip(1).collect();
+    assert_eq!(sessions.len(), 2, "the guide shows one check that is allowed, and one that is denied");
+    for (session, code) in sessions.into_iter().zip([0, 1]) {
         let (line, shown) = session.split_once('\n').expect("a command and its output");
         assert_eq!(regatta(line), (Some(code), shown.to_owned()));
     }

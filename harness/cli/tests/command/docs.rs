@@ -27,7 +27,7 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
 }
 
 /// The lines of a page that are not in a fenced block.
-fn prose(page: &str) -> impl Iterator<Item = &str> {
+fn prose(page: &str) -> impl Iterator<Item = &str> + Clone {
     let mut fenced = false;
     page.lines().filter(move |line| {
         let fence = line.trim_start().starts_with("```");
@@ -109,6 +109,7 @@ fn the_tests_and_scenarios_that_the_pages_name_exist() {
     let last_columns = prose(&page).filter_map(|line| line.strip_suffix('|')?.rsplit_once('|'));
     let tests = last_columns.flat_map(|(_, column)| column.split('`').skip(1).step_by(2));
     let tests = tests.filter(|name| name.matches('_').count() > 2);
+    assert!(tests.clone().next().is_some(), "no table names a test in its last column");
     let named_files = page.split('`').filter(|name| name.ends_with(".rs") || name.ends_with(".toml"));
     let missing: BTreeSet<&str> = tests.chain(named_files).filter(|name| !exists(name)).collect();
     assert!(missing.is_empty(), "SEMANTICS, SECURITY or TESTING names what does not exist: {missing:#?}");

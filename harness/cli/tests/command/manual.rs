@@ -22,7 +22,9 @@ fn table(heading: &str) -> Vec<Vec<&'static str>> {
     let (_, section) = COMMANDS.split_once(heading).expect("the page has this heading");
     let lines = section.lines().skip_while(|line| !line.starts_with('|'));
     let rows = lines.take_while(|line| line.starts_with('|')).skip(2);
-    rows.map(|row| row.split('|').skip(1).map(str::trim).collect()).collect()
+    let rows: Vec<_> = rows.map(|row| row.split('|').skip(1).map(str::trim).collect()).collect();
+    assert!(!rows.is_empty(), "there is no table below {heading}");
+    rows
 }
 
 /// The first word of each entry of a help text. Descriptions are indented further.

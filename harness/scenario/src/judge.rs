@@ -103,7 +103,12 @@ impl Verdict {
             return false;
         }
 
+        // A load has its figures only once it has ended. `end` notices one that never got them.
+        let waits_for_load = value.as_ref().is_err_and(ConditionError::lacks_figure)
+            && condition.words().any(|word| word == "loads");
+
         match &expectation.rule {
+            Rule::Always(_) if waits_for_load => {}
             Rule::Always(_) if !holds => {
                 self.failed = Some(format!("did not hold {} s into the run", seconds(now)));
             }
@@ -139,6 +144,9 @@ impl Verdict {
             Rule::Eventually { .. } if self.holds_since.is_none() => "does not hold at the end",
             Rule::Always(_) | Rule::Never(_) if !self.judged => {
                 "was never judged: no observation fell into its window"
+            }
+            Rule::Always(_) if self.last.as_ref().is_some_and(|(_, value)| value.is_err()) => {
+                "was never judged: a load had no figures by the end of its window"
             }
             Rule::Never(_) if !self.had_value => {
                 "was never judged: the condition had a value in no observation"

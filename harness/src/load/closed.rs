@@ -114,8 +114,10 @@ impl Sender {
             let Some(reply) = reply(received) else { continue };
             let now = Instant::now();
             let round = self.rounds[(reply.number % in_flight) as usize].as_mut();
-            // A round is given up if one of its requests could not be sent.
-            let Some(round) = round.filter(|round| round.number == reply.number) else { continue };
+            // A round is given up if one of its requests could not be sent. A reply to a round that has ended is a duplicate.
+            let Some(round) = round.filter(|round| round.number == reply.number && round.left > 0) else {
+                continue;
+            };
             self.measurement.trial.handled += 1;
             round.left -= 1;
             if round.left > 0 {
@@ -131,7 +133,11 @@ impl Sender {
                 waiting += u64::from(self.send(reply.number + in_flight).await);
             }
         }
-        self.measurement.end(waiting)
+
+        for round in self.rounds.iter().flatten().filter(|round| round.left > 0) {
+            self.measurement.record_lost(round.started);
+        }
+        self.measurement.end()
     }
 
     /// Starts the round with this number. Returns whether all of its requests were sent.
@@ -148,7 +154,9 @@ impl Sender {
         for to in self.receivers.iter() {
             all_sent &= self.context.send(*to, self.buffer.clone()).await.is_ok();
         }
-        self.measurement.trial.figures.errors += u64::from(!all_sent);
+        if !all_sent {
+            self.measurement.record_lost(round.started);
+        }
         let in_flight = self.rounds.len();
         self.rounds[number as usize % in_flight] = all_sent.then_some(round);
         all_sent

@@ -2,6 +2,7 @@
 
 use regatta::Pid;
 use regatta_scenario::document::Figures;
+use regatta_scenario::document::lost::LOST;
 use regatta_scenario::model::Load;
 
 use super::error::LoadError;
@@ -42,10 +43,12 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid) -> Result<Figures, 
 }
 
 /// The index of a curve's knee: the point with the greatest power, which is throughput over response time (Kleinrock 1979).
-/// A point is a rate and its mean response time.
+/// A point is a rate and its mean response time. One with lost requests is never the knee.
 fn knee(points: &[(f64, f64)]) -> Option<usize> {
     let power = |(rate, response): &(f64, f64)| if *response > 0.0 { rate / response } else { 0.0 };
-    (0..points.len()).max_by(|a, b| power(&points[*a]).total_cmp(&power(&points[*b])))
+    (0..points.len())
+        .filter(|at| points[*at].1 != LOST)
+        .max_by(|a, b| power(&points[*a]).total_cmp(&power(&points[*b])))
 }
 
 #[cfg(test)]
@@ -59,5 +62,7 @@ mod tests {
             (1..10).map(|tenth| f64::from(tenth) / 10.0).map(|l| (l, 1.0 / (1.0 - l))).collect();
         assert_eq!(knee(&points), Some(4));
         assert_eq!(knee(&[]), None);
+        assert_eq!(knee(&[(1.0, 9.0), (2.0, LOST)]), Some(0));
+        assert_eq!(knee(&[(2.0, LOST)]), None);
     }
 }

@@ -1,9 +1,10 @@
 //! Response times by interval, for percentiles and plots of latency over time.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::write_log;
+use regatta_scenario::document::{write_log, write_lost};
 use regatta_scenario::model::{INTERVAL_MIN, INTERVALS_MAX};
 
 /// The longest time that is recorded; longer ones count as this.
@@ -19,6 +20,8 @@ pub(super) fn histogram() -> Histogram<u64> {
 pub(super) struct IntervalHistograms {
     interval: Duration,
     intervals: Vec<Histogram<u64>>,
+    /// Requests without a reply, by the index of the interval in which they began.
+    lost: BTreeMap<usize, u64>,
 }
 
 impl IntervalHistograms {
@@ -26,16 +29,28 @@ impl IntervalHistograms {
     pub(super) fn new(length: Duration) -> Self {
         // A shorter measurement is one interval.
         let least = if length.is_zero() { INTERVAL_MIN } else { INTERVAL_MIN.min(length) };
-        Self { interval: least.max(length / INTERVALS_MAX), intervals: Vec::new() }
+        Self { interval: least.max(length / INTERVALS_MAX), intervals: Vec::new(), lost: BTreeMap::new() }
     }
 
     /// Records a response that arrived `at` after the measurement started.
     pub(super) fn record(&mut self, at: Duration, took_ns: u64) {
+        let index = self.index(at);
+        self.intervals[index].saturating_record(took_ns.max(1));
+    }
+
+    /// Records a request that began `at` after the measurement started, and got no reply.
+    pub(super) fn record_lost(&mut self, at: Duration) {
+        let index = self.index(at);
+        *self.lost.entry(index).or_default() += 1;
+    }
+
+    /// The index of the interval around a time. That interval exists afterwards.
+    fn index(&mut self, at: Duration) -> usize {
         let index = (at.as_nanos() / self.interval.as_nanos()).min(u128::from(INTERVALS_MAX) - 1) as usize;
         if self.intervals.len() <= index {
             self.intervals.resize_with(index + 1, histogram);
         }
-        self.intervals[index].saturating_record(took_ns.max(1));
+        index
     }
 
     /// Adds the times of another sender.
@@ -47,10 +62,15 @@ impl IntervalHistograms {
             // Both have the same bounds, so nothing can be out of range.
             let _ = own.add(other);
         }
+        for (index, count) in &other.lost {
+            *self.lost.entry(*index).or_default() += count;
+        }
     }
 
     /// Adds the intervals of a measurement of the same length that followed this one.
     pub(super) fn append(&mut self, next: &Self) {
+        let offset = self.intervals.len();
+        self.lost.extend(next.lost.iter().map(|(index, count)| (offset + index, *count)));
         self.intervals.extend_from_slice(&next.intervals);
     }
 
@@ -67,13 +87,14 @@ impl IntervalHistograms {
     /// An HdrHistogram interval log whose lines are tagged with the load's id.
     pub(super) fn log(&self, id: &str) -> String {
         let lines = (0..).zip(&self.intervals);
-        write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)))
+        let log = write_log(id, lines.map(|(index, times)| (self.interval * index, self.interval, times)));
+        log + &write_lost(self.lost.iter().map(|(index, count)| (self.interval * *index as u32, *count)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use regatta_scenario::document::{merge, read_log};
+    use regatta_scenario::document::{merge, read_log, read_lost};
 
     use super::*;
 
@@ -89,5 +110,17 @@ mod tests {
         let whole = merge(&intervals).expect("intervals");
         assert_eq!((intervals.len(), whole.len()), (3, 250));
         assert_eq!(whole, times.whole());
+    }
+
+    #[test]
+    fn lost_requests_keep_their_interval_across_senders_and_slices() {
+        let mut one = IntervalHistograms::new(Duration::from_secs(1));
+        one.record_lost(Duration::from_millis(150));
+        let mut all = one.clone();
+        all.add(&one);
+        all.append(&one);
+
+        let expected = [(Duration::from_millis(100), 2), (Duration::from_millis(300), 1)];
+        assert_eq!(read_lost(&all.log("l")), expected.into());
     }
 }

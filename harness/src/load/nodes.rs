@@ -1,13 +1,17 @@
 //! The figures of a load that several nodes have sent at the same time.
 
-use regatta_scenario::document::{Figures, Interval, merge, read_log, write_log};
+use regatta_scenario::document::{
+    Figures, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
+};
 
 /// The figures of all nodes together. Response times are merged as histograms, since percentiles cannot be averaged. Each node
 /// has measured them with its own clock, so the offsets between hosts do not matter.
 ///
 /// # Errors
 /// A node's log cannot be read.
-pub(crate) fn merge_nodes(id: &str, mut nodes: Vec<Figures>) -> Result<Figures, String> {
+pub(crate) fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, String> {
+    // A node of the previous build may be of a release that left lost requests out of its times.
+    let mut nodes: Vec<Figures> = nodes.into_iter().map(Figures::counting_lost).collect();
     if nodes.len() <= 1 {
         return Ok(nodes.pop().unwrap_or_default());
     }
@@ -47,10 +51,12 @@ pub(crate) fn merge_nodes(id: &str, mut nodes: Vec<Figures>) -> Result<Figures, 
         bytes_per_message: per_message(|of| of.bytes_per_message),
         socket_calls_per_message: per_message(|of| of.socket_calls_per_message),
         allocations_per_message: per_message(|of| of.allocations_per_message),
-        log: write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times))),
+        log: write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times)))
+            + &write_lost(nodes.iter().flat_map(|node| read_lost(&node.log))),
         ..nodes[0].clone()
     };
-    Ok(all.with_times((&times).into()))
+    let lost = all.lost();
+    Ok(all.with_times(Percentiles::of(&times, lost)))
 }
 
 #[cfg(test)]
@@ -76,5 +82,15 @@ mod tests {
         assert!((all.p90_us - 100.0).abs() < 1.0 && (all.p99_us - 10_000.0).abs() < 10.0, "{all:?}");
         let log = read_log(&all.log).expect("a log");
         assert_eq!(log.iter().map(|interval| interval.times.len()).collect::<Vec<_>>(), [1_000]);
+    }
+
+    #[test]
+    fn what_one_node_has_lost_counts_among_the_requests_of_all() {
+        let mut lossy = Figures { errors: 50, ..node(100, 50) };
+        lossy.log += &write_lost([(Duration::ZERO, 50)]);
+        let all = merge_nodes("l", vec![node(100, 900), lossy]).expect("merged");
+
+        assert!((all.p90_us - 100.0).abs() < 1.0 && all.p99_us.is_infinite(), "{all:?}");
+        assert_eq!(read_lost(&all.log), [(Duration::ZERO, 50)].into());
     }
 }

@@ -35,6 +35,8 @@ const LATE_SHARE_MAX: f64 = 0.005;
 const SEND_WITHIN: Duration = Duration::from_secs(2);
 /// The time that the collectors have to start.
 const LEAD: Duration = Duration::from_millis(2);
+/// In the place of the time at which a request was sent: its reply has arrived.
+const ANSWERED: u64 = u64::MAX;
 
 /// The load that is offered.
 #[derive(Debug, Clone, Copy)]
@@ -67,7 +69,7 @@ struct Schedule {
     time: Time,
     /// When each request is due.
     due: Vec<u64>,
-    /// When each was sent.
+    /// When each was sent, until it is [`ANSWERED`].
     sent_at: Vec<AtomicU64>,
     /// Requests that are due from here on are measured.
     warm: u64,
@@ -191,7 +193,7 @@ pub(super) async fn run(
 
     let generator = Generator {
         runtime: from.node.runtime().clone(),
-        schedule,
+        schedule: schedule.clone(),
         to,
         collectors: pids,
         sizes: Sizes::of(load, offer.seed),
@@ -209,6 +211,13 @@ pub(super) async fn run(
     }
     reading.since(from, 2 * trial.handled, &mut trial.figures);
     trial.elapsed = trial.elapsed.max(offer.length);
+
+    for (due, sent_at) in schedule.due.iter().zip(&schedule.sent_at) {
+        if *due >= warm && sent_at.load(Relaxed) != ANSWERED {
+            trial.times.record_lost(Duration::from_nanos(due - warm));
+        }
+    }
+
     let on_time = late.count_between(0, LATE.as_nanos() as u64);
     trial.late_share = (late.len() - on_time) as f64 / late.len().max(1) as f64;
     let late = Percentiles::from(&late);
@@ -216,7 +225,7 @@ pub(super) async fn run(
     figures.requests = requests;
     figures.errors = requests.saturating_sub(figures.replies);
     figures.offered_rate = requests as f64 / offer.length.as_secs_f64().max(f64::MIN_POSITIVE);
-    figures.service_p99_us = Percentiles::from(&service).p99_us;
+    figures.service_p99_us = Percentiles::of(&service, figures.errors).p99_us;
     (figures.send_delay_p99_us, figures.send_delay_max_us) = (late.p99_us, late.max_us);
     Ok(trial.finish())
 }
@@ -252,6 +261,11 @@ async fn collect(mut context: Context, schedule: Arc<Schedule>, mut trial: Trial
         }
         let index = number as usize;
         let Some(due) = schedule.due.get(index).filter(|_| kind == Kind::Reply) else { continue };
+        let sent_at = schedule.sent_at[index].swap(ANSWERED, Relaxed);
+        // A second reply to one request must not make up for a lost one.
+        if sent_at == ANSWERED {
+            continue;
+        }
         trial.handled += 1;
         if let Some(meter) = &schedule.meter {
             meter.record(now.saturating_sub(*due));
@@ -260,7 +274,7 @@ async fn collect(mut context: Context, schedule: Arc<Schedule>, mut trial: Trial
             trial.figures.replies += 1;
             trial.elapsed = Duration::from_nanos(now.saturating_sub(schedule.warm));
             trial.times.record(trial.elapsed, now.saturating_sub(*due));
-            service.saturating_record(now.saturating_sub(schedule.sent_at[index].load(Relaxed)).max(1));
+            service.saturating_record(now.saturating_sub(sent_at).max(1));
         }
     }
     (trial, service)

@@ -33,7 +33,7 @@ struct Operator {
 
 impl Operator {
     async fn run(mut self, meter: Option<Arc<Meter>>) -> Trial {
-        let (mut measurement, mut failed) = (Measurement::start(&self.load, 1, meter), 0);
+        let mut measurement = Measurement::start(&self.load, 1, meter);
         for number in 0.. {
             work::spin(self.load.work);
             let started = Instant::now();
@@ -41,7 +41,7 @@ impl Operator {
                 break;
             }
             if !self.operate(number).await {
-                failed = 1;
+                measurement.record_lost(started);
                 break;
             }
             measurement.trial.handled += 1;
@@ -53,7 +53,7 @@ impl Operator {
         if let Some(finder) = self.finder {
             self.context.runtime().kill(finder);
         }
-        measurement.end(failed)
+        measurement.end()
     }
 
     /// Spawns and kills a process, or registers a global name and waits until the target node sees it.

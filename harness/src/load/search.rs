@@ -121,6 +121,17 @@ mod tests {
     }
 
     #[test]
+    fn a_goal_for_the_p99_alone_is_not_met_by_losing_the_slow_requests() {
+        let goal = Goal { loss: None, ..GOAL };
+        let held = |errors| {
+            let mut trial = trial(&[1; 99], Duration::ZERO);
+            trial.figures.errors = errors;
+            holds(&trial, LENGTH, &goal)
+        };
+        assert_eq!([held(1), held(2)], [true, false]);
+    }
+
+    #[test]
     fn a_trial_is_long_enough_for_some_requests_and_no_longer_than_needed() {
         let arrivals = Arrivals::Poisson;
         let model = || LoadModel::Search { in_flight: Vec::new(), goal: None, arrivals };

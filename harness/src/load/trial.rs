@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::Figures;
+use regatta_scenario::document::{Figures, Percentiles};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
@@ -75,7 +75,8 @@ impl Trial {
         if !self.elapsed.is_zero() {
             self.figures.rate = self.figures.replies as f64 / self.elapsed.as_secs_f64();
         }
-        self.figures = self.figures.with_times((&self.whole).into());
+        let times = Percentiles::of(&self.whole, self.figures.errors);
+        self.figures = self.figures.with_times(times);
         self
     }
 
@@ -84,8 +85,9 @@ impl Trial {
         let Some(goal) = goal else { return true };
         let Figures { requests, errors, .. } = self.figures;
         let loss = if requests == 0 { 1.0 } else { errors as f64 / requests as f64 };
-        let p99 = Duration::from_nanos(self.whole.value_at_quantile(0.99));
-        goal.loss.is_none_or(|most| loss <= most) && goal.response_p99.is_none_or(|most| p99 <= most)
+        let p99_us = Percentiles::of(&self.whole, errors).p99_us;
+        goal.loss.is_none_or(|most| loss <= most)
+            && goal.response_p99.is_none_or(|most| p99_us <= most.as_nanos() as f64 / 1e3)
     }
 
     /// The figures with the interval log, and with all trials as steps if there are several.
@@ -161,11 +163,24 @@ impl Measurement {
         self.trial.times.record(now.saturating_duration_since(self.warm), took);
     }
 
-    /// Ends the trial. This number of requests got no reply.
-    pub(super) fn end(mut self, unanswered: u64) -> Trial {
+    /// Records a round that got no reply, or could not be sent. One of the warm-up counts too, because no other round takes
+    /// its place in the measured time.
+    pub(super) fn record_lost(&mut self, started: Instant) {
+        self.trial.figures.errors += 1;
+        self.trial.times.record_lost(started.saturating_duration_since(self.warm));
+    }
+
+    /// Ends the trial.
+    pub(super) fn end(mut self) -> Trial {
         let figures = &mut self.trial.figures;
-        figures.errors += unanswered;
         figures.requests = figures.replies + figures.errors;
+
+        // A sender whose rounds are all lost stops early. Its rate is over the time that it was to send, or has waited.
+        if figures.errors > 0 && figures.replies < self.replies_max {
+            let until = self.end.unwrap_or_else(Instant::now);
+            let whole = until.saturating_duration_since(self.first.unwrap_or(self.warm));
+            self.trial.elapsed = self.trial.elapsed.max(whole);
+        }
         self.trial
     }
 }

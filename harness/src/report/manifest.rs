@@ -9,7 +9,7 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use regatta_scenario::document::format::{Earlier, Format};
-use regatta_scenario::document::{ScenarioResult, revision};
+use regatta_scenario::document::{Figures, ScenarioResult, revision};
 use regatta_text::{files, name_text};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,7 +20,7 @@ use crate::run::RunReport;
 /// The file with the [`Manifest`].
 pub(crate) const MANIFEST: &str = "run.json";
 
-const SCHEMA: &str = "regatta.failure/2";
+const SCHEMA: &str = "regatta.failure/3";
 const FORMAT: Format = Format::new(SCHEMA, upgrade);
 /// How much of the program is read to identify its build.
 const HEAD_BYTES: u64 = 64 << 10;
@@ -160,6 +160,7 @@ fn upgrade(manifest: &mut Earlier<'_>) {
     for field in ["file", "cell", "world", "seed", "outcome", "digest"] {
         manifest.rename(&format!("/{field}"), &format!("/run/{field}"));
     }
+    manifest.each("/run/figures", Figures::upgrade);
 }
 
 /// The relative path from the folder of a run, which need not exist yet, to the folder of a file.

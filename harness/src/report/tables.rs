@@ -5,7 +5,7 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Detection, Figures};
+use regatta_scenario::document::{Detection, Figures, lost};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -27,11 +27,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     let mut summary = match load.rate_margin {
         // Only these read the exact clock of a simulation.
         _ if world == World::Sim && load.offered_rate > 0.0 => {
-            format!(
-                "median {} µs, p99 {} µs at {rate}, in virtual time",
-                micros(load.p50_us),
-                micros(load.p99_us)
-            )
+            format!("{} at {rate}, in virtual time", median_and_p99(load))
         }
         _ if world == World::Sim => {
             format!(
@@ -43,7 +39,7 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
         Some(margin) => format!("{rate} ± {:.1} %", margin * 100.0),
         None if knee.is_some() => format!("{rate} at the knee"),
         None if shown.is_latency() => {
-            format!("median {} µs, p99 {} µs at {rate}", micros(shown.p50_us), micros(shown.p99_us))
+            format!("{} at {rate}", median_and_p99(shown))
         }
         None if load.model == "flood" => format!("{rate}, one way"),
         None => format!("{rate} with {} in flight", grouped(shown.in_flight)),
@@ -210,9 +206,19 @@ fn detection_cells(title: &str, detection: &Detection) -> Vec<String> {
     ]
 }
 
-/// Microseconds, with a decimal below 1,000.
+fn median_and_p99(load: &Figures) -> String {
+    let [median, p99] =
+        [load.p50_us, load.p99_us].map(|us| if us == lost::LOST { micros(us) } else { micros(us) + " µs" });
+    format!("median {median}, p99 {p99}")
+}
+
+/// Microseconds, with a decimal below 1,000; or `lost`.
 fn micros(us: f64) -> String {
-    if us < 1_000.0 { format!("{us:.1}") } else { format!("{us:.0}") }
+    match us {
+        lost::LOST => lost::WORD.to_owned(),
+        ..1_000.0 => format!("{us:.1}"),
+        _ => format!("{us:.0}"),
+    }
 }
 
 /// A number in groups of three digits: `1 024 000`.

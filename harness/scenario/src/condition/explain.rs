@@ -8,6 +8,7 @@ use super::budget::Budget;
 use super::datum::Datum;
 use super::evaluate::Scope;
 use super::expression::{Expression, Kind, Loop, Macro};
+use crate::document::lost::LOST;
 
 /// The most lines of an explanation; the rest is counted.
 pub const LINES_MAX: usize = 40;
@@ -81,6 +82,10 @@ impl<'a> Explainer<'a> {
             return;
         }
         self.line(depth, |source| match &value {
+            // Of the fields of an observation, only a lost time is infinite.
+            Ok(Datum::Double(LOST)) if matches!(expression.kind, Kind::Field(..)) => {
+                format!("{} is lost: it falls on a request without a reply", expression.text(source))
+            }
             Ok(value) => format!("{} is {}", expression.text(source), value.show()),
             Err(failure) => format!("{} is unknown: {}", expression.text(source), failure.why),
         });

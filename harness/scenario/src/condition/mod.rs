@@ -44,6 +44,7 @@ use evaluate::Scope;
 use expression::Expression;
 
 use crate::diagnostic::Problem;
+use crate::document::FIGURES;
 
 pub use check::Ids;
 pub use explain::{Explanation, LINES_MAX};
@@ -78,6 +79,11 @@ impl ConditionError {
     #[must_use]
     pub const fn is_too_costly(&self) -> bool {
         matches!(self.0, NoValue::TooCostly)
+    }
+
+    /// Whether what is not there is a figure of a load, which it has only once it has ended.
+    pub(crate) fn lacks_figure(&self) -> bool {
+        matches!(&self.0, NoValue::Missing(name) if FIGURES.iter().any(|figure| figure.name == name))
     }
 
     /// The mistake in the condition; `None` if it only reads something that is not there yet.

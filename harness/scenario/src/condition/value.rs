@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::datum::Datum;
+use crate::document::lost::Figure;
 
 /// A value. Cheap to clone.
 #[derive(Clone)]
@@ -118,7 +119,7 @@ impl From<&Value> for serde_json::Value {
             Value::Null => Self::Null,
             Value::Bool(boolean) => (*boolean).into(),
             Value::Int(int) => (*int).into(),
-            Value::Float(float) => (*float).into(),
+            Value::Float(float) => serde_json::json!(Figure(*float)),
             Value::Text(text) => (&**text).into(),
             Value::List(values) => values.iter().map(Self::from).collect(),
             Value::Map(entries) => {

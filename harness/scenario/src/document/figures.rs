@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Percentiles;
+use super::format::Earlier;
+use super::lost::{self, Figure};
+use super::{Percentiles, merge, read_log};
 
-/// The figures of a load, as conditions, reports and gates see them. Times are in microseconds, rates a second.
+/// The figures of a load, as conditions, reports and gates see them. Times are in microseconds, rates a second. A time that
+/// falls on a request without a reply is lost.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(!default))]
@@ -31,19 +34,33 @@ pub struct Figures {
     /// Scheduled requests a second; 0 for loads that send when a reply arrives.
     pub offered_rate: f64,
     /// Mean response time.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub mean_us: f64,
     /// Median response time.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p50_us: f64,
     /// 90th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p90_us: f64,
     /// 99th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p99_us: f64,
     /// 99.9th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p999_us: f64,
     /// The longest response time.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub max_us: f64,
     /// Of an open load: 99th percentile of the service time, which counts from the actual sending. The response time
     /// counts from the scheduled one.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub service_p99_us: f64,
     /// Of an open load: 99th percentile of how late requests were sent because the load generator was late.
     pub send_delay_p99_us: f64,
@@ -99,7 +116,7 @@ impl Figures {
     pub fn numbers(&self) -> BTreeMap<String, f64> {
         let Ok(Value::Object(fields)) = serde_json::to_value(self) else { return BTreeMap::new() };
         let numbers = fields.into_iter().filter(|(name, _)| name != "knee");
-        numbers.filter_map(|(name, value)| Some((name, value.as_f64()?))).collect()
+        numbers.filter_map(|(name, value)| Some((name, Figure::deserialize(value).ok()?.0))).collect()
     }
 
     /// These figures with other response times.
@@ -107,6 +124,64 @@ impl Figures {
     pub fn with_times(self, times: Percentiles) -> Self {
         let Percentiles { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us } = times;
         Self { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us, ..self }
+    }
+
+    /// The lost requests that belong to the response times. That is `errors`, except for a flood, which has no times, and
+    /// for several numbers in flight: their `errors` are of all steps, and their times of one.
+    #[must_use]
+    pub fn lost(&self) -> u64 {
+        if self.model == "flood" {
+            return 0;
+        }
+        let is_reported = |step: &&Self| step.in_flight == self.in_flight && step.count == self.count;
+        self.steps.iter().filter(|step| step.in_flight > 0).find(is_reported).unwrap_or(self).errors
+    }
+
+    /// What the load has lost, as `199 of 800 requests (24.9 %)`; `None` if it has lost nothing.
+    #[must_use]
+    pub fn loss(&self) -> Option<String> {
+        let what = if self.model == "flood" { "messages" } else { "requests" };
+        // A message of a flood that could not be sent is an error, and no request.
+        let all = self.requests.max(self.errors);
+        let percent = self.errors as f64 * 100.0 / all as f64;
+        (self.errors > 0).then(|| format!("{} of {all} {what} ({percent:.1} %)", self.errors))
+    }
+
+    /// These figures with the lost requests counted in their times, for those of a release that left them out. Without
+    /// a log, the times that are not lost are lower bounds. Figures that count them already stay as they are.
+    #[must_use]
+    pub fn counting_lost(mut self) -> Self {
+        self.steps = self.steps.into_iter().map(Self::counting_lost).collect();
+        let lost = self.lost();
+        if lost == 0 {
+            return self;
+        }
+
+        let Self { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us, .. } = self;
+        let times = match read_log(&self.log).ok().and_then(|intervals| merge(&intervals)) {
+            Some(times) => Percentiles::of(&times, lost),
+            None => Percentiles { count, mean_us, p50_us, p90_us, p99_us, p999_us, max_us }.with_lost(lost),
+        };
+        if times.p99_us == lost::LOST && self.offered_rate > 0.0 {
+            self.service_p99_us = lost::LOST;
+        }
+        self.with_times(times)
+    }
+
+    /// Gives the figures in a document of an earlier version today's shape and meaning.
+    pub fn upgrade(figures: &mut Earlier<'_>) {
+        // Version 1 has two shapes. The first has other names for three figures.
+        figures.rename("/ladder", "/steps");
+        figures.rename("/times_sealed_udp", "/normalized_rate");
+        figures.rename("/times_sealed_udp_margin", "/normalized_rate_margin");
+        figures.each("/steps", Self::upgrade);
+
+        // Up to version 2, times left lost requests out.
+        if figures.get("/errors").as_u64().is_some_and(|errors| errors > 0)
+            && let Ok(stored) = Self::deserialize(figures.get(""))
+        {
+            figures.set("", serde_json::json!(stored.counting_lost()));
+        }
     }
 }
 
@@ -165,3 +240,48 @@ pub const FIGURES: [FigureInfo; 22] = [
     figure("allocations_per_message", "allocations", Some(false), false),
     figure("rss_peak_mib", "peak memory, MiB", Some(false), true),
 ];
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use hdrhistogram::Histogram;
+    use serde_json::json;
+
+    use super::super::{FORMAT, write_log};
+    use super::*;
+
+    /// The figures of a run of version 2, as they are read today.
+    fn upgraded(figures: &Value) -> Figures {
+        let document = json!({ "schema": "regatta.run/2", "scenarios": [{ "figures": { "l": figures } }] });
+        let document: Value = FORMAT.parse(&document.to_string()).expect("it is read");
+        Figures::deserialize(&document["scenarios"][0]["figures"]["l"]).expect("figures")
+    }
+
+    #[test]
+    fn the_times_of_an_earlier_release_count_its_lost_requests() {
+        let mut times = Histogram::<u64>::new(3).expect("a histogram");
+        times.record_n(1_000, 40).and_then(|()| times.record_n(2_000, 35)).expect("it grows");
+        let mut stored = json!({ "model": "open", "offered_rate": 100.0, "count": 75, "errors": 25, "p50_us": 1.0, "p99_us": 2.0 });
+
+        let without_log = upgraded(&stored);
+        assert_eq!((without_log.p50_us, without_log.p99_us), (1.0, lost::LOST));
+        assert_eq!(without_log.numbers()["service_p99_us"], lost::LOST);
+
+        stored["log"] = write_log("l", [(Duration::ZERO, Duration::from_secs(1), &times)]).into();
+        let with_log = upgraded(&stored);
+        assert_eq!((with_log.p50_us, with_log.p99_us), (2.0, lost::LOST));
+        assert_eq!(with_log.clone().counting_lost(), with_log);
+    }
+
+    #[test]
+    fn the_loss_of_another_step_or_of_a_flood_changes_no_time() {
+        let step = |in_flight, errors| json!({ "in_flight": in_flight, "count": 9, "errors": errors, "max_us": 7.0 });
+        let mut stored = step(1, 8);
+        stored["steps"] = json!([step(1, 0), step(8, 8)]);
+
+        let closed = upgraded(&stored);
+        assert_eq!([closed.max_us, closed.steps[0].max_us, closed.steps[1].max_us], [7.0, 7.0, lost::LOST]);
+        assert_eq!(upgraded(&json!({ "model": "flood", "errors": 3 })).max_us, 0.0);
+    }
+}

@@ -5,6 +5,7 @@ pub mod explore;
 mod figures;
 pub mod format;
 pub mod live;
+pub mod lost;
 mod machine;
 mod outcome;
 mod platform;
@@ -22,27 +23,19 @@ pub use figures::{FIGURES, FigureInfo, Figures};
 pub use machine::{Machine, RUSTC, revision};
 pub use outcome::{Finding, Outcome};
 pub use processes::{ProcessExit, ProcessWait};
-pub use response_times::{Interval, Percentiles, merge, read_log, write_log};
+pub use response_times::{Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost};
 pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 
 use crate::vocabulary::Vocabulary;
-use format::{Earlier, Format};
+use format::Format;
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.run/2";
+pub const SCHEMA: &str = "regatta.run/3";
 
 /// Reads a [`RunDocument`] of this version or an earlier one.
 pub const FORMAT: Format =
-    Format::new(SCHEMA, |document| document.each("/scenarios", |run| run.each("/figures", upgrade_figures)));
-
-/// Version 1 has two shapes. The second is that of version 2; the first has other names for three figures.
-fn upgrade_figures(figures: &mut Earlier<'_>) {
-    figures.rename("/ladder", "/steps");
-    figures.rename("/times_sealed_udp", "/normalized_rate");
-    figures.rename("/times_sealed_udp_margin", "/normalized_rate_margin");
-    figures.each("/steps", upgrade_figures);
-}
+    Format::new(SCHEMA, |document| document.each("/scenarios", |run| run.each("/figures", Figures::upgrade)));
 
 /// The whole document.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -1,5 +1,6 @@
 //! Response times: histograms in nanoseconds, their percentiles, and interval logs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -10,38 +11,91 @@ use hdrhistogram::serialization::interval_log::{
 use hdrhistogram::serialization::{Deserializer, V2DeflateSerializer};
 use serde::{Deserialize, Serialize};
 
-/// Percentiles of response times, in microseconds.
+use super::lost::{self, LOST};
+
+/// Percentiles of response times, in microseconds. A lost request counts as slower than every answer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Percentiles {
     /// Number of recorded times.
     pub count: u64,
     /// Mean.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub mean_us: f64,
     /// Median.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p50_us: f64,
     /// 90th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p90_us: f64,
     /// 99th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p99_us: f64,
     /// 99.9th percentile.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub p999_us: f64,
     /// The longest time.
+    #[serde(with = "lost")]
+    #[cfg_attr(feature = "schema", schemars(with = "lost::Figure"))]
     pub max_us: f64,
 }
 
+impl Percentiles {
+    /// The percentiles of requests of which some have these response times, in nanoseconds, and the others are `lost`.
+    /// A percentile that falls on a lost request is [`LOST`]. With any loss, so are the mean and the longest time.
+    #[must_use]
+    pub fn of(times: &Histogram<u64>, lost: u64) -> Self {
+        let count = times.len();
+        let at = |thousandths: u16| {
+            let quantile = match lost {
+                0 => f64::from(thousandths) / 1e3,
+                // Half a rank lower, because the histogram rounds up.
+                _ => (rank(thousandths, count, lost) as f64 - 0.5) / count.max(1) as f64,
+            };
+            times.value_at_quantile(quantile) as f64 / 1e3
+        };
+
+        let answered = Self {
+            count,
+            mean_us: times.mean() / 1e3,
+            p50_us: at(500),
+            p90_us: at(900),
+            p99_us: at(990),
+            p999_us: at(999),
+            max_us: times.max() as f64 / 1e3,
+        };
+        answered.with_lost(lost)
+    }
+
+    /// Marks the times that fall on one of `lost` further requests. The other times stay, so they are lower bounds
+    /// unless they counted these requests already.
+    #[must_use]
+    pub fn with_lost(self, lost: u64) -> Self {
+        let at = |thousandths: u16, us: f64| {
+            if rank(thousandths, self.count, lost) > u128::from(self.count) { LOST } else { us }
+        };
+
+        Self {
+            count: self.count,
+            mean_us: if lost > 0 { LOST } else { self.mean_us },
+            p50_us: at(500, self.p50_us),
+            p90_us: at(900, self.p90_us),
+            p99_us: at(990, self.p99_us),
+            p999_us: at(999, self.p999_us),
+            max_us: at(1_000, self.max_us),
+        }
+    }
+}
+
+/// The percentiles of requests that were all answered.
 impl From<&Histogram<u64>> for Percentiles {
     fn from(times: &Histogram<u64>) -> Self {
-        let at = |quantile| times.value_at_quantile(quantile) as f64 / 1e3;
-        Self {
-            count: times.len(),
-            mean_us: times.mean() / 1e3,
-            p50_us: at(0.5),
-            p90_us: at(0.9),
-            p99_us: at(0.99),
-            p999_us: at(0.999),
-            max_us: times.max() as f64 / 1e3,
-        }
+        Self::of(times, 0)
     }
 }
 
@@ -95,6 +149,31 @@ pub fn read_log(text: &str) -> Result<Vec<Interval>, String> {
     Ok(intervals)
 }
 
+/// The lines that add lost requests to an interval log, by the start of their interval. A histogram has no place for a
+/// request without a time, so they are comments.
+#[must_use]
+pub fn write_lost(lost: impl IntoIterator<Item = (Duration, u64)>) -> String {
+    let line = |(begun, count): (Duration, u64)| format!("{LOST_LINE}{:.3},{count}\n", begun.as_secs_f64());
+    lost.into_iter().map(line).collect()
+}
+
+/// The lost requests of an interval log, by [`Interval::begun`].
+#[must_use]
+pub fn read_lost(text: &str) -> BTreeMap<Duration, u64> {
+    let read = |line: &str| {
+        let (begun_s, count) = line.strip_prefix(LOST_LINE)?.split_once(',')?;
+        let begun = Duration::from_millis((begun_s.parse::<f64>().ok()? * 1e3).round() as u64);
+        Some((begun, count.parse::<u64>().ok()?))
+    };
+
+    let mut lost = BTreeMap::<Duration, u64>::new();
+    for (begun, count) in text.lines().filter_map(read) {
+        let sum = lost.entry(begun).or_default();
+        *sum = sum.saturating_add(count);
+    }
+    lost
+}
+
 /// One histogram over all intervals; `None` without intervals.
 #[must_use]
 pub fn merge<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<Histogram<u64>> {
@@ -106,4 +185,49 @@ pub fn merge<'a>(intervals: impl IntoIterator<Item = &'a Interval>) -> Option<Hi
         all.add(&interval.times).ok()?;
     }
     Some(all)
+}
+
+/// The place of a percentile among all requests, from 1. In whole numbers, so that the p99 of 100 requests is the 99th
+/// whatever a float rounds to.
+fn rank(thousandths: u16, answered: u64, lost: u64) -> u128 {
+    ((u128::from(answered) + u128::from(lost)) * u128::from(thousandths)).div_ceil(1_000)
+}
+
+/// How a line of [`write_lost`] begins.
+const LOST_LINE: &str = "#Lost=";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Responses of 1 µs, 2 µs and so on.
+    fn answers(count: u64) -> Histogram<u64> {
+        let mut times = Histogram::new(5).expect("a histogram");
+        (1..=count).for_each(|us| times.record(us * 1_000).expect("it grows"));
+        times
+    }
+
+    #[test]
+    fn a_lost_request_is_slower_than_every_answer() {
+        let times = |answered, lost| {
+            let of = Percentiles::of(&answers(answered), lost);
+            [of.p50_us, of.p90_us, of.p99_us, of.max_us, of.mean_us]
+        };
+
+        assert_eq!(times(100, 0), [50.0, 90.0, 99.0, 100.0, 50.5]);
+        assert_eq!(times(99, 1), [50.0, 90.0, 99.0, LOST, LOST]);
+        assert_eq!(times(98, 2), [50.0, 90.0, LOST, LOST, LOST]);
+        assert_eq!(times(50, 50), [50.0, LOST, LOST, LOST, LOST]);
+        assert_eq!(times(0, 1), [LOST; 5]);
+    }
+
+    #[test]
+    fn lost_requests_read_back_by_their_interval_and_are_no_times() {
+        let begun = Duration::from_secs(700) / 600;
+        let log = write_log("l", [(begun, begun, &answers(3))]) + &write_lost([(begun, 2), (begun, 5)]);
+
+        let intervals = read_log(&log).expect("a log");
+        assert_eq!((intervals.len(), intervals[0].times.len()), (1, 3));
+        assert_eq!(read_lost(&log), [(intervals[0].begun, 7)].into());
+    }
 }

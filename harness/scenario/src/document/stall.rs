@@ -67,9 +67,10 @@ impl fmt::Display for Stall {
 
 impl Figures {
     /// The stall that the percentiles of this load hide, if it is a closed one. It is found in the [`log`](Self::log).
+    /// A load with lost requests has none: reports show its loss instead.
     #[must_use]
     pub fn stall(&self) -> Option<Stall> {
-        if !Stall::can_hide_in(&self.model, self.in_flight) {
+        if !Stall::can_hide_in(&self.model, self.in_flight) || self.lost() > 0 {
             return None;
         }
 

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_scenario::condition::Value as ConditionValue;
+use regatta_scenario::condition::value::{map, record};
 use regatta_scenario::condition::{self, Condition, ConditionError, Observation};
-use regatta_scenario::document::{Detection, Finding, ProcessWait};
+use regatta_scenario::document::{Detection, Figures, Finding, ProcessWait, lost};
 use regatta_scenario::judge::{Verdict, Window};
 use regatta_scenario::model::{Action, Expectation, Point, Rule, View};
 use regatta_scenario::{Scenario, World};
@@ -193,7 +194,7 @@ impl Monitor {
                 "steps" => self.steps(),
                 "downs" => shared.downs(),
                 "faults" => self.faults(),
-                "loads" => self.loads(),
+                "loads" => return Some((*variable, self.loads())),
                 _ => return None,
             };
             Some((*variable, ConditionValue::from(&value)))
@@ -270,17 +271,14 @@ impl Monitor {
         faults.json(ids.into_iter(), &counts, points.now())
     }
 
-    /// The variable `loads`.
-    fn loads(&self) -> Value {
+    /// The variable `loads`. A load that has not measured has only `done`: zeros would meet every upper bound.
+    fn loads(&self) -> ConditionValue {
         let results = self.session.results.lock();
         let all = self.scenario().loads.iter().map(|load| {
-            let mut figures = results.loads.get(&load.id).cloned().unwrap_or_default();
-            // They are long, and conditions cannot read them.
-            figures.log.clear();
-            figures.steps.clear();
-            (load.id.clone(), serde_json::to_value(figures).unwrap_or(Value::Null))
+            let pending = || record([("done", ConditionValue::Bool(false))]);
+            (load.id.as_str(), results.loads.get(&load.id).map_or_else(pending, load_value))
         });
-        Value::Object(all.collect())
+        map(all)
     }
 
     /// Waits until a condition has held for `hold` without a break.
@@ -375,6 +373,17 @@ impl Monitor {
     pub(crate) fn detection(&self, until: Duration) -> Detection {
         self.state.lock().detection.end(until)
     }
+}
+
+/// The figures of a load for conditions.
+fn load_value(figures: &Figures) -> ConditionValue {
+    // The log and the steps are long, and conditions cannot read them.
+    let written = json!(Figures { log: String::new(), steps: Vec::new(), ..figures.clone() });
+    let fields = written.as_object().into_iter().flatten().map(|(name, value)| {
+        let value = if value == lost::WORD { ConditionValue::Float(lost::LOST) } else { value.into() };
+        (name.as_str(), value)
+    });
+    map(fields)
 }
 
 /// Whether the same nodes run, and none has a new view. That is so in most observations.

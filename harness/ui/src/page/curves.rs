@@ -43,7 +43,7 @@ pub(super) fn cards(moments: &[Moment], shown: Option<&Moment>) -> Markup {
         };
         let latency = vec![percentile("median", |load| load.p50_ns), percentile("p99", |load| load.p99_ns)];
         return html! {
-            (chart("Latency", "Response times of the load", "ms", latency))
+            (chart("Latency", "Response times of the requests that were answered", "ms", latency))
             (chart("Throughput", "Replies to the load", "per second", vec![line("replies", &replies)]))
         };
     }

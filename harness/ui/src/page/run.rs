@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use regatta_scenario::World;
+use regatta_scenario::document::ScenarioResult;
 
 use super::layout::{Selection, badge, card, prose, start_form};
 use super::{beliefs, curves, failure, graph, progress};
@@ -30,6 +31,7 @@ pub(crate) fn run(run: &Run, record: &Record, selection: &Selection) -> Markup {
         }
         @if is_range { (outcomes(run, record)) }
         (failure::card(run, record))
+        @if let Some(ending) = &record.ending { (losses(&ending.result)) }
         @if let Some(moment) = moments.last() {
             (slider(record, moment, selection))
             div.columns #moment {
@@ -42,6 +44,21 @@ pub(crate) fn run(run: &Run, record: &Record, selection: &Selection) -> Markup {
             details.card #output open[record.ending.is_none() && moments.is_empty()] { summary { "Output" } pre { (record.job.log) } }
         }
     }
+}
+
+/// What each load has lost. The charts cannot show it: a request counts as lost only at the end of its load.
+fn losses(result: &ScenarioResult) -> Markup {
+    let losses: Vec<_> =
+        result.figures.iter().filter_map(|(id, figures)| Some((id, figures.loss()?))).collect();
+    if losses.is_empty() {
+        return html! {};
+    }
+
+    let content = html! {
+        @for (id, loss) in losses { p.invalid { code { (id) } " has lost " (loss) } }
+        p.note { "A lost request is slower than every answer. The chart of latency shows only the answers." }
+    };
+    card("lost", "Lost requests", &content)
 }
 
 fn controls(run: &Run, record: &Record, seeds: &str) -> Markup {
@@ -101,4 +118,21 @@ fn outcomes(run: &Run, record: &Record) -> Markup {
         }
     };
     card("seeds", &format!("{ended} of {} seeds", run.request.seed_count()), &content)
+}
+
+#[cfg(test)]
+mod tests {
+    use regatta_scenario::document::Figures;
+
+    use super::*;
+
+    #[test]
+    fn only_a_load_that_has_lost_requests_has_a_card() {
+        let page = |errors| {
+            let figures = [("ask".to_owned(), Figures { requests: 8, errors, ..Figures::default() })].into();
+            losses(&ScenarioResult { figures, ..ScenarioResult::default() }).into_string()
+        };
+        assert!(page(2).contains("<code>ask</code> has lost 2 of 8 requests (25.0 %)"), "{}", page(2));
+        assert_eq!(page(0), "");
+    }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::checker::Checker;
+use super::checker::{Checker, History};
+use super::event::EventKind;
 use super::rules::Rules;
 use super::{delivery, downs, finished, names, order, panics};
 
@@ -22,4 +23,47 @@ pub(crate) fn built_in() -> BTreeMap<String, Checker> {
 /// Those that name the rule that is broken.
 pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
     [("no-panic".to_owned(), Arc::new(panics::check) as Rules)].into()
+}
+
+/// The events that a built-in checker judges. It accepts every history without them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Messages,
+    Monitors,
+    Names,
+    Work,
+}
+
+impl Subject {
+    /// The subject of one of the [`built_in`] checkers.
+    pub(crate) fn of(checker: &str) -> Option<Self> {
+        match checker {
+            "order" | "delivery" => Some(Self::Messages),
+            "down-once" => Some(Self::Monitors),
+            "names" => Some(Self::Names),
+            finished::FINISHED => Some(Self::Work),
+            _ => None,
+        }
+    }
+
+    /// Whether a history has such an event.
+    pub(crate) fn is_in(self, history: &History) -> bool {
+        history.events.iter().any(|event| match &event.kind {
+            EventKind::Received(_) => self == Self::Messages,
+            EventKind::Monitored { .. } | EventKind::Notified { .. } => self == Self::Monitors,
+            EventKind::Name { .. } => self == Self::Names,
+            EventKind::Recorded { kind, .. } => self == Self::Work && kind == finished::BEGUN,
+            _ => false,
+        })
+    }
+
+    /// What has not happened in a history without such an event.
+    pub(crate) const fn absence(self) -> &'static str {
+        match self {
+            Self::Messages => "no message was received",
+            Self::Monitors => "no process was monitored",
+            Self::Names => "no global name was registered",
+            Self::Work => "no work has begun",
+        }
+    }
 }

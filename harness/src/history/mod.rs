@@ -27,7 +27,7 @@ mod spawners;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use built_in::{built_in, built_in_rules};
+pub(crate) use built_in::{Subject, built_in, built_in_rules};
 pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
 pub(crate) use finished::{BEGUN, DONE, FINISHED, check as check_finished};

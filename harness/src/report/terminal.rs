@@ -167,12 +167,13 @@ impl<'a, 'o> Reporter<'a, 'o> {
         self.previous_build(report);
         for (id, load) in &report.figures {
             self.load(id, load, report.world, "");
+            self.loss(load, "");
             if let Some(stall) = load.stall() {
                 self.stall(&stall, "");
             }
         }
         for note in &report.notes {
-            writeln!(self.out, "{INDENT}  {}  {note}", self.out.paint("note", Style::new().yellow()));
+            self.note(note);
         }
         for finding in &report.findings {
             let line = finding.line.map_or_else(String::new, |line| format!(":{line}"));
@@ -218,6 +219,18 @@ impl<'a, 'o> Reporter<'a, 'o> {
     fn load(&mut self, id: &str, load: &Figures, world: World, note: &str) {
         let id = self.dim(&name_text(id));
         writeln!(self.out, "{INDENT}  {id}  {}{note}", tables::load_summary(load, world));
+    }
+
+    /// Writes a limit on the worth of a run.
+    fn note(&mut self, note: &str) {
+        writeln!(self.out, "{INDENT}  {}  {note}", self.out.paint("note", Style::new().yellow()));
+    }
+
+    /// Writes, below the line of a load, what it has lost.
+    fn loss(&mut self, load: &Figures, note: &str) {
+        if let Some(loss) = load.loss() {
+            writeln!(self.out, "{INDENT}    {}  {loss}{note}", self.out.paint("lost", Style::new().yellow()));
+        }
     }
 
     /// Writes, below the line of a load, the stall that its percentiles hide.
@@ -276,10 +289,25 @@ impl<'a, 'o> Reporter<'a, 'o> {
                 );
             }
 
+            // The run with the median may be one that has lost nothing.
+            let lossy: Vec<&Figures> = figures.iter().copied().filter(|load| load.errors > 0).collect();
+            if let Some(worst) = lossy.iter().max_by_key(|load| load.errors) {
+                self.loss(worst, &format!(" (the worst of {} with a loss)", plural(lossy.len(), "run")));
+            }
+
             let stalls: Vec<Stall> = figures.iter().filter_map(|load| load.stall()).collect();
             if let Some(worst) = stalls.iter().max_by(|one, other| one.share.total_cmp(&other.share)) {
                 self.stall(worst, &format!(" (the worst of {} with a stall)", plural(stalls.len(), "run")));
             }
+        }
+
+        // Runs that pass have no lines of their own.
+        let noted: Vec<_> =
+            runs.iter().filter(|run| run.outcome == Outcome::Pass && !run.notes.is_empty()).collect();
+        if let Some(first) = noted.first() {
+            let which =
+                format!("seed {}, the first of {} with a note", first.seed, plural(noted.len(), "run"));
+            first.notes.iter().for_each(|note| self.note(&format!("{note} ({which})")));
         }
 
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();

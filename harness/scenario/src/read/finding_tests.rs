@@ -355,6 +355,7 @@ fn a_key_without_effect_gets_a_warning_and_the_file_stays_right() {
         (load("model = 'search'\nin_flight = 4\narrivals = 'constant'"), "`arrivals` has no effect"),
         (load("model = 'search'\nmessages = 5"), "`messages` has no effect"),
         (load("model = 'flood'\nmessages = 5\nwarmup = '1s'"), "`warmup` has no effect"),
+        (load("model = 'closed'") + "[[expect]]\nid = 'x'\nhistory = 'order'\n", "`order` cannot be judged"),
         (gate("closed", "errors", "exact = true\nlevel = 'warn'"), "`level` has no effect"),
         ("[[expect]]\nid = 'x'\nhistory = 'order'\nuntil = 'a'\n".to_owned(), "`until` has no effect"),
         (

@@ -20,6 +20,17 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
 
     let vocabulary = f.context.vocabulary;
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        if let Rule::History(checker) = &expectation.rule
+            && ["order", "delivery"].contains(&checker.as_str())
+            && !vocabulary.checkers.contains(checker)
+            && !scenario.loads.is_empty()
+        {
+            let message = format!("`{checker}` cannot be judged: a run with a load records no messages");
+            f.nth("expect", index).warn("history", message, "remove it, or move the load to another file");
+        }
+    }
+
     // A user's own behaviour may record operations too.
     let records = |behaviour: &str| behaviour == "client" || vocabulary.behaviours.contains(behaviour);
     if scenario.started().any(|(behaviour, _)| records(behaviour))

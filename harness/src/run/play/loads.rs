@@ -5,8 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::join_all;
+use regatta_scenario::Scenario;
+use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Figures, Finding, Outcome};
 use regatta_scenario::model::{Load, Point, Tolerance};
+use regatta_text::name_text;
 use tokio::sync::MutexGuard;
 
 use super::runner::ScenarioRunner;
@@ -14,7 +17,7 @@ use super::turns::take_turn;
 use crate::history::EventKind;
 use crate::load::merge_nodes;
 use crate::run::session::{StepError, finding};
-use crate::world::NodeCommand;
+use crate::world::{NodeCommand, conditions};
 
 impl ScenarioRunner {
     /// Runs loads at the same time, and waits for all.
@@ -44,9 +47,17 @@ impl ScenarioRunner {
         session.loads_running.fetch_sub(1, Relaxed);
         match measured {
             Ok(figures) => {
+                if let Some(loss) = figures.loss().filter(|_| !counts_loss(&session.scenario)) {
+                    session.note(format!(
+                        "load `{}` has lost {loss}, and no condition reads its `errors`; `errors == 0` fails such a run",
+                        name_text(&load.id)
+                    ));
+                }
                 session.results.lock().loads.insert(load.id.clone(), figures);
             }
-            Err(_) if session.scenario.tolerates(Tolerance::FailedSteps) => {}
+            Err(error) if session.scenario.tolerates(Tolerance::FailedSteps) => {
+                session.note(format!("load `{}` has no figures: {}", name_text(&load.id), error.message));
+            }
             Err(error) => {
                 let found = finding(Outcome::Invalid, format!("load `{}`", load.id), error.message);
                 session.find(Finding { line: Some(load.line), ..found });
@@ -89,4 +100,9 @@ impl ScenarioRunner {
         let taken = tokio::task::spawn_blocking(take).await;
         if taken.unwrap_or(false) { Ok(Some(turn)) } else { Err("there are no more turns".into()) }
     }
+}
+
+/// Whether a condition of the scenario says how much loss it accepts.
+fn counts_loss(scenario: &Scenario) -> bool {
+    conditions(scenario).flat_map(Condition::words).any(|word| word == "errors")
 }

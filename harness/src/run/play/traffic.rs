@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use regatta::Pid;
 use regatta_scenario::model::{Actor, Address, CallResult, ScopedName, Spawn, SpawnResult};
+use regatta_text::name_text;
 use serde_json::Value;
 
 use super::runner::ScenarioRunner;
@@ -66,6 +67,8 @@ impl ScenarioRunner {
             return Err(format!("process `{process}` did not get the request: {error}").into());
         }
         tracing::info!(%error, "an `act` step did nothing");
+        let process = name_text(process);
+        self.session.note(format!("an `act` step did nothing, because process `{process}` did not run"));
         Ok(())
     }
 

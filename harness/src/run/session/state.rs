@@ -111,6 +111,14 @@ impl Session {
         self.results.lock().findings.push(finding);
     }
 
+    /// Adds a limit on the worth of a run that passes, unless the run has that note already.
+    pub(crate) fn note(&self, note: String) {
+        let notes = &mut self.results.lock().notes;
+        if !notes.contains(&note) {
+            notes.push(note);
+        }
+    }
+
     pub(crate) fn has_findings(&self) -> bool {
         !self.results.lock().findings.is_empty()
     }

@@ -8,9 +8,10 @@ use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
+use regatta_text::name_text;
 
 use super::linear;
-use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules};
+use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules, Subject};
 use crate::run::inject::rule_of;
 use crate::run::observe::{Monitor, Views};
 use crate::run::session::{FaultOrigin, Session, finding};
@@ -28,6 +29,8 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     let mut history = None;
     for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
         if !is_judged(session, expectation) {
+            let id = name_text(&expectation.id);
+            session.note(format!("expectation `{id}` was not judged, because a step has failed"));
             continue;
         }
         if complete {
@@ -120,6 +123,19 @@ fn check_history(
     let Some(checker) = session.options.behaviours.checker(name) else {
         return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
     };
+
+    // A user's checker may have the name of a built-in one.
+    let is_built_in = !session.options.behaviours.vocabulary().checkers.contains(name);
+    if let Some(subject) = Subject::of(name).filter(|_| is_built_in) {
+        if subject == Subject::Messages && !session.shared.recorder.messages {
+            let message = format!("`{name}` cannot be judged: a run with a load records no messages");
+            return Some(finding(Outcome::Invalid, "", message));
+        }
+        if !subject.is_in(history) {
+            session.note(format!("`{name}` had nothing to judge: {}", subject.absence()));
+        }
+    }
+
     let wrong = checker(history).err()?;
     let message = format!("the history violates `{name}`");
     Some(Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) })

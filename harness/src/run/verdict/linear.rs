@@ -44,11 +44,7 @@ fn check_progress(session: &Session, name: &str, progress: Progress, least: Opti
         }
         None => {
             if is_below(NOTED_BELOW) {
-                session
-                    .results
-                    .lock()
-                    .notes
-                    .push(format!("{text}, so the run proves little; `answered` can demand more"));
+                session.note(format!("{text}, so the run proves little; `answered` can demand more"));
             }
             None
         }

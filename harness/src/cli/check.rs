@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use regatta_scenario::{MISTAKES_MAX, exit, name_text};
 
+use super::orphans;
 use super::terminal::{Failure, Terminal, plural};
 
 /// Check scenario files without running them.
@@ -50,6 +51,7 @@ impl Check {
                 }
             }
         }
+        warnings += orphans::warn_of_snapshots(&self.paths, terminal);
         let all = plural(files.len(), "file");
         let warned = if warnings == 0 { String::new() } else { format!(", {}", plural(warnings, "warning")) };
         if bad == 0 {

@@ -8,6 +8,7 @@ mod copied;
 mod explore;
 mod interruption;
 mod lists;
+mod orphans;
 mod previous;
 mod replay;
 mod run;

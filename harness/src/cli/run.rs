@@ -16,8 +16,8 @@ use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural};
 
 use super::previous::PreviousArgs;
-use super::stdout;
 use super::terminal::{Failure, Terminal};
+use super::{orphans, stdout};
 use crate::report::folder;
 use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
@@ -188,6 +188,7 @@ impl Run {
         // Several runs report only their ends.
         options.live = live.clone().filter(|_| jobs.len() == 1);
         let reports = self.play(&jobs, &mut deselected, &options, live.as_deref(), terminal);
+        orphans::warn_of_snapshots(&self.paths, terminal);
         let mut codes: Vec<u8> = reports.iter().map(|report| report.outcome.code()).collect();
         if !wrong.is_empty() {
             let count = plural(wrong.len(), "scenario file");

@@ -121,6 +121,14 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
     for (reason, runs) in &exploration.unjudged {
         entry(out, "not judged", yellow, &format!("{}: {reason}", plural(*runs, "run")));
     }
+    for source in exploration.unjudged_sources() {
+        entry(out, "not judged", yellow, &format!("every run of {}", source.name));
+    }
+    let not_run = exploration.sources.iter().filter(|source| source.runs.total == 0);
+    let not_run: Vec<String> = not_run.map(|source| source.name.clone()).collect();
+    if !not_run.is_empty() {
+        entry(out, "not run", yellow, &some_of(&not_run));
+    }
     for source in &exploration.sources {
         if is_verbose {
             entry(out, "explored", dimmed, &format!("{}: {}", source.name, runs(source.runs)));
@@ -159,6 +167,9 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     let (verdict, colour) = match findings.len() {
         0 if exploration.runs.unjudged == exploration.runs.total => {
             ("no run was judged".to_owned(), Style::new().yellow())
+        }
+        0 if exploration.unjudged_sources().next().is_some() => {
+            ("no finding, but not every source was judged".to_owned(), Style::new().yellow())
         }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),

@@ -177,6 +177,13 @@ impl Exploration {
         self.situations.iter().filter(|(_, runs)| **runs == 0).map(|(name, _)| name.as_str())
     }
 
+    /// The sources that have run, and of whose runs none could be judged.
+    pub fn unjudged_sources(&self) -> impl Iterator<Item = &Source> {
+        self.sources
+            .iter()
+            .filter(|source| source.runs.total > 0 && source.runs.unjudged == source.runs.total)
+    }
+
     /// The exit code of the command.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
@@ -186,6 +193,7 @@ impl Exploration {
             (self.phase == Phase::Interrupted, exit::INTERRUPTED),
             (!self.wrong.is_empty(), exit::BAD_FILE),
             (self.runs.unjudged == self.runs.total, exit::INVALID),
+            (self.unjudged_sources().next().is_some(), exit::INVALID),
         ];
         let others = others.into_iter().filter_map(|(applies, code)| applies.then_some(code));
         exit::combine(self.findings.iter().map(|found| found.finding.outcome.code()).chain(others))

@@ -63,7 +63,7 @@ impl BenchArgs {
         if let Some(mut benchmark) = stored {
             compare(&mut benchmark);
             self.outputs.write(&benchmark, &benchmark.report(), None, terminal)?;
-            return Ok(exit::PASS);
+            return Ok(if baseline.is_some() { benchmark.exit_code() } else { exit::PASS });
         }
         self.save.as_deref().map_or(Ok(()), |name| store::check_place(&results, name))?;
         let mut suite = Suite::open(choice, Stop::new(terminal.interruption()))?;
@@ -93,7 +93,7 @@ impl BenchArgs {
         if self.save.is_some() && folder.is_none() {
             return Ok(exit::INTERNAL);
         }
-        Ok(if benchmark.failures.is_empty() { exit::PASS } else { exit::INVALID })
+        Ok(benchmark.exit_code())
     }
 
     /// The plan, in the world that the other options imply.

@@ -171,7 +171,7 @@ impl Compare {
 
         benchmark.compare(&baseline);
         self.outputs.write(&benchmark, &benchmark.report(), None, terminal)?;
-        Ok(exit::PASS)
+        Ok(benchmark.exit_code())
     }
 
     fn revisions(&self, terminal: &mut Terminal<'_>) -> Result<u8, Error> {

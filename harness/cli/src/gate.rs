@@ -95,6 +95,9 @@ pub(super) fn measure(
     if let Err(error) = SelfTest::read(&results, &suite.info.machine) {
         writeln!(terminal.err, "warning: the report leaves out the self-test: {error}");
     }
+    for warning in plan.dropped_gates(&suite.info.vocabulary) {
+        writeln!(terminal.err, "warning: {warning}");
+    }
 
     let mut progress = Progress::new(terminal);
     gate::run(suite, &results, plan, &mut |text| progress.show(text))

@@ -3,20 +3,21 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use regatta_scenario as scenario;
 use regatta_scenario::document::format::Upgrade;
-use regatta_scenario::model::Level;
+use regatta_scenario::model::{Gate, GateRule, Level};
+use regatta_scenario::{self as scenario, Scenario, Vocabulary};
+use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, TrialError};
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
-use crate::suite::{Program, Suite};
+use crate::suite::{Program, Suite, revision};
 use crate::tiers::counts::{self, Counts, Tools};
 use crate::tiers::exact::{self, ExactResult};
 use crate::tiers::method::{COUNTS, Method, PAIRED};
 use crate::tiers::paired::{self, Pair, PairedComparison};
-use crate::tiers::{Verdict, paired_metrics};
+use crate::tiers::{Verdict, losing_load, paired_metrics};
 use crate::trial::Arm;
 
 /// The result of a gate.
@@ -46,7 +47,7 @@ pub struct GateResult {
 }
 
 impl Document for GateResult {
-    const SCHEMA: &'static str = "regatta.gate/2";
+    const SCHEMA: &'static str = "regatta.gate/3";
     const UPGRADE: Upgrade = crate::upgrade::gate;
 }
 
@@ -90,8 +91,50 @@ impl Plan {
         }
     }
 
-    /// Refuses a plan that would leave out a comparison that it asks for.
+    /// The tiers that compare two builds, each with its scenario.
+    fn comparisons(&self) -> [(Tier, &Path); 2] {
+        [(Tier::Counts, self.method.counts()), (Tier::Paired, self.method.paired())]
+    }
+
+    /// A warning for each metric that the base gates in the scenario of a tier that runs, and this build does not.
+    #[must_use]
+    pub fn dropped_gates(&self, vocabulary: &Vocabulary) -> Vec<String> {
+        let metrics = |cells: Vec<Scenario>| -> Vec<String> {
+            let gates = cells.iter().flat_map(|cell| &cell.gates).filter(|gate| gate.rule != GateRule::Exact);
+            gates.map(|Gate { load, figure, .. }| format!("{load}.{figure}")).collect()
+        };
+
+        let mut warnings = Vec::new();
+        for (_, file) in self.comparisons().into_iter().filter(|(tier, _)| self.runs(*tier)) {
+            let text = self.base.as_ref().and_then(|base| revision::text_at(base, file));
+            let before = text.and_then(|text| scenario::load_stored(file, &text, vocabulary).ok());
+            // The tier itself reports a file that is wrong.
+            let (Some(before), Ok(now)) = (before, scenario::load(file, vocabulary)) else { continue };
+
+            let now = metrics(now);
+            for metric in metrics(before.cells).into_iter().filter(|metric| !now.contains(metric)) {
+                let (metric, file) = (name_text(metric), name_text(file));
+                warnings.push(format!("`{metric}` is not compared: only the base has its gate in {file}"));
+            }
+        }
+        warnings
+    }
+
+    /// Refuses a plan that would leave out a comparison that it asks for, or that its base makes.
     fn check(&self) -> Result<(), Error> {
+        if let Some(base) = self.base.as_ref().filter(|_| self.tiers.is_empty()) {
+            for (tier, file) in self.comparisons() {
+                if !self.runs(tier) && revision::text_at(base, file).is_some() {
+                    let file = name_text(file);
+                    return Err(format!(
+                        "the base has {file}, and this build has not, so a tier would be left out; restore the \
+                         file, or name the other tiers with --tiers"
+                    )
+                    .into());
+                }
+            }
+        }
+
         let compares_builds = self.runs(Tier::Counts) || self.runs(Tier::Paired);
         let names_scenario = self.method.counts.is_some() || self.method.paired.is_some();
         let why = match self.base {
@@ -172,7 +215,7 @@ pub fn run(
     Ok(gate)
 }
 
-/// Runs the tier `exact` for every scenario that has exact values.
+/// Runs the tier `exact` for every scenario that has exact values, or had them.
 fn check_exact(
     suite: &Suite,
     results: &Path,
@@ -180,16 +223,21 @@ fn check_exact(
     progress: &mut dyn FnMut(&str),
 ) -> Result<Vec<ExactResult>, Error> {
     let mut checked = Vec::new();
-    for file in scenario::discover(&plan.paths)? {
-        let cells = scenario::load(&file, &suite.info.vocabulary).map_err(Error::Scenario)?;
+    let mut gated = Vec::new();
+    let files = scenario::discover(&plan.paths)?;
+    for file in &files {
+        let cells = scenario::load(file, &suite.info.vocabulary).map_err(Error::Scenario)?;
         if cells.iter().any(|cell| !exact::figures(cell).is_empty()) {
             progress(&format!("exact values of {}", file.display()));
-            checked.push(exact::check(suite, results, &std::path::absolute(&file)?, &cells));
+            checked.push(exact::check(suite, results, &std::path::absolute(file)?, &cells));
+            // Earlier releases named the file of accepted values in the second way.
+            gated.extend([results::scenario_name(results, file), cells[0].area_and_name()]);
             if suite.program.stop().is_stopped() {
                 return Err(TrialError::Interrupted.into());
             }
         }
     }
+    checked.extend(exact::orphans(results, &plan.paths, &gated, &files));
     Ok(checked)
 }
 
@@ -206,9 +254,12 @@ impl GateResult {
 
     /// Whether a base was built, and no metric has a verdict on it.
     pub(crate) fn is_base_unjudged(&self) -> bool {
-        let counts = self.counts.iter().flat_map(|counts| &counts.metrics).map(|result| result.verdict);
-        let paired = self.paired.iter().flat_map(|paired| &paired.metrics).map(|result| result.verdict);
-        self.base_commit.is_some() && counts.chain(paired).all(|verdict| verdict == Verdict::Inconclusive)
+        let counts = self.counts.iter().flat_map(|counts| &counts.metrics).map(|it| (&it.metric, it.verdict));
+        let paired = self.paired.iter().flat_map(|paired| &paired.metrics).map(|it| (&it.metric, it.verdict));
+        // That both builds lose as much says nothing about the metrics that the file gates.
+        let mut judged = counts.chain(paired).filter(|(_, verdict)| *verdict != Verdict::Inconclusive);
+        self.base_commit.is_some()
+            && judged.all(|(metric, verdict)| losing_load(&metric.name).is_some() && verdict == Verdict::Pass)
     }
 
     /// Accepts the exact values of this build.

@@ -132,11 +132,25 @@ fn named(path: &Path, error: &io::Error) -> io::Error {
 /// project is the folder that `results` is in. Files of the same name in different folders stay apart.
 #[must_use]
 pub fn scenario_name(results: &Path, file: &Path) -> String {
+    joined(&in_project(results, file).with_extension(""))
+}
+
+/// How the [names](scenario_name) of the scenarios in a folder begin; empty for the project itself.
+pub(crate) fn folder_name(results: &Path, folder: &Path) -> String {
+    joined(&in_project(results, folder))
+}
+
+/// A path relative to the project; an absolute path if it is outside.
+fn in_project(results: &Path, path: &Path) -> PathBuf {
     let real =
         |path: &Path| fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or_default();
     let project = std::path::absolute(results).unwrap_or_default();
-    let (project, file) = (real(project.parent().unwrap_or(&project)), real(file));
-    let path = file.strip_prefix(&project).unwrap_or(&file).with_extension("");
+    let (project, path) = (real(project.parent().unwrap_or(&project)), real(path));
+    path.strip_prefix(&project).unwrap_or(&path).to_owned()
+}
+
+/// The names in a path, with slashes between them.
+fn joined(path: &Path) -> String {
     let names = path.components().filter(|component| matches!(component, Component::Normal(_)));
     names.map(|name| name_text(Path::new(&name))).collect::<Vec<_>>().join("/")
 }

@@ -2,14 +2,19 @@
 //!
 //! Version 1 of each format has two shapes. The second, with a field `origin`, is that of version 2; this file converts the
 //! first. A figure that it did not record is 0. Fields that follow from others are left for the reader to ignore.
+//!
+//! Up to version 2, the response times of a benchmark left lost requests out. They are converted too.
 
 use std::fs;
 use std::path::Path;
 
-use regatta_scenario::document::Figures;
 use regatta_scenario::document::format::Earlier;
+use regatta_scenario::document::lost::LOST;
+use regatta_scenario::document::{Figures, Percentiles};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::bench::{Benchmark, LoadResult, Spread};
 use crate::results::{MANIFEST, format_of};
 use crate::self_test::{AllSelfTests, Decisions, SelfTest};
 
@@ -20,6 +25,66 @@ pub(crate) fn benchmark(benchmark: &mut Earlier<'_>) {
         benchmark.rename("/measured", "/loads");
         benchmark.each("/loads", load);
     }
+
+    if let Ok(mut stored) = Benchmark::deserialize(benchmark.get(""))
+        && stored.loads.iter().any(|load| load.lost_share().max > 0.0)
+    {
+        stored.loads.iter_mut().for_each(count_lost);
+        leave_out_wrong_changes(&mut stored);
+        benchmark.set("", json!(stored));
+    }
+}
+
+/// Marks the times of a load that fall on lost requests. Its other times are lower bounds.
+fn count_lost(load: &mut LoadResult) {
+    load.steps = std::mem::take(&mut load.steps).into_iter().map(Figures::counting_lost).collect();
+    let (Some(times), Some(mut errors)) = (load.times, load.figures.get("errors").copied()) else { return };
+
+    // With several numbers in flight, `errors` is of all steps, and the times are of one.
+    let in_flight = load.median("in_flight").unwrap_or(0.0) as u64;
+    if let Some(step) = load.steps.iter().find(|step| in_flight > 0 && step.in_flight == in_flight) {
+        let lost = step.errors as f64;
+        errors = Spread { median: lost, min: lost, max: lost };
+    }
+
+    let count = times.count / load.rounds.max(1);
+    let marked = |lost: f64| {
+        Figures::default().with_times(Percentiles { count, ..times }.with_lost(lost as u64)).numbers()
+    };
+    let [min, median, max] = [errors.min, errors.median, errors.max].map(marked);
+    for (name, spread) in &mut load.figures {
+        // Service times have the ranks of response times.
+        let name = name.strip_prefix("service_").unwrap_or(name);
+        for (value, marked) in
+            [(&mut spread.min, &min), (&mut spread.median, &median), (&mut spread.max, &max)]
+        {
+            if *value > 0.0 && marked.get(name) == Some(&LOST) {
+                *value = LOST;
+            }
+        }
+    }
+
+    // The least loss of all rounds that fits the spread. It is exact for up to three rounds.
+    let below_median = load.rounds / 2;
+    let from_median = load.rounds.saturating_sub(below_median + 1);
+    let lost = errors.min * below_median as f64 + errors.median * from_median as f64 + errors.max;
+    load.times = Some(times.with_lost(lost as u64));
+    for (quantile, _) in &mut load.distribution {
+        *quantile *= times.count as f64 / (times.count as f64 + lost).max(1.0);
+    }
+}
+
+/// A stored comparison has compared the times that are now lost as if they were numbers.
+fn leave_out_wrong_changes(benchmark: &mut Benchmark) {
+    let Benchmark { loads, comparison: Some(comparison), .. } = benchmark else { return };
+    comparison.changes.retain(|change| {
+        let is_lost =
+            loads.iter().any(|load| load.title() == change.load && load.median(&change.figure) == Some(LOST));
+        if is_lost {
+            comparison.unmatched.push(format!("{} of {} (lost)", change.figure, change.load));
+        }
+        !is_lost
+    });
 }
 
 pub(crate) fn gate(gate: &mut Earlier<'_>) {

@@ -29,7 +29,7 @@ name = "suite"
 harness = false
 "#;
 
-/// Reports the work of both dependencies as processor time. `MARK` names a file that it writes when a run starts; `REBUILD`
+/// Reports the work of both dependencies as processor time, and with `LOSE` that above 100 as lost requests. `MARK` names a file that it writes when a run starts; `REBUILD`
 /// names a folder in which it replaces its program by another one, as a build would; `HANG` makes it run forever.
 const SUITE: &str = r##"
 use std::os::unix::fs::PermissionsExt;
@@ -63,7 +63,9 @@ fn run() {
         }
     }
     let work = inside::WORK + outside::WORK;
-    println!(r#"{{"scenarios":[{{"outcome":"pass","figures":{{"busy":{{"cpu_us_per_message":{work}}}}}}}]}}"#);
+    let errors = if env::var_os("LOSE").is_some() { work - 100 } else { 0 };
+    let busy = format!(r#"{{"cpu_us_per_message":{work},"errors":{errors}}}"#);
+    println!(r#"{{"scenarios":[{{"outcome":"pass","figures":{{"busy":{busy}}}}}]}}"#);
 }
 "##;
 
@@ -364,6 +366,28 @@ fn a_base_that_uses_a_changed_package_of_the_working_tree_is_refused() {
     project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 80;\n");
     project.commit();
     ends(&mut project.short_gate(), 64, "repo/inside` of this working tree");
+}
+
+#[test]
+fn a_gate_notices_lost_requests_and_the_gates_that_only_its_base_has() {
+    let project = Project::new();
+    let second = "[[gate]]\nmetric = 'busy.p50_us'\npaired = { max_increase = '5%' }";
+    project.write("repo/service/scenarios/load/gate.toml", &format!("{GATE}{second}"));
+    project.write("repo/service/scenarios/load/counts.toml", GATE);
+    project.commit();
+    project.write("repo/inside/src/lib.rs", "pub const WORK: u64 = 51;\n");
+    project.write("repo/service/scenarios/load/gate.toml", GATE);
+    fs::remove_file(project.path("repo/service/scenarios/load/counts.toml")).expect("removed");
+    project.commit();
+
+    ends(&mut project.short_gate(), 64, "the base has scenarios/load/counts.toml, and this build has not");
+
+    let output = project.short_gate().arg("--tiers=paired").env("LOSE", "1").output().expect("it runs");
+    let report = text(&output);
+    assert_eq!(output.status.code(), Some(3), "{report}");
+    for part in ["`busy.p50_us` is not compared", "Lost requests", "busy loses more requests than before"] {
+        assert!(report.contains(part), "{report}");
+    }
 }
 
 #[test]

@@ -144,7 +144,9 @@ fn assert_keeps_every_field(stored: &Value, now: &Value) {
 #[test]
 fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
     for (stored, now) in documents(&project("9403cfb")) {
-        assert_eq!(now["schema"], stored["schema"].as_str().expect("a schema").replace("/1", "/2"));
+        let schema = stored["schema"].as_str().expect("a schema");
+        let today = if schema.contains("self-test") { "/2" } else { "/3" };
+        assert_eq!(now["schema"], schema.replace("/1", today));
         assert_keeps_every_field(&stored, &now);
     }
 }
@@ -309,7 +311,7 @@ fn the_report_of_a_stored_run_is_that_of_its_format() {
 
         project.write("results/runs/gate/manifest.json", r#"{"schema":"regatta.gate/9"}"#);
         let refusal = report("gate").expect_err("a later version").to_string();
-        assert!(refusal.contains("reads up to `regatta.gate/2`"), "{refusal}");
+        assert!(refusal.contains("reads up to `regatta.gate/3`"), "{refusal}");
     }
 }
 

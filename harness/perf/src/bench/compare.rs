@@ -1,14 +1,18 @@
 //! The changes since a stored run. Its figures are from another time, when the machine may have been faster or slower, so
-//! the comparison informs and never fails; `regatta gate --base` lets both builds take turns instead.
+//! times and rates only inform; `regatta gate --base` lets both builds take turns instead. More loss is a regression.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use regatta_scenario::document::FIGURES;
+use regatta_scenario::document::lost::{self, LOST};
 use serde::{Deserialize, Serialize};
 
 use super::{Benchmark, LoadResult, Spread};
 use crate::stats::times_worse;
+
+/// The [`Change::figure`] of a load's [share of lost requests](LoadResult::lost_share).
+pub const LOST_SHARE: &str = "lost_share";
 
 /// The fewest rounds whose ranges can tell two runs apart. With three each, one figure in ten differs for identical builds.
 const ROUNDS_MIN: u64 = 3;
@@ -21,9 +25,9 @@ pub struct Comparison {
     pub baseline: String,
     /// Its revision.
     pub revision: String,
-    /// Each figure of each load that both runs have.
+    /// Each figure of each load that both runs have. If either run has lost requests, the first is `lost_share`.
     pub changes: Vec<Change>,
-    /// Loads that only one of the runs has.
+    /// Loads that only one of the runs has, and figures that only the stored run has.
     pub unmatched: Vec<String>,
     /// Distributions of response times in the stored run, by load, as in [`LoadResult`].
     pub distributions: BTreeMap<String, Vec<(f64, f64)>>,
@@ -41,7 +45,10 @@ pub struct Change {
     pub before: Spread,
     /// Now.
     pub now: Spread,
-    /// How much worse the median is, as a share; negative is better.
+    /// How much worse the median is, as a share; negative is better. Lost if only this run has a loss or a lost time, and
+    /// -1 if only the stored run has.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "lost::Figure"))]
     pub worse: f64,
     /// How the rounds of both runs compare.
     pub rounds: Rounds,
@@ -62,6 +69,14 @@ pub enum Rounds {
     Few,
 }
 
+impl Comparison {
+    /// Whether a load has lost more requests than in the stored run.
+    #[must_use]
+    pub fn loses_more(&self) -> bool {
+        self.changes.iter().any(|change| change.figure == LOST_SHARE && change.rounds == Rounds::Worse)
+    }
+}
+
 impl Benchmark {
     /// Compares this run with a stored one.
     pub fn compare(&mut self, baseline: &Self) {
@@ -76,7 +91,11 @@ impl Benchmark {
                 unmatched.push(format!("{} (not in {})", now.title(), baseline.name));
                 continue;
             };
+            changes.extend(compare_loss(before, now));
             changes.extend(compare(before, now));
+            let gone = gone(before, now)
+                .map(|figure| format!("{figure} of {} (only in {})", now.title(), baseline.name));
+            unmatched.extend(gone);
             distributions.remove(&before.title());
             distributions.insert(now.title(), before.distribution.clone());
             left.retain(|load| !std::ptr::eq(*load, before));
@@ -117,11 +136,43 @@ impl Benchmark {
     }
 }
 
+/// The change in loss, if either run has lost a request. Loss does not follow the speed of the machine, so one round counts.
+fn compare_loss(before: &LoadResult, now: &LoadResult) -> Option<Change> {
+    let (was, is) = (before.lost_share(), now.lost_share());
+    if was.max == 0.0 && is.max == 0.0 {
+        return None;
+    }
+
+    let rounds = if was.max == 0.0 || is.min > was.max {
+        Rounds::Worse
+    } else if is.max < was.min {
+        Rounds::Better
+    } else {
+        Rounds::Overlap
+    };
+    let worse = if is.median == was.median { 0.0 } else { is.median / was.median - 1.0 };
+    Some(Change { load: now.title(), figure: LOST_SHARE.to_owned(), before: was, now: is, worse, rounds })
+}
+
+/// The figures that the stored run has, and this one has not. A search whose goal is never met has the rate 0.
+fn gone<'a>(before: &'a LoadResult, now: &'a LoadResult) -> impl Iterator<Item = &'static str> + 'a {
+    FIGURES.iter().filter_map(|figure| {
+        let higher_is_better = figure.higher_is_better?;
+        let is_gone = now.median(figure.name).is_none_or(|is| higher_is_better && is == 0.0);
+        (before.median(figure.name)? > 0.0 && is_gone).then_some(figure.name)
+    })
+}
+
 fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
     let changes = FIGURES.iter().filter_map(|figure| {
         let higher_is_better = figure.higher_is_better?;
         let (was, is) = (*before.figures.get(figure.name)?, *now.figures.get(figure.name)?);
-        let ratio = times_worse(was.median, is.median, higher_is_better)?;
+        let ratio = match (was.median, is.median) {
+            (LOST, LOST) => 1.0,
+            (LOST, _) => 0.0,
+            (_, LOST) => LOST,
+            (was, is) => times_worse(was, is, higher_is_better)?,
+        };
         let rounds = if before.rounds.min(now.rounds) < ROUNDS_MIN {
             Rounds::Few
         } else if is.min <= was.max && is.max >= was.min {
@@ -171,5 +222,25 @@ mod tests {
         let a = load(3, &[("p50_us", [0.0, 0.0, 0.0]), ("rate", [1.0, 1.0, 1.0])]);
         let names: Vec<String> = compare(&a, &a).into_iter().map(|change| change.figure).collect();
         assert_eq!(names, ["rate"]);
+    }
+
+    #[test]
+    fn any_loss_is_worse_than_none_and_other_losses_are_compared_by_their_ranges() {
+        let rounds = |before, now| {
+            let of = |errors| load(3, &[("requests", [100.0; 3]), ("errors", errors)]);
+            compare_loss(&of(before), &of(now)).map(|change| change.rounds)
+        };
+        assert_eq!(rounds([0.0; 3], [0.0; 3]), None);
+        assert_eq!(rounds([0.0; 3], [0.0, 0.0, 1.0]), Some(Rounds::Worse));
+        assert_eq!(rounds([4.0, 5.0, 6.0], [7.0; 3]), Some(Rounds::Worse));
+        assert_eq!(rounds([4.0, 5.0, 6.0], [6.0; 3]), Some(Rounds::Overlap));
+        assert_eq!(rounds([4.0, 5.0, 6.0], [0.0; 3]), Some(Rounds::Better));
+    }
+
+    #[test]
+    fn a_figure_that_is_gone_and_a_rate_of_zero_are_named() {
+        let before = load(3, &[("rate", [9.0; 3]), ("p50_us", [1.0; 3]), ("bytes_per_message", [5.0; 3])]);
+        let now = load(3, &[("rate", [0.0; 3]), ("p50_us", [1.0; 3])]);
+        assert_eq!(gone(&before, &now).collect::<Vec<_>>(), ["rate", "bytes_per_message"]);
     }
 }

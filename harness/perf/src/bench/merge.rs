@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{self, Figures, Interval, ScenarioResult, Stretch, Timeline, read_log};
+use regatta_scenario::document::{
+    self, Figures, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log, read_lost,
+};
 
 use super::{LoadResult, Moment, Spread};
 use crate::stats::median;
@@ -34,12 +36,17 @@ fn result(mut rounds: Vec<Round<'_>>) -> LoadResult {
     let logs: Vec<Vec<Interval>> =
         rounds.iter().map(|(.., figures)| read_log(&figures.log).unwrap_or_default()).collect();
     let times = document::merge(logs.iter().flatten());
-    let moment = |Interval { begun, length, times }: &Interval| {
-        (!times.is_empty())
-            .then(|| Moment { at_s: (*begun + *length / 2).as_secs_f64(), times: times.into() })
-    };
+    let lost: u64 = rounds.iter().map(|(.., figures)| figures.lost()).sum();
+
     let middle = rounds.len() / 2;
     let (run, load, figures) = rounds[middle];
+    let lost_by_interval = read_lost(&figures.log);
+    let moment = |Interval { begun, length, times }: &Interval| {
+        let lost = lost_by_interval.get(begun).copied().unwrap_or(0);
+        let at_s = (*begun + *length / 2).as_secs_f64();
+        (!times.is_empty() || lost > 0).then(|| Moment { at_s, times: Percentiles::of(times, lost) })
+    };
+
     LoadResult {
         scenario: run.name.clone(),
         cell: run.cell.clone(),
@@ -49,8 +56,8 @@ fn result(mut rounds: Vec<Round<'_>>) -> LoadResult {
         is_latency: figures.is_latency(),
         rounds: rounds.len() as u64,
         figures: spreads(&rounds),
-        distribution: times.as_ref().map(distribution).unwrap_or_default(),
-        times: times.as_ref().map(Into::into),
+        distribution: times.as_ref().map(|times| distribution(times, lost)).unwrap_or_default(),
+        times: times.as_ref().map(|times| Percentiles::of(times, lost)),
         over_time: logs[middle].iter().filter_map(moment).collect(),
         faults: faults(&run.timeline, load),
         steps: figures.steps.clone(),
@@ -71,11 +78,15 @@ fn spreads(rounds: &[Round<'_>]) -> BTreeMap<String, Spread> {
     values.into_iter().map(|(name, values)| (name, spread(&values))).collect()
 }
 
-/// Quantiles with their times in microseconds, up to the last one that more than one response lies above.
-fn distribution(times: &Histogram<u64>) -> Vec<(f64, f64)> {
+/// Quantiles with their times in microseconds, up to the last one that more than one request lies above.
+fn distribution(times: &Histogram<u64>, lost: u64) -> Vec<(f64, f64)> {
+    let requests = times.len() as f64 + lost as f64;
+    let answered_share = times.len() as f64 / requests;
+
     let points = times.iter_quantiles(POINTS_PER_HALVING);
-    let points = points.map(|point| (point.quantile_iterated_to(), point.value_iterated_to() as f64 / 1e3));
-    points.filter(|(quantile, _)| (1.0 - quantile) * times.len() as f64 >= 1.0).collect()
+    let points = points
+        .map(|point| (point.quantile_iterated_to() * answered_share, point.value_iterated_to() as f64 / 1e3));
+    points.filter(|(quantile, _)| (1.0 - quantile) * requests >= 1.0).collect()
 }
 
 /// The faults during the measurement of a load, in seconds from its start.
@@ -98,7 +109,8 @@ fn faults(timeline: &Timeline, load: &str) -> Vec<Stretch> {
 mod tests {
     use std::time::Duration;
 
-    use regatta_scenario::document::write_log;
+    use regatta_scenario::document::lost::LOST;
+    use regatta_scenario::document::{write_log, write_lost};
 
     use super::*;
 
@@ -166,5 +178,19 @@ mod tests {
         assert!((times.p50_us - 1.0).abs() < 0.01 && times.max_us > 99.0, "{times:?}");
         let distribution = &merged[0].distribution;
         assert!(distribution.last().is_some_and(|(quantile, _)| *quantile <= 0.999), "{distribution:?}");
+    }
+
+    #[test]
+    fn lost_requests_count_in_the_times_of_all_rounds_and_of_their_interval() {
+        let mut lossy = run(2.0, 1.0, &[(1_000, 800)]);
+        let figures = lossy.figures.get_mut("latency").expect("the load");
+        figures.errors = 200;
+        figures.log += &write_lost([(Duration::ZERO, 200)]);
+
+        let merged = merge(&[run(1.0, 1.0, &[(1_000, 1_000)]), lossy]).remove(0);
+        let times = merged.times.expect("response times");
+        assert_eq!([times.p90_us, times.p99_us], [1.0, LOST]);
+        assert_eq!(merged.over_time[0].times.p90_us, LOST, "that round alone has lost a fifth");
+        assert_eq!(merged.distribution.last(), Some(&(0.9, 1.0)));
     }
 }

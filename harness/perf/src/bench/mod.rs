@@ -20,12 +20,13 @@ pub mod store;
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::format::Upgrade;
-use regatta_scenario::document::{Figures, Percentiles, Stall, Stretch};
+use regatta_scenario::document::{Figures, Percentiles, Stall, Stretch, lost};
+use regatta_scenario::exit;
 use serde::{Deserialize, Serialize};
 
 use crate::results::{Document, Origin};
 use crate::trial::Health;
-pub use compare::{Change, Comparison, Rounds};
+pub use compare::{Change, Comparison, LOST_SHARE, Rounds};
 pub use measure::{Measurement, Plan, measure};
 
 /// The result of a benchmark.
@@ -52,8 +53,22 @@ pub struct Benchmark {
     pub comparison: Option<Comparison>,
 }
 
+impl Benchmark {
+    /// The exit code of the command. A load that loses more than in the baseline is a regression. The result is invalid
+    /// if a run has no figures, or if the baseline has none of its loads.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match &self.comparison {
+            Some(comparison) if comparison.loses_more() => exit::REGRESSION,
+            Some(comparison) if comparison.changes.is_empty() => exit::INVALID,
+            _ if !self.failures.is_empty() => exit::INVALID,
+            _ => exit::PASS,
+        }
+    }
+}
+
 impl Document for Benchmark {
-    const SCHEMA: &'static str = "regatta.bench/2";
+    const SCHEMA: &'static str = "regatta.bench/3";
     const UPGRADE: Upgrade = crate::upgrade::benchmark;
 }
 
@@ -79,7 +94,8 @@ pub struct LoadResult {
     pub figures: BTreeMap<String, Spread>,
     /// Response times of all rounds; absent for one-way loads.
     pub times: Option<Percentiles>,
-    /// Their distribution: quantiles from 0 to 1, and times in microseconds.
+    /// Their distribution: quantiles of all requests from 0 to 1, and times in microseconds. It ends where the lost
+    /// requests begin.
     pub distribution: Vec<(f64, f64)>,
     /// Response times over time, in the round with the median rate.
     pub over_time: Vec<Moment>,
@@ -96,10 +112,16 @@ pub struct LoadResult {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Spread {
     /// The median.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "lost::Figure"))]
     pub median: f64,
     /// The lowest value.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "lost::Figure"))]
     pub min: f64,
     /// The highest value.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "lost::Figure"))]
     pub max: f64,
 }
 
@@ -128,12 +150,24 @@ impl LoadResult {
         self.figures.get(figure).map(|spread| spread.median)
     }
 
+    /// The share of the requests that each round has lost, from 0 to 1. All rounds count with the median number of requests.
+    #[must_use]
+    pub fn lost_share(&self) -> Spread {
+        let errors =
+            self.figures.get("errors").copied().unwrap_or(Spread { median: 0.0, min: 0.0, max: 0.0 });
+        let requests = self.median("requests").unwrap_or(0.0).max(errors.max).max(1.0);
+        Spread { median: errors.median / requests, min: errors.min / requests, max: errors.max / requests }
+    }
+
     /// The stall that the percentiles of all rounds hide, if the load is a closed one. Its size is a lower bound, because
-    /// the [`distribution`](Self::distribution) has only some of the response times.
+    /// the [`distribution`](Self::distribution) has only some of the response times. A load with lost requests has none:
+    /// reports show its loss instead.
     #[must_use]
     pub fn stall(&self) -> Option<Stall> {
         let in_flight = self.median("in_flight").unwrap_or(0.0) as u64;
-        let times = self.times.filter(|_| Stall::can_hide_in(&self.model, in_flight))?;
+        let times = self
+            .times
+            .filter(|times| times.max_us != lost::LOST && Stall::can_hide_in(&self.model, in_flight))?;
 
         // From the slowest response down. Each point stands for the responses from its rank up to the next point.
         let mut buckets = vec![(times.max_us, 1)];

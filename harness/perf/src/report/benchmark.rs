@@ -1,21 +1,25 @@
-//! The report of a benchmark: latency, throughput and costs apart, each figure with its range.
+//! The report of a benchmark: lost requests first; then latency, throughput and costs apart, each figure with its range.
 
 use regatta_scenario::World;
+use regatta_scenario::document::lost::LOST;
 use regatta_scenario::document::{FIGURES, Figures, Stall};
 use regatta_text::plural;
 
 use super::number::{change, figure, figure_or_dash, short};
 use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
-use crate::bench::{Benchmark, Change, Comparison, LoadResult, Moment, Rounds, Spread};
+use crate::bench::{Benchmark, Change, Comparison, LOST_SHARE, LoadResult, Moment, Rounds, Spread};
 
 impl Benchmark {
     /// The report.
     #[must_use]
     pub fn report(&self) -> Report {
-        let mut summary = self.origin.warnings(&self.health.problems());
+        let losses = self.losses();
+        let mut summary = losses.loss_notes();
+        summary.extend(self.comparison.iter().flat_map(not_compared));
+        summary.extend(self.origin.warnings(&self.health.problems()));
         summary
             .extend(self.failures.iter().map(|why| Note::new(Status::Bad, format!("not measured: {why}"))));
-        let sections = [self.latency(), self.throughput(), self.costs()];
+        let sections = [losses, self.latency(), self.throughput(), self.costs()];
         let comparison = self.comparison.as_ref().map(comparison);
         let sections = sections.into_iter().filter(|section| !section.rows.is_empty());
         let sections = sections.chain(comparison).chain([self.tests()]);
@@ -28,7 +32,11 @@ impl Benchmark {
         );
         Report {
             title: format!("Benchmark {}", self.name),
-            verdict: None,
+            verdict: self
+                .comparison
+                .as_ref()
+                .filter(|it| it.loses_more())
+                .map(|_| (Status::Bad, "regression")),
             subtitle: vec![
                 format!("revision {}", self.origin.revision),
                 format!("{rounds} in {:.0} s", self.health.seconds),
@@ -40,7 +48,31 @@ impl Benchmark {
         }
     }
 
-    /// A test for each load, and one for each run without figures.
+    /// A test for each load that has lost requests, now or in the stored run.
+    fn losses(&self) -> Section {
+        let share = |share: f64| format!("{} %", figure(share * 100.0));
+        let rows = self.loads.iter().filter_map(|load| {
+            let title = load.title();
+            let mut changes = self.comparison.iter().flat_map(|comparison| &comparison.changes);
+            let change = changes.find(|change| change.load == title && change.figure == LOST_SHARE);
+            let now = load.lost_share();
+
+            let (word, status) = match change.map(|change| change.rounds) {
+                Some(Rounds::Worse) => ("regression", Status::Bad),
+                Some(Rounds::Better) => ("improved", Status::Good),
+                None if now.max == 0.0 => return None,
+                _ => ("lost", Status::Warning),
+            };
+            let before = change.map_or("-".to_owned(), |change| share(change.before.max));
+            let errors = load.figures.get("errors").map_or(0.0, |errors| errors.max);
+            let cells = [word.to_owned(), title, before, share(now.max), errors.to_string()];
+            Some(Row { status, ..Row::new(cells) })
+        });
+        let columns = ["verdict", "load", "before", "now", "lost"];
+        Section::of_tests("Lost requests, in the worst round", &columns, rows)
+    }
+
+    /// A test for each load, and one for each run without figures. A baseline with nothing to compare is one too.
     fn tests(&self) -> Section {
         let measured = self.loads.iter().map(|load| {
             let figures = FIGURES
@@ -53,8 +85,14 @@ impl Benchmark {
             let cells = ["not measured".to_owned(), why.clone(), "0".to_owned()];
             Row { status: Status::Inconclusive, ..Row::new(cells) }
         });
+        let unmatched = self.comparison.iter().flat_map(|comparison| {
+            let status = if comparison.changes.is_empty() { Status::Inconclusive } else { Status::Warning };
+            let cells = |what: &String| ["not compared".to_owned(), what.clone(), "0".to_owned()];
+            comparison.unmatched.iter().map(move |what| Row { status, ..Row::new(cells(what)) })
+        });
 
-        let section = Section::of_tests("Loads", &["result", "load", "rounds"], measured.chain(failed));
+        let rows = measured.chain(failed).chain(unmatched);
+        let section = Section::of_tests("Loads", &["result", "load", "rounds"], rows);
         Section { is_collapsed: true, ..section }
     }
 
@@ -148,9 +186,12 @@ impl Benchmark {
         let last = lines.iter().filter_map(|line| line.points.last()).map(|(quantile, ..)| *quantile);
         let nines = last.map(|quantile| -(1.0 - quantile).log10()).reduce(f64::max)?.ceil().max(1.0);
         let times = Scale::log(lines.iter().flat_map(|line| line.points.iter().map(|(_, us, _)| *us)));
-        let quantiles = ("share of the responses that took at most this long", Scale::Nines(nines));
+        let quantiles = ("share of the requests that took at most this long", Scale::Nines(nines));
         let mut chart = Chart::new("Response times", quantiles, ("µs", times), lines);
         chart.note = "All rounds together. Each step to the right is ten times rarer.".to_owned();
+        if self.loads(true).any(|load| load.lost_share().max > 0.0) {
+            chart.note.push_str(" A line ends where the lost requests begin.");
+        }
         Some(chart)
     }
 }
@@ -195,6 +236,7 @@ fn over_time_chart(load: &LoadResult) -> Chart {
         to: fault.ended_s.unwrap_or(end).min(end),
     });
     chart.spans = spans.collect();
+    chart.explain_lost();
     chart
 }
 
@@ -210,8 +252,10 @@ fn steps_chart(load: &LoadResult) -> Chart {
             0 => format!("{}/s offered", figure(step.offered_rate)),
             in_flight => format!("{in_flight} in flight"),
         };
-        let [rate, p50, p99] = [step.rate, step.p50_us, step.p99_us].map(figure);
-        format!("{offered}: {rate}/s, p50 {p50} µs, p99 {p99} µs, {} errors", step.errors)
+        let rate = figure(step.rate);
+        let [p50, p99] =
+            [step.p50_us, step.p99_us].map(|us| if us == LOST { figure(us) } else { figure(us) + " µs" });
+        format!("{offered}: {rate}/s, p50 {p50}, p99 {p99}, {} errors", step.errors)
     };
     let line = |name: &str, of: fn(&Figures) -> f64| {
         let points = steps.iter().map(|step| (step.rate, of(step), describe(step))).collect();
@@ -228,7 +272,18 @@ fn steps_chart(load: &LoadResult) -> Chart {
     } else if is_search {
         chart.note = "Each point is one trial of the search.".to_owned();
     }
+    chart.explain_lost();
     chart
+}
+
+/// A note for each load and figure that only one of two runs has.
+fn not_compared(of: &Comparison) -> impl Iterator<Item = Note> {
+    let nothing = of
+        .changes
+        .is_empty()
+        .then(|| format!("nothing was compared: {} has none of these loads", of.baseline));
+    let each = of.unmatched.iter().map(|what| Note::new(Status::Warning, format!("not compared: {what}")));
+    nothing.map(|text| Note::new(Status::Inconclusive, text)).into_iter().chain(each)
 }
 
 fn comparison(of: &Comparison) -> Section {
@@ -242,15 +297,16 @@ fn comparison(of: &Comparison) -> Section {
         let title =
             FIGURES.iter().find(|figure| figure.name == of.figure).map_or(&*of.figure, |figure| figure.title);
         let [before, now] = [of.before.median, of.now.median].map(figure);
-        let cells = [rounds.to_owned(), of.load.clone(), title.to_owned(), before, now, change(of.worse)];
+        let has_ratio = of.before.median != LOST && of.now.median != LOST;
+        let worse = if has_ratio { change(of.worse) } else { "-".to_owned() };
+        let cells = [rounds.to_owned(), of.load.clone(), title.to_owned(), before, now, worse];
         Row { status, ..Row::new(cells) }
     };
     let title = format!("Compared with {} ({})", of.baseline, of.revision);
     let columns = ["rounds", "load", "figure", "before", "now", "worse by"];
-    let mut section = Section::new(&title, &columns, 3, of.changes.iter().map(row));
-    let unmatched =
-        of.unmatched.iter().map(|load| Note::new(Status::Neutral, format!("not compared: {load}")));
-    section.notes = unmatched.collect();
+    // The loss has a section of its own.
+    let changes = of.changes.iter().filter(|change| change.figure != LOST_SHARE);
+    let mut section = Section::new(&title, &columns, 3, changes.map(row));
     let why = "The runs are from different times, when the machine may have been faster or slower. \
                `regatta gate --base REV` lets two builds take turns.";
     section.notes.push(Note::new(Status::Neutral, why));

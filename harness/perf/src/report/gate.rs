@@ -1,5 +1,6 @@
-//! The report of a gate: the verdict, what each tier found, and what the gate is known to detect.
+//! The report of a gate: the verdict, lost requests, what each tier found, and what the gate is known to detect.
 
+use regatta_scenario::document::lost::Figure;
 use regatta_scenario::model::Level;
 
 use super::chart::round_end;
@@ -12,7 +13,7 @@ use crate::tiers::counts::{CountResult, Counts};
 use crate::tiers::exact::ExactResult;
 use crate::tiers::paired::PairedComparison;
 use crate::tiers::rule::PairedResult;
-use crate::tiers::{Metric, Verdict};
+use crate::tiers::{Metric, Verdict, losing_load};
 
 impl Verdict {
     /// The status of a row with this verdict.
@@ -31,7 +32,14 @@ impl GateResult {
     /// The report.
     #[must_use]
     pub fn report(&self) -> Report {
+        let losses = self.losses();
+        let mut summary = losses.loss_notes();
+        summary.extend(self.warnings());
+
         let mut sections = Vec::new();
+        if !losses.rows.is_empty() {
+            sections.push(losses);
+        }
         if !self.exact.is_empty() {
             let columns = ["verdict", "scenario", "values"];
             sections.push(Section::of_tests("Exact values", &columns, self.exact.iter().map(exact_row)));
@@ -58,10 +66,26 @@ impl GateResult {
                 format!("{} compared with {}", self.origin.revision, self.baseline()),
                 self.origin.machine.to_string(),
             ],
-            summary: self.warnings(),
+            summary,
             sections,
             details: self.origin.details([("Seed", self.seed.to_string())].into_iter().chain(steal)),
         }
+    }
+
+    /// A test for each load that has lost requests in a tier: in this build, or in what that is compared with.
+    fn losses(&self) -> Section {
+        let exact = self.exact.iter().flat_map(exact_losses);
+        let counts = self.counts.iter().flat_map(|counts| &counts.metrics).filter_map(|of| {
+            let cells = summed("counts", &of.base, &of.head);
+            Some(loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, of.notes.clone()))
+        });
+        let paired = self.paired.iter().flat_map(|paired| &paired.metrics).filter_map(|of| {
+            let cells = summed("paired", &of.series.base, &of.series.head);
+            Some(loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, Vec::new()))
+        });
+
+        let columns = ["verdict", "load", "tier", "before", "now"];
+        Section::of_tests("Lost requests", &columns, exact.chain(counts).chain(paired))
     }
 
     /// What this build is compared with.
@@ -95,13 +119,51 @@ fn test(verdict: Verdict, name: &str, cells: impl IntoIterator<Item = String>, d
     Row { cells: start.into_iter().chain(cells).collect(), status: verdict.status(), details }
 }
 
+/// A row of lost requests. A loss that passes is still worth a look.
+fn loss_row(verdict: Verdict, load: &str, cells: [String; 3], details: Vec<String>) -> Row {
+    test(if verdict == Verdict::Pass { Verdict::Warn } else { verdict }, load, cells, details)
+}
+
+/// The cells of such a row for the losses of several trials; `None` without any loss.
+fn summed(tier: &str, base: &[f64], head: &[f64]) -> Option<[String; 3]> {
+    let [base, head] = [base, head].map(|counts| counts.iter().sum::<f64>());
+    (base + head > 0.0).then(|| [tier.to_owned(), base.to_string(), head.to_string()])
+}
+
+/// The rows of lost requests of one scenario.
+fn exact_losses(of: &ExactResult) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let changed = of.differences.iter().filter(|difference| !of.values.contains_key(&difference.name));
+    let no_longer_lost = changed.filter(|_| !of.values.is_empty()).map(|difference| (&difference.name, &0.0));
+
+    for (name, now) in of.values.iter().chain(no_longer_lost) {
+        let Some(load) = losing_load(name) else { continue };
+        let before = match of.differences.iter().find(|difference| difference.name == *name) {
+            // Values that have no verdict were compared with nothing.
+            _ if of.verdict == Verdict::Inconclusive => None,
+            Some(difference) => difference.accepted,
+            None => Some(*now),
+        };
+        let verdict = match before.unwrap_or(0.0) {
+            0.0 if *now == 0.0 => continue,
+            before if *now < before => Verdict::Improved,
+            before if *now > before && of.verdict == Verdict::Regression => Verdict::Regression,
+            _ => Verdict::Pass,
+        };
+
+        let cells = ["exact".to_owned(), before.map_or("-".to_owned(), |it| it.to_string()), now.to_string()];
+        rows.push(loss_row(verdict, &format!("{} {load}", of.scenario), cells, Vec::new()));
+    }
+    rows
+}
+
 fn exact_row(of: &ExactResult) -> Row {
     let details = of.differences.iter().map(ToString::to_string).chain(of.notes.iter().cloned());
     test(of.verdict, &of.scenario, [of.values.len().to_string()], details.collect())
 }
 
 fn exact_values(of: &ExactResult) -> Section {
-    let rows = of.values.iter().map(|(name, value)| Row::new([name.clone(), value.to_string()]));
+    let rows = of.values.iter().map(|(name, value)| Row::new([name.clone(), Figure(*value).to_string()]));
     let section = Section::new(&format!("Values of {}", of.scenario), &["figure", "value"], 1, rows);
     Section { is_collapsed: true, ..section }
 }
@@ -122,8 +184,9 @@ fn counts(of: &Counts) -> Section {
         test(of.verdict, &of.metric.name, cells, of.notes.iter().cloned().chain(growth).collect())
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "limit", "base varies by"];
-    let mut section =
-        Section::of_tests("Instructions and system calls per message", &columns, of.metrics.iter().map(row));
+    // A loss in the place of a count is in the section of lost requests.
+    let rows = of.metrics.iter().filter(|result| losing_load(&result.metric.name).is_none()).map(row);
+    let mut section = Section::of_tests("Instructions and system calls per message", &columns, rows);
     let unsupported =
         of.unsupported.iter().map(|why| Note::new(Status::Warning, format!("not counted: {why}")));
     section.notes = unsupported.collect();
@@ -155,7 +218,8 @@ fn paired_section(of: &PairedComparison) -> Section {
     // A document of an earlier version may have only the medians.
     if blocks != 1 {
         section.notes.push(Note::new(Status::Neutral, text));
-        section.charts = of.metrics.iter().map(blocks_chart).collect();
+        section.charts =
+            of.metrics.iter().filter(|result| result.worse.is_some()).map(blocks_chart).collect();
     }
     section
 }

@@ -1,5 +1,7 @@
 //! A report as data: every format shows the same one.
 
+use regatta_scenario::document::lost::LOST;
+
 /// A report.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
@@ -174,6 +176,18 @@ impl Section {
     pub(super) fn of_tests(title: &str, columns: &[&str], rows: impl IntoIterator<Item = Row>) -> Self {
         Self { is_tests: true, ..Self::new(title, columns, 2, rows) }
     }
+
+    /// A note for each load in a table of lost requests that has not improved, for the summary.
+    pub(super) fn loss_notes(&self) -> Vec<Note> {
+        let note = |row: &Row| match row.status {
+            Status::Bad => {
+                Some(Note::new(row.status, format!("{} loses more requests than before", row.cells[1])))
+            }
+            Status::Good | Status::Neutral => None,
+            _ => Some(Note::new(Status::Warning, format!("{} loses requests", row.cells[1]))),
+        };
+        self.rows.iter().filter_map(note).collect()
+    }
 }
 
 impl Row {
@@ -205,5 +219,13 @@ impl Chart {
     ) -> Self {
         let (spans, markers) = (Vec::new(), Vec::new());
         Self { title: title.into(), note: String::new(), x, y, lines, spans, markers }
+    }
+
+    /// Adds to the note where lost times are drawn, if there are any.
+    pub(super) fn explain_lost(&mut self) {
+        if self.lines.iter().flat_map(|line| &line.points).any(|(_, value, _)| *value == LOST) {
+            self.note =
+                format!("{} Points above the upper edge are lost.", self.note).trim_start().to_owned();
+        }
     }
 }

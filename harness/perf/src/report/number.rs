@@ -1,8 +1,11 @@
 //! Figures as people read them.
 
-/// A figure with at least three significant digits: `120.0 k`, `0.0323`.
+use regatta_scenario::document::lost::{LOST, WORD};
+
+/// A figure with at least three significant digits: `120.0 k`, `0.0323`; or `lost`.
 pub(super) fn figure(value: f64) -> String {
     match value.abs() {
+        LOST => WORD.to_owned(),
         size if size >= 1e6 => format!("{:.3} M", value / 1e6),
         size if size >= 1e4 => format!("{:.1} k", value / 1e3),
         size if size >= 100.0 => format!("{value:.0}"),

@@ -18,7 +18,7 @@ mod outside;
 mod previous;
 mod program;
 mod project;
-mod revision;
+pub(crate) mod revision;
 
 use std::fs;
 use std::path::Path;

@@ -122,6 +122,11 @@ fn check_out(root: &Path, tree: &Path, commit: &str) -> Result<(), Error> {
     Ok(())
 }
 
+/// The text of a file at a revision; `None` if it has no such file, or Git cannot tell. `file` is relative to the current folder.
+pub(crate) fn text_at(revision: &str, file: &Path) -> Option<String> {
+    git(Path::new("."), &["cat-file", "blob", "--", &format!("{revision}:./{}", file.to_str()?)]).ok()
+}
+
 fn git(folder: &Path, arguments: &[&str]) -> Result<String, Error> {
     let mut git = Command::new("git");
     // Git sets these for its hooks. A checkout of the base would change the user's own index or branch.

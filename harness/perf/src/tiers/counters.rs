@@ -12,11 +12,12 @@ use regatta_scenario::World;
 use regatta_scenario::model::SYSCALLS;
 use toml::{Table, Value};
 
+use super::losing_load;
 use crate::error::Error;
 use crate::results::write_text;
 use crate::suite::Program;
-use crate::trial::Arm;
 use crate::trial::arm::{Trial, figures_of};
+use crate::trial::{Arm, NamedFigures};
 
 /// How many times as many messages the long run has.
 const LENGTH_RATIO: i64 = 4;
@@ -39,6 +40,8 @@ pub(crate) struct PerMessage {
     pub(crate) total: f64,
     /// By function, or by system call.
     pub(crate) parts: BTreeMap<String, f64>,
+    /// The `errors` of each load in both runs. With any, the number of messages is wrong, and so are the counts.
+    pub(crate) errors: NamedFigures,
 }
 
 impl Counter {
@@ -69,17 +72,20 @@ impl Counter {
             let long = self.run(program, &scenario.long);
             (short.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), long)
         });
-        let (short, mut parts) = (short?, long?);
+        let ((short, short_errors), (mut parts, mut errors)) = (short?, long?);
+        for (name, count) in short_errors {
+            *errors.entry(name).or_default() += count;
+        }
         for (name, count) in short {
             *parts.entry(name).or_default() -= count;
         }
         parts.values_mut().for_each(|count| *count /= scenario.messages);
         parts.retain(|_, count| *count != 0.0);
-        Ok(PerMessage { total: parts.values().sum(), parts })
+        Ok(PerMessage { total: parts.values().sum(), parts, errors })
     }
 
-    /// Runs the scenario once under the tool and returns its counts.
-    fn run(self, program: &Program, scenario: &Path) -> Result<BTreeMap<String, f64>, Error> {
+    /// Runs the scenario once under the tool and returns its counts, and the `errors` of its loads.
+    fn run(self, program: &Program, scenario: &Path) -> Result<(BTreeMap<String, f64>, NamedFigures), Error> {
         let file = tempfile::NamedTempFile::new()?;
         let mut tool = Command::new(self.tool());
         let world = match self {
@@ -99,13 +105,18 @@ impl Counter {
         tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut trial = Trial::start(&mut tool, program.stop())?;
         trial.wait(COUNT_TIMEOUT)?;
-        trial.results()?.iter().try_for_each(|run| figures_of(run).map(drop))?;
+        let mut errors = NamedFigures::new();
+        for run in trial.results()? {
+            errors.extend(figures_of(&run)?.into_iter().filter(|(name, _)| losing_load(name).is_some()));
+        }
+
         let counts = fs::read(file.path())?;
         let counts = String::from_utf8_lossy(&counts);
-        Ok(match self {
+        let parts = match self {
             Self::Instructions => by_function(&counts),
             Self::SystemCalls => by_system_call(&counts),
-        })
+        };
+        Ok((parts, errors))
     }
 }
 

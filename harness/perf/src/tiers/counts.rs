@@ -103,7 +103,8 @@ pub(crate) fn compare(
     Ok(counts)
 }
 
-/// Counts one metric of both builds, twice each, and decides. Base and head may run different scenarios.
+/// Counts one metric of both builds, twice each, and decides. Base and head may run different scenarios. If a build
+/// loses requests, the result is about that loss instead.
 pub(crate) fn decide(
     metric: &Metric,
     base: &Program,
@@ -114,8 +115,31 @@ pub(crate) fn decide(
     let counter = Counter::of(&metric.name);
     let count = || Ok::<_, Error>((counter.count(base, base_scenario)?, counter.count(head, head_scenario)?));
     let (first, second) = (count()?, count()?);
+    if let Some(loss) = judge_loss(metric, [&first.0, &second.0], [&first.1, &second.1]) {
+        return Ok(loss);
+    }
+
     let result = judge(metric, [first.0.total, second.0.total], [first.1.total, second.1.total]);
     Ok(CountResult { growth: growth(&first.0, &first.1), ..result })
+}
+
+/// The result for the first load that has lost requests. A closed load that loses them ends early, and seems to cost less.
+fn judge_loss(counted: &Metric, base: [&PerMessage; 2], head: [&PerMessage; 2]) -> Option<CountResult> {
+    let (name, _) = head.iter().chain(&base).flat_map(|run| &run.errors).find(|(_, count)| **count > 0.0)?;
+    let [base, head] = [base, head].map(|runs| runs.map(|run| run.errors.get(name).copied().unwrap_or(0.0)));
+
+    let loses_more = head[0].min(head[1]) > base[0].max(base[1]);
+    let level = if loses_more { Level::Block } else { counted.level };
+    Some(CountResult {
+        metric: Metric { level, ..Metric::of_loss(name) },
+        verdict: if loses_more { Verdict::Regression } else { Verdict::Inconclusive },
+        notes: vec![format!("`{}` is not counted, because requests were lost", counted.name)],
+        base,
+        head,
+        worse: 0.0,
+        base_difference: 0.0,
+        growth: Vec::new(),
+    })
 }
 
 fn judge(metric: &Metric, base: [f64; 2], head: [f64; 2]) -> CountResult {
@@ -185,6 +209,21 @@ mod tests {
     }
 
     #[test]
+    fn counts_of_a_run_that_has_lost_requests_are_no_improvement() {
+        let verdict = |base: f64, head: f64| {
+            let run = |errors| PerMessage {
+                errors: [("l.errors".to_owned(), errors)].into(),
+                ..PerMessage::default()
+            };
+            let (base, head) = (run(base), run(head));
+            judge_loss(&Metric::of_loss("any"), [&base; 2], [&head; 2]).map(|result| result.verdict)
+        };
+        assert_eq!(verdict(0.0, 0.0), None);
+        assert_eq!(verdict(0.0, 2.0), Some(Verdict::Regression));
+        assert_eq!(verdict(2.0, 2.0), Some(Verdict::Inconclusive));
+    }
+
+    #[test]
     fn both_counts_of_the_head_must_be_worse() {
         assert_eq!(verdict([1_000.0, 1_000.0], [1_050.0, 1_001.0]), Verdict::Pass);
     }
@@ -200,6 +239,7 @@ mod tests {
         let of = |parts: &[(&str, f64)]| PerMessage {
             total: parts.iter().map(|(_, count)| count).sum(),
             parts: parts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
+            ..PerMessage::default()
         };
         let base = of(&[("send", 100.0), ("seal", 900.0), ("same", 50.0)]);
         let head = of(&[("send", 160.0), ("seal", 890.0), ("same", 50.5), ("malloc", 90.0)]);

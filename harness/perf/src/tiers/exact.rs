@@ -1,20 +1,23 @@
 //! Tier `exact`: figures that repeat to the last digit in `sim`, compared with accepted values.
 //!
 //! Each scenario is measured twice, in fresh processes: work that a process does only once cannot make the two differ.
-//! Values that differ between them are not exact and prove nothing.
+//! Values that differ between them are not exact and prove nothing. The `errors` of each load that loses requests are
+//! among the values, whether or not a gate names them.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use regatta_scenario::document::Machine;
+use regatta_scenario::document::lost::{self, Figure, LOST};
 use regatta_scenario::model::GateRule;
 use regatta_scenario::{Scenario, World};
 use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
-use super::Verdict;
+use super::{Verdict, losing_load};
 use crate::error::Error;
 use crate::results::{self, Document};
 use crate::suite::{Program, Suite};
@@ -33,6 +36,8 @@ pub struct ExactResult {
     /// The values that differ: from the accepted ones, or between two runs of this build.
     pub differences: Vec<Difference>,
     /// The measured values: load and figure, after the matrix cell if there is one.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, Figure>"))]
     pub values: BTreeMap<String, f64>,
 }
 
@@ -43,8 +48,12 @@ pub struct Difference {
     /// Its name.
     pub name: String,
     /// The accepted value; `None` if it is new.
+    #[serde(default, with = "lost")]
+    #[cfg_attr(test, schemars(with = "Option<Figure>"))]
     pub accepted: Option<f64>,
     /// The value now; `None` if it is no longer measured.
+    #[serde(default, with = "lost")]
+    #[cfg_attr(test, schemars(with = "Option<Figure>"))]
     pub now: Option<f64>,
 }
 
@@ -59,11 +68,13 @@ pub struct AcceptedValues {
     /// The compiler of the measured build, and whether it optimised. Another one may allocate differently.
     pub rustc: String,
     /// The values, named as in [`ExactResult`].
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, Figure>"))]
     pub values: BTreeMap<String, f64>,
 }
 
 impl Document for AcceptedValues {
-    const SCHEMA: &'static str = "regatta.exact/1";
+    const SCHEMA: &'static str = "regatta.exact/2";
 }
 
 /// The figures that the exact gates of a scenario name.
@@ -89,7 +100,68 @@ pub fn check(suite: &Suite, results: &Path, file: &Path, cells: &[Scenario]) -> 
     result
 }
 
+/// A result for each file of accepted values whose scenario belongs below `paths`, and is gone or has no exact gate any more.
+/// `gated` has the names under which the scenarios with exact gates may have their values, and `found` all scenario files.
+pub(crate) fn orphans(
+    results: &Path,
+    paths: &[PathBuf],
+    gated: &[String],
+    found: &[PathBuf],
+) -> Vec<ExactResult> {
+    let found: Vec<String> = found.iter().map(|file| results::scenario_name(results, file)).collect();
+    let folders: Vec<String> =
+        paths.iter().filter(|path| path.is_dir()).map(|path| results::folder_name(results, path)).collect();
+    let is_orphan = |name: &String| {
+        // A file that exists and was not found is hidden, or behind a link.
+        let is_gone = folders.iter().any(|folder| Path::new(name).starts_with(folder))
+            && !results.parent().unwrap_or(results).join(format!("{name}.toml")).exists();
+        !gated.contains(name) && (is_gone || found.contains(name))
+    };
+
+    let mut names = Vec::new();
+    accepted_names(&results.join("exact"), "", &mut names);
+    names.sort_unstable();
+    names.into_iter().filter(is_orphan).map(|name| ExactResult::of_orphan(results, name)).collect()
+}
+
+/// Adds the name of the scenario of each file of accepted values in a folder and below. `prefix` is that of the folder.
+fn accepted_names(folder: &Path, prefix: &str, names: &mut Vec<String>) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            accepted_names(&entry.path(), &format!("{name}/"), names);
+        } else {
+            names.extend(name.strip_suffix(".json").map(str::to_owned));
+        }
+    }
+}
+
 impl ExactResult {
+    /// The result for accepted values that nothing measures.
+    fn of_orphan(results: &Path, scenario: String) -> Self {
+        let values = BTreeMap::new();
+        let mut notes =
+            vec!["this scenario has accepted values, but is gone or has no exact gate".to_owned()];
+        let (verdict, differences) = match results::read::<AcceptedValues>(&path(results, &scenario)) {
+            Ok(accepted) => {
+                notes.push("remove them with `regatta gate --accept` if that is intended".to_owned());
+                let gone = accepted.into_iter().flat_map(|accepted| accepted.values);
+                let gone = gone.map(|(name, value)| Difference { name, accepted: Some(value), now: None });
+                (Verdict::Regression, gone.collect())
+            }
+            Err(error) => {
+                notes.push(error.to_string());
+                (Verdict::Inconclusive, Vec::new())
+            }
+        };
+        Self { scenario, verdict, notes, differences, values }
+    }
+
+    /// Whether there are accepted values, and nothing measures them. A measurement that fails is inconclusive instead.
+    fn is_orphan(&self) -> bool {
+        self.values.is_empty() && self.verdict == Verdict::Regression
+    }
+
     /// Fills in everything; an error says why there is no verdict.
     fn measure(
         &mut self,
@@ -146,14 +218,21 @@ impl ExactResult {
     }
 
     /// Accepts the measured values, if there are any, and returns their file. `machine` says how the suite was built.
+    /// Accepted values that nothing measures any more are removed.
     ///
     /// # Errors
     /// The file cannot be written, or is of a later version. It is unchanged.
     pub fn accept(&mut self, results: &Path, machine: &Machine) -> io::Result<Option<PathBuf>> {
+        let path = path(results, &self.scenario);
+        if self.is_orphan() {
+            fs::remove_file(&path)
+                .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", name_text(&path))))?;
+            self.verdict = Verdict::Pass;
+            self.notes = vec![format!("removed {}", name_text(&path))];
+        }
         if self.values.is_empty() {
             return Ok(None);
         }
-        let path = path(results, &self.scenario);
         results::write(
             &path,
             &AcceptedValues {
@@ -193,6 +272,9 @@ fn measure(program: &Program, file: &Path, cells: &[Scenario]) -> Result<BTreeMa
             // Enough digits to show one more of anything that is counted.
             values.insert(format!("{title}{figure}"), (value * 1e6).round() / 1e6);
         }
+        // No loss has no value, so that most files of accepted values hold only what their gates name.
+        let losses = measured.iter().filter(|(name, count)| losing_load(name).is_some() && **count > 0.0);
+        values.extend(losses.map(|(name, count)| (format!("{title}{name}"), *count)));
     }
     Ok(values)
 }
@@ -205,7 +287,8 @@ fn differences(accepted: &BTreeMap<String, f64>, now: &BTreeMap<String, f64>) ->
     let all = names.into_iter().map(|name| Difference {
         name: name.clone(),
         accepted: accepted.get(name).copied(),
-        now: now.get(name).copied(),
+        // A load that loses nothing any more is still measured.
+        now: now.get(name).copied().or(losing_load(name).map(|_| 0.0)),
     });
     all.filter(|difference| difference.accepted != difference.now).collect()
 }
@@ -213,9 +296,12 @@ fn differences(accepted: &BTreeMap<String, f64>, now: &BTreeMap<String, f64>) ->
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, accepted, now } = self;
-        match (accepted, now) {
+        match (accepted.map(Figure), now.map(Figure)) {
+            (Some(accepted), Some(now)) if accepted.0 == LOST || now.0 == LOST => {
+                write!(f, "{name}: {accepted} -> {now}")
+            }
             (Some(accepted), Some(now)) => {
-                let by = ((now - accepted) * 1e6).round() / 1e6;
+                let by = ((now.0 - accepted.0) * 1e6).round() / 1e6;
                 write!(f, "{name}: {accepted} -> {now} ({by:+})")
             }
             (Some(accepted), None) => write!(f, "{name}: {accepted} -> no longer measured"),

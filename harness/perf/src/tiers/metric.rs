@@ -24,6 +24,12 @@ pub struct Metric {
 }
 
 impl Metric {
+    /// The lost requests of a load, of which a build may have no more than the base. Every tier adds this metric by
+    /// itself. Its `name` is that of the load's figure `errors`.
+    pub(super) fn of_loss(name: &str) -> Self {
+        Self { name: name.to_owned(), higher_is_better: false, threshold: 0.0, level: Level::Block }
+    }
+
     /// The verdict on a metric that is worse or better than it may be; inconclusive with `notes` that say why.
     pub(super) const fn verdict(&self, notes: &[String], worse: bool, better: bool) -> Verdict {
         match (notes.is_empty(), worse, better, self.level) {
@@ -89,6 +95,11 @@ impl Verdict {
             Self::Inconclusive => exit::INVALID,
         }
     }
+}
+
+/// The load whose lost requests a figure counts, if it does: `ask` for `ask.errors`.
+pub(crate) fn losing_load(figure: &str) -> Option<&str> {
+    figure.strip_suffix(".errors")
 }
 
 /// Reads a scenario with paired gates: its only cell, and the metrics.

@@ -24,5 +24,5 @@ mod metric;
 pub mod paired;
 pub mod rule;
 
-pub(crate) use metric::paired_metrics;
 pub use metric::{Metric, Verdict};
+pub(crate) use metric::{losing_load, paired_metrics};

@@ -3,11 +3,14 @@
 //! A round consists of blocks. In each block the base, a second copy of it and the head run one trial each. A regression
 //! must show in two rounds.
 
+use std::collections::BTreeSet;
+
+use regatta_scenario::document::{Outcome, lost};
 use regatta_scenario::random::Random;
 use serde::{Deserialize, Serialize};
 
-use super::rule::{PairedResult, Series, judge};
-use super::{Metric, Verdict};
+use super::rule::{PairedResult, Series, judge, judge_loss};
+use super::{Metric, Verdict, losing_load};
 use crate::error::TrialError;
 use crate::trial::{Arm, Health, HealthMonitor, NamedFigures, turns};
 
@@ -18,7 +21,8 @@ const SECOND_ROUND: u64 = 0x5ec0_4d00;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PairedComparison {
-    /// Each metric: the verdict over all rounds, and the figures of the first.
+    /// Each metric: the verdict over all rounds, and the figures of the first. The `errors` of each load that has lost
+    /// requests follow those of the file.
     pub metrics: Vec<PairedResult>,
     /// The figures of the second round, if there was one.
     pub second_round: Option<Vec<PairedResult>>,
@@ -33,10 +37,13 @@ pub struct PairedComparison {
 #[derive(Debug, Clone, Serialize)]
 pub struct Block {
     /// The base.
+    #[serde(with = "lost")]
     pub base: NamedFigures,
     /// The second copy of the base.
+    #[serde(with = "lost")]
     pub copy: NamedFigures,
     /// The head.
+    #[serde(with = "lost")]
     pub head: NamedFigures,
     /// The state of the machine.
     pub health: Health,
@@ -75,7 +82,13 @@ pub(crate) fn compare(
         let second =
             round(pair, blocks, seed ^ SECOND_ROUND, &mut |text| progress(&format!("round 2: {text}")))?;
         let results = second.judge(&pair.metrics);
-        metrics.iter_mut().zip(&results).for_each(|(first, second)| first.confirm(second));
+        for first in &mut metrics {
+            match results.iter().find(|second| second.metric == first.metric) {
+                Some(second) => first.confirm(second),
+                // Only a loss can be absent, from a round in which nothing was lost.
+                None => first.verdict = Verdict::Pass,
+            }
+        }
         health.push(second.health);
         rounds.push(second.blocks);
         second_round = Some(results);
@@ -86,14 +99,14 @@ pub(crate) fn compare(
 struct Round {
     blocks: Vec<Block>,
     /// Why blocks have no figures; they do not count.
-    failures: Vec<String>,
+    failures: Vec<TrialError>,
     health: Health,
 }
 
 fn round(pair: &Pair, blocks: usize, seed: u64, progress: &mut dyn FnMut(&str)) -> Result<Round, TrialError> {
     let mut random = Random::apart(seed, "blocks");
     let monitor = HealthMonitor::start();
-    let (mut done, mut failures): (Vec<Block>, Vec<String>) = (Vec::new(), Vec::new());
+    let (mut done, mut failures): (Vec<Block>, Vec<TrialError>) = (Vec::new(), Vec::new());
     while done.len() < blocks && failures.len() <= blocks {
         progress(&format!("{} of {blocks} blocks", done.len()));
         let monitor = HealthMonitor::start();
@@ -105,7 +118,7 @@ fn round(pair: &Pair, blocks: usize, seed: u64, progress: &mut dyn FnMut(&str)) 
                 return Err(error);
             }
             Err(error) if done.is_empty() && failures.len() == 2 => return Err(error),
-            Err(error) => failures.push(error.to_string()),
+            Err(error) => failures.push(error),
         }
     }
     Ok(Round { blocks: done, failures, health: monitor.health() })
@@ -117,8 +130,20 @@ impl Round {
         if self.failures.len() > self.blocks.len() / 4 {
             let (count, first) = (self.failures.len(), &self.failures[0]);
             disturbances.push(format!("{count} blocks failed; the first: {first}"));
+        } else if let Some(failure) = self.failures.iter().find(|failure| breaks_expectation(failure)) {
+            // To repeat such a block until it passes would hide a build that is sometimes wrong.
+            disturbances.push(format!("a block failed: {failure}"));
         }
-        judge(metrics, metrics.iter().map(|metric| self.series(&metric.name)).collect(), &disturbances)
+        let mut results =
+            judge(metrics, metrics.iter().map(|metric| self.series(&metric.name)).collect(), &disturbances);
+
+        // A file that gates the `errors` of a load says itself how many it accepts.
+        let names = self.blocks.iter().flat_map(|block| block.head.keys());
+        let losses: BTreeSet<&String> = names
+            .filter(|name| losing_load(name).is_some() && metrics.iter().all(|metric| metric.name != **name))
+            .collect();
+        results.extend(losses.into_iter().filter_map(|name| judge_loss(name, self.series(name))));
+        results
     }
 
     /// The values of a metric. A missing value is 0, which no ratio uses.
@@ -131,5 +156,50 @@ impl Round {
             copy: values(|block| &block.copy),
             head: values(|block| &block.head),
         }
+    }
+}
+
+fn breaks_expectation(failure: &TrialError) -> bool {
+    matches!(failure, TrialError::Failed { outcome, .. } if outcome == Outcome::Fail.name())
+}
+
+#[cfg(test)]
+mod tests {
+    use regatta_scenario::model::Level;
+
+    use super::*;
+
+    /// The verdicts on twelve equal blocks in which the head loses so many requests, beside these failures.
+    fn verdicts(errors: f64, failures: Vec<TrialError>) -> Vec<(String, Verdict)> {
+        let figures =
+            |errors| NamedFigures::from([("l.p50_us".to_owned(), 9.0), ("l.errors".to_owned(), errors)]);
+        let block = Block {
+            base: figures(0.0),
+            copy: figures(0.0),
+            head: figures(errors),
+            health: Health::default(),
+        };
+        let round = Round { blocks: vec![block; 12], failures, health: Health::default() };
+
+        let name = "l.p50_us".to_owned();
+        let results =
+            round.judge(&[Metric { name, higher_is_better: false, threshold: 0.08, level: Level::Block }]);
+        results.into_iter().map(|result| (result.metric.name, result.verdict)).collect()
+    }
+
+    #[test]
+    fn a_loss_is_judged_although_no_gate_names_it() {
+        let expected = [("l.p50_us".to_owned(), Verdict::Pass), ("l.errors".to_owned(), Verdict::Regression)];
+        assert_eq!(verdicts(3.0, Vec::new()), expected);
+        assert_eq!(verdicts(0.0, Vec::new()), expected[..1]);
+    }
+
+    #[test]
+    fn a_block_that_is_invalid_is_replaced_and_one_that_fails_is_not() {
+        let verdict = |outcome: &str| {
+            verdicts(0.0, vec![TrialError::Failed { outcome: outcome.to_owned(), detail: String::new() }])[0]
+                .1
+        };
+        assert_eq!([verdict("invalid"), verdict("fail")], [Verdict::Pass, Verdict::Inconclusive]);
     }
 }

@@ -11,6 +11,7 @@
 //!
 //! If the copies differ significantly, or the machine was not quiet, the verdict is inconclusive.
 
+use regatta_scenario::document::lost::{self, LOST};
 use regatta_scenario::model::Level;
 use serde::{Deserialize, Serialize};
 
@@ -29,16 +30,24 @@ const COPY_ALPHA: f64 = 0.01;
 const COPY_FACTOR: f64 = 3.0;
 /// The fewest blocks for a verdict: with fewer, several metrics cannot reach [`FAMILY_ALPHA`].
 const BLOCKS_MIN: usize = 12;
+/// The ratio of a lost time to any other one. It only has to rank above all real ratios: times are from 1 ns to 60 s.
+const LOST_RATIO: f64 = 1e12;
 
 /// The values of one metric: one per block and arm.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Series {
     /// The base.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "Vec<lost::Figure>"))]
     pub base: Vec<f64>,
     /// The second copy of the base.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "Vec<lost::Figure>"))]
     pub copy: Vec<f64>,
     /// The build in question.
+    #[serde(with = "lost")]
+    #[cfg_attr(test, schemars(with = "Vec<lost::Figure>"))]
     pub head: Vec<f64>,
 }
 
@@ -89,12 +98,14 @@ impl From<Shift> for Interval {
 
 impl Metric {
     /// Log ratios of `values` to `base`, block by block; positive is worse. Blocks without two positive values are left
-    /// out.
+    /// out, and so are those in which both are lost.
     fn log_ratios(&self, base: &[f64], values: &[f64]) -> Vec<f64> {
-        let ratios = base
-            .iter()
-            .zip(values)
-            .filter_map(|(base, value)| times_worse(*base, *value, self.higher_is_better));
+        let ratios = base.iter().zip(values).filter_map(|(base, value)| match (*base, *value) {
+            (LOST, LOST) => None,
+            (LOST, value) => times_worse(LOST_RATIO, 1.0, self.higher_is_better).filter(|_| value > 0.0),
+            (base, LOST) => times_worse(1.0, LOST_RATIO, self.higher_is_better).filter(|_| base > 0.0),
+            (base, value) => times_worse(base, value, self.higher_is_better),
+        });
         ratios.map(f64::ln).collect()
     }
 }
@@ -121,6 +132,38 @@ pub fn judge(metrics: &[Metric], series: Vec<Series>, disturbances: &[String]) -
         judge_one(metric, series, &head[index], &copy[index], p, disturbances)
     });
     each.collect()
+}
+
+/// Judges the lost requests of a load, whose figure `errors` has this name; `None` if no arm has lost any. The head is worse
+/// if it alone loses requests, or if the signed-rank test over the differences rejects. Ratios would leave out every block
+/// without a loss. A machine that is not quiet is no excuse: the copies of the base have met it too.
+pub(super) fn judge_loss(name: &str, series: Series) -> Option<PairedResult> {
+    let loses = |values: &[f64]| values.iter().any(|count| *count > 0.0);
+    let base_loses = loses(&series.base) || loses(&series.copy);
+    if !base_loses && !loses(&series.head) {
+        return None;
+    }
+
+    let ranks = |values: &[f64]| {
+        SignedRanks::of(
+            &values.iter().zip(&series.base).map(|(value, base)| value - base).collect::<Vec<_>>(),
+        )
+    };
+    let (head, copy) = (ranks(&series.head), ranks(&series.copy));
+    let metric = Metric::of_loss(name);
+    let worse = !base_loses || head.p_greater() <= FAMILY_ALPHA;
+    Some(PairedResult {
+        verdict: metric.verdict(&[], worse, head.p_less() <= FAMILY_ALPHA),
+        metric,
+        notes: Vec::new(),
+        worse: None,
+        copy_worse: None,
+        copy_limit: 0.0,
+        w: (head.w(), head.w_max()),
+        p: head.p_greater(),
+        copy_p: copy.p_two_sided(),
+        series,
+    })
 }
 
 /// Corrects among the metrics of the same level, so that those that are only reported take no power from the others.
@@ -171,12 +214,14 @@ fn judge_one(
         p.better <= FAMILY_ALPHA && shift.is_some_and(|shift| exceeds(-shift.estimate, -shift.upper));
     let verdict = metric.verdict(&notes, worse, better);
     let ranks = SignedRanks::of(head);
+    // A lost time has a rank, and no size that could be reported.
+    let has_sizes = [&series.base, &series.copy, &series.head].iter().all(|values| !values.contains(&LOST));
     PairedResult {
         metric: metric.clone(),
         verdict,
         notes,
-        worse: shift.map(Interval::from),
-        copy_worse: copy_shift.map(Interval::from),
+        worse: shift.filter(|_| has_sizes).map(Interval::from),
+        copy_worse: copy_shift.filter(|_| has_sizes).map(Interval::from),
         copy_limit: copy_limit.exp_m1(),
         w: (ranks.w(), ranks.w_max()),
         p: p.worse,
@@ -274,6 +319,31 @@ mod tests {
             (disturbed.verdict, &disturbed.notes[..]),
             (Verdict::Inconclusive, &["steal".to_owned()][..])
         );
+    }
+
+    #[test]
+    fn a_lost_time_is_worse_than_any_other_and_has_no_size() {
+        let lost = vec![LOST; 20];
+        let worse = result(&metric(0.08), &Series { head: lost.clone(), ..series(0.0) }, &[]);
+        assert_eq!((worse.verdict, worse.worse), (Verdict::Regression, None));
+
+        let all_lost = Series { base: lost.clone(), copy: lost.clone(), head: lost };
+        assert_eq!(verdict(&metric(0.08), &all_lost), Verdict::Inconclusive);
+    }
+
+    #[test]
+    fn more_loss_is_a_regression_and_as_much_is_none() {
+        let verdict = |base: f64, head: &[f64]| {
+            let series =
+                Series { base: vec![base; 12], copy: vec![base; 12], head: head.repeat(12 / head.len()) };
+            judge_loss("l.errors", series).map(|result| result.verdict)
+        };
+        assert_eq!(verdict(0.0, &[0.0]), None);
+        assert_eq!(verdict(0.0, &[0.0, 0.0, 0.0, 1.0]), Some(Verdict::Regression));
+        assert_eq!(verdict(5.0, &[6.0, 7.0]), Some(Verdict::Regression));
+        assert_eq!(verdict(5.0, &[4.0, 6.0]), Some(Verdict::Pass));
+        assert_eq!(verdict(5.0, &[5.0]), Some(Verdict::Pass));
+        assert_eq!(verdict(5.0, &[0.0]), Some(Verdict::Improved));
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Arm {
     }
 }
 
-/// The figures of a run; an error if it did not pass or measured nothing.
+/// The figures of a run; an error if it did not pass, or it or one of its loads measured nothing.
 pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialError> {
     let failed = |detail| Err(TrialError::Failed { outcome: run.outcome.clone(), detail });
     if run.outcome == Outcome::Interrupted.name() {
@@ -74,6 +74,10 @@ pub(crate) fn figures_of(run: &ScenarioResult) -> Result<NamedFigures, TrialErro
     }
     if run.figures.is_empty() {
         return failed("it measured nothing".to_owned());
+    }
+    // A file may tolerate that.
+    if let Some(load) = run.timeline.loads.iter().find(|load| !run.figures.contains_key(&load.name)) {
+        return failed(format!("the load `{}` has no figures", load.name));
     }
     let named = run.figures.iter().flat_map(|(load, figures)| {
         figures.numbers().into_iter().map(move |(name, value)| (format!("{load}.{name}"), value))

@@ -15,6 +15,7 @@ mod files;
 mod folder;
 mod linear;
 mod manual;
+mod missing;
 mod new;
 mod node;
 mod process;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use regatta::Limits;
+use regatta::{ClusterCa, Limits};
 use regatta_proto::host::{Event, NodeChange};
 use regatta_proto::testing::{Mesh, Node};
 
@@ -200,4 +200,74 @@ fn news_of_a_restart_ends_a_long_pause_also_while_a_dial_is_under_way() {
     connect(&mut mesh, 2, 1);
     mesh.run_for(SOON);
     assert!(dials(&mesh) > before + 2, "`a` dials every second again");
+}
+
+/// Lets so many new nodes join through node 0 and crash, one after another.
+fn lose(mesh: &mut Mesh, ca: &ClusterCa, count: usize) {
+    for _ in 0..count {
+        let number = mesh.nodes.len();
+        let name = format!("lost{number}");
+        mesh.add(engine(&name, number as u64 + 1, &issue(ca, &name), Limits::default()));
+        connect(mesh, number, 0);
+        mesh.crash(number);
+    }
+}
+
+#[test]
+fn eighty_lost_nodes_cost_fewer_and_fewer_datagrams() {
+    const MINUTE: Duration = Duration::from_secs(60);
+    let (ca, mut mesh) = (ca(), mesh(1));
+    mesh.add(engine("a", 1, &issue(&ca, "a"), Limits::default()));
+    lose(&mut mesh, &ca, 80);
+
+    // The end of each span in minutes, and the most datagrams per second in it.
+    for (until, rate_max) in [(1, 125.0), (10, 28.0), (60, 3.2), (90, 3.0)] {
+        let span = until * MINUTE - mesh.elapsed();
+        let before = mesh.nodes[0].engine.stats().datagrams_sent;
+        mesh.run_for(span);
+
+        let rate = (mesh.nodes[0].engine.stats().datagrams_sent - before) as f64 / span.as_secs_f64();
+        println!("until minute {until}: {rate:.1} datagrams per second");
+        assert!(rate <= rate_max, "{rate:.1} datagrams per second until minute {until}");
+    }
+
+    // The node that was lost first is dialled most rarely. It returns, and dials no member.
+    mesh.restart(1, engine("lost1", 100, &issue(&ca, "lost1"), Limits::default()));
+    assert!(mesh.run_until(5 * MINUTE + SOON, |mesh| mesh.nodes[0].connection("lost1").is_some()));
+}
+
+#[test]
+fn older_losses_do_not_delay_the_dials_to_a_node_that_was_lost_last() {
+    let (ca, mut mesh) = (ca(), mesh(1));
+    mesh.add(engine("a", 1, &issue(&ca, "a"), Limits::default()));
+    lose(&mut mesh, &ca, 12);
+    mesh.run_for(2 * SOON);
+    let b = mesh.add(engine("b", 50, &issue(&ca, "b"), Limits::default()));
+    connect(&mut mesh, b, 0);
+
+    // Its next start dials no member, so only the dials of `a` can find it.
+    mesh.crash(b);
+    mesh.run_for(EVENTUALLY);
+    mesh.restart(b, engine("b", 51, &issue(&ca, "b"), Limits::default()));
+    assert!(mesh.run_until(Duration::from_millis(2_100), |mesh| is_full(mesh, &[0, b])));
+}
+
+#[test]
+fn sides_with_more_nodes_than_are_dialled_often_heal_within_two_seconds() {
+    let names: Vec<String> = (0..20).map(|number| format!("n{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let all: Vec<usize> = (0..names.len()).collect();
+    let mut mesh = certified(1, &names, &Limits::default());
+    for node in 1..names.len() {
+        mesh.connect(node, 0);
+    }
+    assert!(mesh.run_until(SOON, |mesh| is_full(mesh, &all)));
+
+    let sides = [&all[..10], &all[10..]];
+    mesh.partition(&sides);
+    mesh.run_for(Duration::from_secs(30));
+    assert!(is_split(&mesh, &sides));
+
+    mesh.heal();
+    assert!(mesh.run_until(Duration::from_secs(2), |mesh| is_full(mesh, &all)));
 }

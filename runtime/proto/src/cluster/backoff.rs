@@ -4,6 +4,10 @@
 //! spread the dials of many nodes. If two nodes want to dial each other, the one with the greater name waits
 //! a little, so that usually only one of them dials. If both do, one handshake is wasted: the nodes keep one
 //! connection (see [`peers`](super::peers)).
+//!
+//! Those pauses suit a few lost nodes. A node that has lost many keeps them for the [`RECENT_MAX`] that it lost
+//! last. For the others the pause is a quarter of their absence, up to five minutes. One connection across a healed
+//! partition is enough, because its gossip makes both ends dial the rest at once.
 
 use std::time::{Duration, Instant};
 
@@ -15,6 +19,12 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const PAUSE_PATIENT: Duration = Duration::from_secs(30);
 /// How long a node is dialled frequently.
 const PATIENT_AFTER: Duration = Duration::from_secs(600);
+/// How many lost nodes are dialled with the pauses above. A cluster of nine never has more.
+pub(crate) const RECENT_MAX: usize = 8;
+/// Any other lost node has a pause of its absence divided by this, so its dials grow with the logarithm of the time.
+const ABSENCE_DIVISOR: u32 = 4;
+/// The longest such pause: how long a node that returns and dials no member can stay unnoticed.
+const PAUSE_RARE: Duration = Duration::from_secs(300);
 /// How long the node with the greater name waits before its first dial.
 const HEAD_START: Duration = Duration::from_millis(200);
 
@@ -51,14 +61,29 @@ impl Backoff {
         if planted!(NoRedial) {
             return now + PATIENT_AFTER;
         }
-        let pause = if refused || now.saturating_duration_since(self.since) >= PATIENT_AFTER {
+        now + with_jitter(self.pause(now, refused), random)
+    }
+
+    /// As [`next`](Self::next), for a node that is not among the [`RECENT_MAX`] that were lost last.
+    pub(crate) fn next_rare(&self, now: Instant, refused: bool, random: &mut fastrand::Rng) -> Instant {
+        let absence = now.saturating_duration_since(self.since);
+        let pause = (absence / ABSENCE_DIVISOR).clamp(self.pause(now, refused), PAUSE_RARE);
+        now + with_jitter(pause, random)
+    }
+
+    fn pause(&self, now: Instant, refused: bool) -> Duration {
+        if refused || now.saturating_duration_since(self.since) >= PATIENT_AFTER {
             PAUSE_PATIENT
         } else {
             // After six doublings the pause is at its maximum.
             (PAUSE_FIRST * (1 << self.attempts.min(6))).min(PAUSE_MAX)
-        };
-        now + pause / 2 + chance(pause / 2, random)
+        }
     }
+}
+
+/// Between half of `pause` and all of it.
+fn with_jitter(pause: Duration, random: &mut fastrand::Rng) -> Duration {
+    pause / 2 + chance(pause / 2, random)
 }
 
 /// A random duration up to `max`.

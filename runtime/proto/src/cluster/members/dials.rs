@@ -8,7 +8,7 @@ use super::entry::Entry;
 use super::scope::lacks_scope;
 use super::status::MemberStatus;
 use super::table::Members;
-use crate::cluster::backoff::Backoff;
+use crate::cluster::backoff::{Backoff, RECENT_MAX};
 use crate::id::{Incarnation, NodeId, NodeName};
 
 /// Concurrent dials to members.
@@ -144,6 +144,7 @@ impl Members {
     pub(crate) fn dial_ended(&mut self, name: &NodeName, refused: bool, now: Instant) {
         self.dialing.remove(name);
         let refused = refused && self.vacated_for(name).is_empty();
+        let is_rare = self.is_dialled_rarely(name);
         let Some(entry) = self.entries.get_mut(name) else { return };
         // A refusal counts once all of its addresses have been tried since the last news of it.
         let attempts = entry.backoff.attempts() as usize;
@@ -153,7 +154,11 @@ impl Members {
             MemberStatus::Up | MemberStatus::Suspect => entry.newer_start = None,
             MemberStatus::Left => {}
             MemberStatus::Discovered | MemberStatus::Unreachable | MemberStatus::Down => {
-                let due = entry.backoff.next(now, refused, &mut self.random);
+                let due = if is_rare {
+                    entry.backoff.next_rare(now, refused, &mut self.random)
+                } else {
+                    entry.backoff.next(now, refused, &mut self.random)
+                };
                 let is_over = |until: &mut Instant| refused || *until <= now && !planted!(EndlessDial);
                 if entry.wanted.take_if(is_over).is_some() {
                     entry.retry_after = Some(due);
@@ -162,10 +167,25 @@ impl Members {
                 let goes_on = entry.status != MemberStatus::Discovered
                     || entry.wanted.is_some()
                     || connects_by_default(self.dials_all, entry);
-                let due = if goes_on { due } else { entry.since + self.forget_after };
+                // A member is forgotten only when it is due, so a long pause must not outlast that time.
+                let forget_at = entry.since + self.forget_after;
+                let is_forgotten_first = now < forget_at && forget_at < due;
+                let due = if goes_on && !is_forgotten_first { due } else { forget_at };
                 self.set_due(name, Some(due));
             }
         }
+    }
+
+    /// Whether [`RECENT_MAX`] other members were lost after this one. Members that are known only from gossip do not
+    /// count among those, so that invented ones cannot slow down the dials to real ones.
+    fn is_dialled_rarely(&self, name: &NodeName) -> bool {
+        // An unreachable member is probably running.
+        let is_lost = |entry: &&Entry| matches!(entry.status, MemberStatus::Down | MemberStatus::Discovered);
+        let Some(entry) = self.entries.get(name).filter(is_lost) else { return false };
+
+        let lost = self.entries.values().filter(is_lost).filter(|other| other.is_verified);
+        let later = lost.filter(|other| (other.since, &other.id.name) > (entry.since, name));
+        later.take(RECENT_MAX).count() == RECENT_MAX
     }
 
     /// When [`next_dial`](Self::next_dial) or [`take_updates`](Self::take_updates) next has work.

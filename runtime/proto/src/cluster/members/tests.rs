@@ -129,6 +129,27 @@ fn a_lost_node_is_dialled_about_once_a_second_and_forgotten_after_a_day() {
 }
 
 #[test]
+fn many_lost_nodes_are_forgotten_on_time_although_they_are_dialled_rarely() {
+    const HOUR: Duration = Duration::from_secs(3_600);
+    let start = start();
+    let mut members = Members::new(node("b", 1), MembershipConfig::default(), ANY, 100, HOUR);
+    // A majority stays connected.
+    for number in 0..50 {
+        let id = node(&format!("n{number:02}"), 1);
+        members.connection_up(&id, number, addr(number as u8 + 1), start);
+        if number < 20 {
+            members.connection_down(&id, number, Loss::Down, false, start);
+        }
+    }
+
+    let mut now = start;
+    let dials = dials(&mut members, &mut now, start + HOUR + Duration::from_secs(31));
+    let count = |name: &str| dials.iter().filter(|(_, to, _)| to == name).count();
+    assert!(count("n00") < 70 && count("n19") > 400, "{} and {}", count("n00"), count("n19"));
+    assert_eq!(members.all().count(), 30);
+}
+
+#[test]
 fn a_member_that_left_returns_only_with_a_later_incarnation() {
     let (mut members, mut now) = (members(), start());
     members.connection_up(&node("a", 5), 1, addr(1), now);

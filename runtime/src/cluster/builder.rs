@@ -77,6 +77,7 @@ pub struct ClusterNodeBuilder {
     acl_file: Option<PathBuf>,
     audit: Option<AuditLog>,
     limits: Limits,
+    forget_after: Option<Duration>,
     membership: MembershipConfig,
     expected_nodes: Option<usize>,
     tcp: TcpMode,
@@ -102,6 +103,7 @@ impl ClusterNodeBuilder {
             acl_file: None,
             audit: None,
             limits: Limits::default(),
+            forget_after: None,
             membership: MembershipConfig::default(),
             expected_nodes: None,
             tcp: TcpMode::Off,
@@ -133,6 +135,12 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
+        self
+    }
+
+    /// Sets [`Limits::forget_after`] apart from the other limits, so that a program's own do not undo the setting.
+    pub(super) fn forget_after(mut self, time: Duration) -> Self {
+        self.forget_after = Some(time);
         self
     }
 
@@ -441,7 +449,10 @@ impl ClusterNodeBuilder {
             cluster: identity.cluster().clone(),
             membership: self.membership,
             families: AddressFamilies::of(addr),
-            limits: self.limits,
+            limits: Limits {
+                forget_after: self.forget_after.unwrap_or(self.limits.forget_after),
+                ..self.limits
+            },
             endpoint: trust::endpoint_config(&identity, &id.name, entropy),
             credentials: Box::new(credentials.clone()),
             may_discover_mtu: !may_fragment,

@@ -11,7 +11,7 @@ use regatta::{ClusterCa, ClusterClient, ClusterNode, Identity, Limits, NodeSetti
 use tempfile::TempDir;
 
 use super::log::logged;
-use super::world::{anywhere, bind, run, shared};
+use super::world::{anywhere, bind, connect, run, shared};
 
 /// A folder with the identities `london` and `tokyo` of one CA.
 fn folder() -> TempDir {
@@ -169,6 +169,27 @@ fn the_builder_can_be_reached() {
     });
 }
 
+#[tokio::test]
+async fn forget_after_holds_although_the_program_sets_its_own_limits() {
+    let folder = folder();
+    for (text, variables, members) in
+        [("forget_after = '1min'", &[][..], 0), ("", &[("REGATTA_FORGET_AFTER", "1min")], 0), ("", &[], 1)]
+    {
+        let settings = read(folder.path(), &format!("identity = 'london'\n{text}"), variables).expect(text);
+        let london = settings.start_with(Runtime::new(), |builder| builder.limits(Limits::default())).await;
+        let london = london.expect("it starts");
+        let tokyo = start(folder.path(), "identity = 'tokyo'", &[]).await.expect("it starts");
+        connect(&tokyo, &london).await;
+        tokyo.shutdown();
+        london.settled(|london| london.peers().is_empty()).await;
+
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(61)).await;
+        assert_eq!(london.members().len(), members, "{text} {variables:?}");
+        tokio::time::resume();
+    }
+}
+
 #[test]
 fn an_advertised_host_gets_the_port_of_the_node() {
     run(async {
@@ -206,6 +227,7 @@ fn a_mistake_is_printed_with_its_place() {
         ("REGATTA_NAME", "Web", "REGATTA_NAME: \"Web\" is not a node name"),
         ("REGATTA_DEVELOPMENT", "yes", "REGATTA_DEVELOPMENT: \"yes\" is neither true nor false"),
         ("REGATTA_ISSUER", "vault", "REGATTA_ISSUER: "),
+        ("REGATTA_FORGET_AFTER", "5s", "REGATTA_FORGET_AFTER: \"5s\" is too short"),
         ("REGATTA_LEAVE_WITHIN", "30", "REGATTA_LEAVE_WITHIN: "),
     ] {
         let mistake = read(folder.path(), "", &[(variable, value)]).expect_err(value);

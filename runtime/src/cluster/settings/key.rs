@@ -20,12 +20,13 @@ pub(super) enum Key {
     Acl,
     Audit,
     ExpectNodes,
+    ForgetAfter,
     Http,
     LeaveWithin,
 }
 
 impl Key {
-    pub(super) const ALL: [Self; 13] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::Name,
         Self::Address,
         Self::Advertise,
@@ -37,6 +38,7 @@ impl Key {
         Self::Acl,
         Self::Audit,
         Self::ExpectNodes,
+        Self::ForgetAfter,
         Self::Http,
         Self::LeaveWithin,
     ];
@@ -55,6 +57,7 @@ impl Key {
             Self::Acl => "acl",
             Self::Audit => "audit",
             Self::ExpectNodes => "expect_nodes",
+            Self::ForgetAfter => "forget_after",
             Self::Http => "http",
             Self::LeaveWithin => "leave_within",
         }

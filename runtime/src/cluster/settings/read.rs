@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use regatta_text::copied::with_hint;
 use regatta_text::diagnostic::{Diagnostic, Problem, suggestion};
@@ -100,6 +101,7 @@ impl NodeSettings {
             Key::Acl => self.acl = Some(path(text, folder)?),
             Key::Audit => self.audit = Some(path(text, folder)?),
             Key::ExpectNodes => self.expect_nodes = Some(count(text)?),
+            Key::ForgetAfter => self.forget_after = Some(forget_after(text)?),
             Key::Http if cfg!(feature = "http") => self.http = Some(address(text)?),
             Key::Http => {
                 return Err("this program was built without the feature `http` of regatta".to_owned());
@@ -132,4 +134,16 @@ fn count(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| format!("{text:?} is no number of nodes: write a whole number from 1"))
 }
 
+fn forget_after(text: &str) -> Result<Duration, String> {
+    let time = units::duration(text)?;
+    if time < FORGET_AFTER_MIN {
+        return Err(format!(
+            "{text:?} is too short, because the votes of a lost node may still count: write at least {FORGET_AFTER_MIN:?}"
+        ));
+    }
+    Ok(time)
+}
+
+/// Above the two leases, 6.4 s by default, for which a node that has left must stay a voter.
+const FORGET_AFTER_MIN: Duration = Duration::from_secs(10);
 const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

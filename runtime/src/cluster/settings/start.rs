@@ -61,6 +61,9 @@ impl NodeSettings {
         if let Some(count) = self.expect_nodes {
             builder = builder.expect_nodes(count);
         }
+        if let Some(time) = self.forget_after {
+            builder = builder.forget_after(time);
+        }
         if let Some(path) = &self.acl {
             builder = builder.acl_file(path);
         }

@@ -50,6 +50,7 @@ pub struct NodeSettings {
     pub(super) acl: Option<PathBuf>,
     pub(super) audit: Option<PathBuf>,
     pub(super) expect_nodes: Option<usize>,
+    pub(super) forget_after: Option<Duration>,
     pub(super) http: Option<SocketAddr>,
     pub(super) leave_within: Duration,
     /// Whether `address` stands in a file of `regatta node`. Those have always had the development identity anywhere.
@@ -163,6 +164,7 @@ impl NodeSettings {
             acl: None,
             audit: None,
             expect_nodes: None,
+            forget_after: None,
             http: None,
             leave_within: LEAVE_WITHIN,
             is_address_of_command: false,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use regatta::Name;
-use regatta::cluster::{DenialReason, PeerCertificate, Verb};
+use regatta::cluster::{DenialReason, PeerCertificate, Right};
 use regatta_console::load_acl;
 use regatta_harness::cli::{Output, Terminal};
 use regatta_text::diagnostic::Diagnostics;
@@ -38,8 +38,8 @@ struct Check {
     /// The certificate: a PEM file, or a folder with node.pem or tls.crt.
     cert: PathBuf,
     /// What its holder wants to do.
-    #[arg(value_parser = PossibleValuesParser::new(Verb::ALL.map(Verb::name)).try_map(|verb| verb.parse::<Verb>()))]
-    verb: Verb,
+    #[arg(value_parser = PossibleValuesParser::new(Right::all().map(Right::name)).try_map(|verb| verb.parse::<Right>()))]
+    verb: Right,
     /// The name of a process, group or factory; for attach verbs, of a node.
     target: Name,
     /// The file of the ACL.
@@ -73,7 +73,7 @@ impl Check {
     fn run(&self, out: &mut Output<'_>) -> Answer {
         let (verb, target, file) = (self.verb, self.target.as_str(), name_text(&self.acl));
         let peer = PeerCertificate::load(&self.cert)?.principal();
-        let decision = load_acl(&self.acl)?.check(&peer, verb, target);
+        let decision = load_acl(&self.acl)?.check_right(&peer, verb, target);
         match decision {
             Ok(line) => {
                 writeln!(out, "allowed: {peer} has `{verb}` on {target:?} by the grant at {file}:{line}");
@@ -86,7 +86,7 @@ impl Check {
             }
             Err(_) => {
                 let possible: Vec<_> =
-                    Verb::ALL.into_iter().filter(|verb| verb.fits(&peer)).map(Verb::name).collect();
+                    Right::all().filter(|right| right.fits(&peer)).map(Right::name).collect();
                 writeln!(out, "denied: no ACL can grant `{verb}` to {peer}, only {}", possible.join(", "));
             }
         }

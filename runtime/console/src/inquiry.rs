@@ -101,7 +101,7 @@ impl Inquiry {
     }
 
     /// Sends a request, again if the node limits it, and counts the cost.
-    async fn exchange<R: Request>(
+    pub(crate) async fn exchange<R: Request>(
         &self,
         node: &str,
         request: &R,
@@ -297,7 +297,7 @@ pub(crate) fn name_of(process: &Process) -> &str {
 }
 
 /// Explains why a node has not answered a request of this kind.
-fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads: bool) -> Failure {
+pub(crate) fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads: bool) -> Failure {
     let right = match kind {
         QueryKind::Trace | QueryKind::TraceRead => "attach:trace",
         QueryKind::Operate => "attach:operate",

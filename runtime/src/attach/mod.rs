@@ -59,7 +59,7 @@ pub use node::{
     Concern, Connection, Counter, Entry, EntryPage, EntryTable, GetHealth, GetStatus, Health, ListEntries,
     ListPeers, Peer, PeerPage, Status,
 };
-pub use operation::{Action, JsonCall, Operate, Operated};
+pub use operation::{Action, Forget, JsonCall, Operate, Operated};
 pub use pages::{Paged, Pages};
 pub use process::{
     Inspect, Inspection, ListProcesses, ListTree, MailboxEntry, PendingCall, Process, ProcessPage, Rank,

@@ -37,6 +37,17 @@ messages! {
         7 cbor: Option<Vec<u8>> = (bytes = "vec", optional),
     }
 
+    /// Makes a node [forget](crate::ClusterNode::forget) a lost one, and tell its peers. It also needs `attach:forget`.
+    ///
+    /// A node of an earlier release takes it for an [`Operate`] without an action, and refuses it.
+    #[non_exhaustive]
+    Forget: Operate -> Operated {
+        /// Only checks the rights.
+        6 dry_run: bool = (bool),
+        /// The name of the lost node.
+        8 node: String = (string),
+    }
+
     /// The result of an operation.
     Operated {
         /// The target before the operation, or the process that was spawned.

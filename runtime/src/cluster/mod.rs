@@ -80,7 +80,7 @@ pub use life::discovery;
 pub use names::{confirmed, conflict};
 
 pub use access::{
-    Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal,
+    Acl, AclFileError, AuditError, AuditLog, AuditSummary, DenialReason, ParseAclError, Principal, Right,
     UnknownVerb, Verb, read_acl,
 };
 pub use attach::RemoteProcess;

@@ -207,15 +207,12 @@ impl ClusterNode {
     /// Without this, a lost node counts as a voter for [`Limits::forget_after`](crate::Limits::forget_after),
     /// because it may only be cut off. If many nodes are killed and replaced under new names, that makes a
     /// majority hard to reach. A forgotten node that is running after all is a member again when it dials.
+    /// Until then, both sides of the cut may have a majority, and a confirmed name two holders.
     ///
     /// # Errors
     /// [`ForgetError`]: the node is connected or unknown. Nothing was changed.
     pub fn forget(&self, node: &str) -> Result<(), ForgetError> {
-        match self.core().with_engine(|now, engine, host| engine.forget(now, node, host)) {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(ForgetError::Unknown { node: node.to_owned() }),
-            Err(_) => Err(ForgetError::Connected { node: node.to_owned() }),
-        }
+        self.core().forget(node)
     }
 
     /// The cluster as this node sees it: its members, and which pairs of them are cut off from each other.

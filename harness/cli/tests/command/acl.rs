@@ -51,6 +51,7 @@ fn checks_answer_as_the_guide_shows_and_bad_files_are_named() {
             1,
             "no ACL can grant `attach:trace` to node/web-1",
         ),
+        ("check certs/nodes/web-1 attach:forget a", 1, "no ACL can grant `attach:forget` to node/web-1"),
         ("check certs/nodes/web-1 sned a", 64, "a similar value exists: 'send'"),
         ("check certs/nodes/web-2 send a", 65, "certs/nodes/web-2"),
         ("check certs/nodes/web-1 send a --acl bad.toml", 65, "unknown key \"peers\"\n --> bad.toml:3:1"),

@@ -13,6 +13,7 @@ mod explore;
 mod exports;
 mod files;
 mod folder;
+mod forget;
 mod linear;
 mod manual;
 mod missing;

@@ -92,6 +92,7 @@ impl Console {
             Command::Deadlocks => Ok(deadlocks::run(inquiry).await),
             Command::Diff { limit } => Ok(diff::run(inquiry, limit.limit).await),
             Command::Operate(Further::Operation(operation)) => operation.run(inquiry).await,
+            Command::Operate(Further::Forget(forget)) => forget.run(inquiry).await,
             Command::Operate(Further::Entity(command)) => command.run(inquiry).await,
             Command::Use { node } => {
                 self.node = inquiry.node_or_current(Some(node))?.to_owned();

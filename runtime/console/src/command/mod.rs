@@ -8,7 +8,8 @@
 //! | `processes` | `ps`, `info`, `mailbox`, `tree` |
 //! | `entries` | `names`, `groups` |
 //! | `deadlocks`, `diff` | `deadlocks`, `diff` |
-//! | `operate` | those that change something |
+//! | `operate` | those that change something on one node |
+//! | `forget` | `forget` |
 //! | `entity`, `parked` | `entity` |
 
 mod check;
@@ -17,6 +18,7 @@ mod deadlocks;
 mod diff;
 pub(crate) mod entity;
 mod entries;
+mod forget;
 pub(crate) mod nodes;
 mod operate;
 mod parked;

@@ -7,6 +7,7 @@ use regatta_text::units::duration;
 
 use super::entity::EntityCommand;
 use super::entries::Selection;
+use super::forget::ForgetNodes;
 use super::operate::Operation;
 use super::processes::{Limit, Ps};
 use crate::arguments::revealed;
@@ -93,6 +94,7 @@ pub enum Command {
 pub enum Further {
     #[command(flatten)]
     Operation(Operation),
+    Forget(ForgetNodes),
     /// Show, list, call, stop or delete entities by key.
     #[command(subcommand)]
     Entity(EntityCommand),
@@ -134,6 +136,7 @@ impl Command {
     pub fn changes_nodes(&self) -> bool {
         match self {
             Self::Operate(Further::Operation(operation)) => !operation.request().dry_run,
+            Self::Operate(Further::Forget(forget)) => !forget.dry_run,
             Self::Operate(Further::Entity(command)) => command.changes_nodes(),
             Self::Trace(trace) => trace.call.is_some(),
             _ => false,

@@ -4,7 +4,7 @@ use super::denial::DenialReason;
 use super::pattern::{Pattern, any_matches};
 use super::principal::Principal;
 use super::rate::Rate;
-use super::verb::Verb;
+use super::verb::{Right, Verb};
 
 /// An access control list: what peers may do on a node. Everything that it does not grant is denied.
 ///
@@ -32,7 +32,7 @@ pub struct Acl {
 pub(super) struct Grant {
     pub(super) line: usize,
     pub(super) peers: Vec<Pattern>,
-    pub(super) verbs: Vec<Verb>,
+    pub(super) rights: Vec<Right>,
     pub(super) targets: Vec<Pattern>,
 }
 
@@ -49,18 +49,26 @@ impl Acl {
     /// # Errors
     /// The reason for the denial. Limits are not considered.
     pub fn check(&self, peer: &Principal, verb: Verb, target: &str) -> Result<usize, DenialReason> {
-        if !verb.fits(peer) {
+        self.check_right(peer, verb.into(), target)
+    }
+
+    /// As [`check`](Self::check), for any right.
+    ///
+    /// # Errors
+    /// The reason for the denial. Limits are not considered.
+    pub fn check_right(&self, peer: &Principal, right: Right, target: &str) -> Result<usize, DenialReason> {
+        if !right.fits(peer) {
             return Err(DenialReason::Role);
         }
-        let grant = self.grants_of(peer, verb).find(|grant| any_matches(&grant.targets, target));
+        let grant = self.grants_of(peer, right).find(|grant| any_matches(&grant.targets, target));
         grant.map(|grant| grant.line).ok_or(DenialReason::NoGrant)
     }
 
-    pub(super) fn grants_of(&self, peer: &Principal, verb: Verb) -> impl Iterator<Item = &Grant> {
+    pub(super) fn grants_of(&self, peer: &Principal, right: Right) -> impl Iterator<Item = &Grant> {
         let peer = peer.to_string();
         self.grants
             .iter()
-            .filter(move |grant| grant.verbs.contains(&verb) && any_matches(&grant.peers, &peer))
+            .filter(move |grant| grant.rights.contains(&right) && any_matches(&grant.peers, &peer))
     }
 
     /// The lowest `value` of the limits that apply to a peer.

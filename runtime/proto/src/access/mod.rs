@@ -34,4 +34,4 @@ pub(crate) use self::rate::Rate;
 pub use self::rate::TokenBucket;
 pub use self::request::Request;
 pub(crate) use self::rights::Rights;
-pub use self::verb::{UnknownVerb, Verb};
+pub use self::verb::{Right, UnknownVerb, Verb};

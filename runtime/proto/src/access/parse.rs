@@ -12,7 +12,7 @@ use super::acl::{Acl, Grant, Limit};
 use super::pattern::Pattern;
 use super::principal::Principal;
 use super::rate::Rate;
-use super::verb::{UnknownVerb, Verb};
+use super::verb::{Right, UnknownVerb};
 use crate::id::{Name, NodeName};
 
 /// The first mistake in the text of an [`Acl`].
@@ -70,10 +70,10 @@ impl TryFrom<&Source> for Acl {
 fn grant(table: Item<'_>) -> Parsed<Grant> {
     table.check_keys(&["peer", "verb", "target"])?;
     let (peers, examples): (Vec<_>, Vec<_>) = table.texts("peer", peer)?.into_iter().unzip();
-    let verbs = table.texts("verb", |text| verbs(text, &examples))?.concat();
+    let rights = table.texts("verb", |text| rights(text, &examples))?.concat();
     let target =
         |text: &str| Name::check(text).map(|_| Pattern::new(text)).map_err(|error| error.to_string());
-    Ok(Grant { line: table.line(), peers, verbs, targets: table.texts("target", target)? })
+    Ok(Grant { line: table.line(), peers, rights, targets: table.texts("target", target)? })
 }
 
 fn limit(table: Item<'_>) -> Parsed<Limit> {
@@ -107,19 +107,25 @@ fn peer(text: &str) -> Result<(Pattern, Principal), String> {
     Ok((Pattern::new(text), example))
 }
 
-/// The verbs that a pattern matches. One of the peers must be able to have one of them.
-fn verbs(text: &str, peers: &[Principal]) -> Result<Vec<Verb>, String> {
+/// The rights that a pattern matches. One of the peers must be able to have one of them.
+fn rights(text: &str, peers: &[Principal]) -> Result<Vec<Right>, String> {
     let pattern = Pattern::new(text);
-    let verbs: Vec<Verb> = Verb::ALL.into_iter().filter(|verb| pattern.matches(verb.name())).collect();
-    let fits = |verb: &Verb| peers.iter().any(|peer| verb.fits(peer));
-    if verbs.is_empty() {
+    let matches = |right: &Right| match right {
+        Right::Verb(verb) => pattern.matches(verb.name()),
+        // An ACL with `*` or `attach:*` may be older than this right.
+        Right::Forget => text == right.name(),
+    };
+    let rights: Vec<Right> = Right::all().filter(matches).collect();
+    if rights.is_empty() {
         return Err(UnknownVerb(text.to_owned()).to_string());
     }
-    if !verbs.iter().any(fits) {
-        let possible: Vec<&str> = Verb::ALL.into_iter().filter(fits).map(Verb::name).collect();
+
+    let fits = |right: &Right| peers.iter().any(|peer| right.fits(peer));
+    if !rights.iter().any(fits) {
+        let possible: Vec<&str> = Right::all().filter(fits).map(Right::name).collect();
         return Err(format!("this kind of peer cannot have {text:?}, only {}", possible.join(", ")));
     }
-    Ok(verbs)
+    Ok(rights)
 }
 
 /// A value that knows its line.

@@ -36,7 +36,7 @@ impl Rights {
             return Self { everywhere: Verb::ALL.map(|verb| verb.fits(peer)), ..Self::default() };
         };
         let targets: [Vec<Pattern>; _] = Verb::ALL.map(|verb| {
-            let grants = acl.grants_of(peer, verb).filter(|_| verb.fits(peer));
+            let grants = acl.grants_of(peer, verb.into()).filter(|_| verb.fits(peer));
             grants.flat_map(|grant| grant.targets.iter().cloned()).collect()
         });
         Self {

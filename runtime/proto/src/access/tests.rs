@@ -49,6 +49,21 @@ fn the_role_is_the_ceiling_and_the_acl_the_grant() {
 }
 
 #[test]
+fn only_a_grant_that_names_it_gives_the_right_to_forget() {
+    let alice = Principal::Operator("alice".parse().unwrap());
+    let check = |peer: &Principal, verb: &str| {
+        let acl: Acl = format!("grant = [{{ peer = '*', verb = '{verb}', target = '*' }}]").parse().unwrap();
+        acl.check_right(peer, Right::Forget, "a")
+    };
+
+    for verb in ["*", "attach:*", "attach:operate"] {
+        assert_eq!(check(&alice, verb), Err(DenialReason::NoGrant), "{verb}");
+    }
+    assert_eq!(check(&alice, "attach:forget"), Ok(1));
+    assert_eq!(check(&node("web-1"), "attach:forget"), Err(DenialReason::Role));
+}
+
+#[test]
 fn the_lowest_limit_applies() {
     let limits = |name| {
         let rights = Rights::new(Some(&ACL.parse().unwrap()), &node(name));

@@ -83,9 +83,65 @@ impl fmt::Display for Verb {
     }
 }
 
-/// The text is not the name of a [`Verb`].
+/// Any right that an ACL can grant. [`Verb`] cannot get variants, so further rights are added here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Right {
+    /// A verb. A grant can name it by a pattern, such as `attach:*`.
+    Verb(Verb),
+    /// Make a node forget a lost one, together with [`Verb::Operate`]. A wrong use gives a confirmed name two holders,
+    /// so no pattern matches this right: a grant must name it in full.
+    Forget,
+}
+
+impl Right {
+    /// All rights.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Verb::ALL.into_iter().map(Self::Verb).chain([Self::Forget])
+    }
+
+    /// Its name in an ACL.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Verb(verb) => verb.name(),
+            Self::Forget => "attach:forget",
+        }
+    }
+
+    /// Whether a certificate of this kind can have the right at all.
+    #[must_use]
+    pub const fn fits(self, peer: &Principal) -> bool {
+        match self {
+            Self::Verb(verb) => verb.fits(peer),
+            Self::Forget => Verb::Operate.fits(peer),
+        }
+    }
+}
+
+impl From<Verb> for Right {
+    fn from(verb: Verb) -> Self {
+        Self::Verb(verb)
+    }
+}
+
+impl fmt::Display for Right {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Right {
+    type Err = UnknownVerb;
+
+    fn from_str(text: &str) -> Result<Self, UnknownVerb> {
+        Self::all().find(|right| right.name() == text).ok_or_else(|| UnknownVerb(text.to_owned()))
+    }
+}
+
+/// The text is not the name of a [`Verb`] or of another [`Right`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("unknown verb {0:?}; the verbs are {all}", all = Verb::ALL.map(Verb::name).join(", "))]
+#[error("unknown verb {0:?}; the verbs are {all}", all = Right::all().map(Right::name).collect::<Vec<_>>().join(", "))]
 pub struct UnknownVerb(pub(super) String);
 
 impl FromStr for Verb {

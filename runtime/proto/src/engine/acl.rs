@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::access::Authorizer;
 use super::connection::{PeerConnection, Phase, live};
 use super::state::Engine;
-use crate::access::{Acl, DenialReason, Rate, Request, Rights, Verb};
+use crate::access::{Acl, DenialReason, Principal, Rate, Request, Right, Rights, Verb};
 use crate::cluster::names::Omitted;
 use crate::host::{Host, PeerConnectionId};
 use crate::signal::TargetRef;
@@ -28,6 +28,20 @@ impl Engine {
             self.report(changes, host);
         }
         self.access.acl = Some(acl);
+    }
+
+    /// Checks a right on this node that only the body of a query asks for, which the engine does not read. A denial is
+    /// counted, and the caller reports it.
+    ///
+    /// # Errors
+    /// Why the peer lacks the right.
+    pub fn check_right(&mut self, peer: &Principal, right: Right) -> Result<(), DenialReason> {
+        let checked = match &self.access.acl {
+            Some(acl) => acl.check_right(peer, right, self.me.name.as_str()).map(drop),
+            None if right.fits(peer) => Ok(()),
+            None => Err(DenialReason::Role),
+        };
+        checked.inspect_err(|_| self.access.denied += 1)
     }
 
     /// Checks a spawn whose factory has returned an existing process. That is not the peer's child, so link and

@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta_proto::access::{Denial, Principal, TokenBucket, Verb};
+use regatta_proto::access::{Denial, DenialReason, Principal, Right, TokenBucket};
 use regatta_proto::id::NodeName;
 use thiserror::Error;
 use tokio::sync::watch;
@@ -88,12 +88,12 @@ pub(crate) enum Unrecorded {
     Failed(String),
 }
 
-/// What an operator is allowed to do, and is about to.
+/// What an operator has asked for.
 #[derive(Clone, Copy)]
 pub(crate) struct Operation<'a> {
     pub(crate) peer: &'a Principal,
     pub(crate) serial: &'a str,
-    pub(crate) verb: Verb,
+    pub(crate) right: Right,
     pub(crate) target: &'a str,
     pub(crate) detail: &'a str,
 }
@@ -110,6 +110,8 @@ enum Source {
 pub(crate) enum Audited<'a> {
     Denied(&'a Denial),
     Allowed(Operation<'a>),
+    /// The engine has let it pass, but it needs a further right that the operator lacks.
+    Forbidden(Operation<'a>, DenialReason),
     /// It was refused, because its line was not written in time.
     Unrecorded(Operation<'a>),
     Handshake {
@@ -202,6 +204,9 @@ impl AuditLog {
         let (source, per_second, burst) = match *line {
             Audited::Handshake { .. } => (Source::Handshakes, PER_SECOND, BURST),
             Audited::Denied(denial) => (Source::Denied(denial.peer.clone()), PER_SECOND, BURST),
+            Audited::Forbidden(Operation { peer, .. }, _) => {
+                (Source::Denied(peer.clone()), PER_SECOND, BURST)
+            }
             Audited::Allowed(Operation { peer, .. }) | Audited::Unrecorded(Operation { peer, .. }) => {
                 (Source::Allowed(peer.clone()), ALLOWED_PER_SECOND, ALLOWED_BURST)
             }
@@ -219,11 +224,14 @@ impl Audited<'_> {
     /// The fields of its line, except `prev`, `format` and `left_out`.
     fn fields(&self, time_ms: u64, node: &NodeName) -> String {
         let (peer, serial, verb, target, reason, detail) = match *self {
-            Self::Allowed(Operation { peer, serial, verb, target, detail }) => {
-                (peer.to_string(), quoted(serial), verb.name(), target, "granted", detail)
+            Self::Allowed(Operation { peer, serial, right, target, detail }) => {
+                (peer.to_string(), quoted(serial), right.name(), target, "granted", detail)
             }
-            Self::Unrecorded(Operation { peer, serial, verb, target, detail }) => {
-                (peer.to_string(), quoted(serial), verb.name(), target, "audit", detail)
+            Self::Unrecorded(Operation { peer, serial, right, target, detail }) => {
+                (peer.to_string(), quoted(serial), right.name(), target, "audit", detail)
+            }
+            Self::Forbidden(Operation { peer, serial, right, target, detail }, reason) => {
+                (peer.to_string(), quoted(serial), right.name(), target, reason.name(), detail)
             }
             Self::Denied(Denial { peer, serial, request, verb, target, reason }) => (
                 peer.to_string(),

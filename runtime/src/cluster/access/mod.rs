@@ -17,4 +17,4 @@ pub use audit::AuditLog;
 pub(super) use audit::{Audited, Operation};
 pub use chain::{AuditError, AuditSummary};
 pub(super) use children::{Child, Children};
-pub use regatta_proto::access::{Acl, DenialReason, ParseAclError, Principal, UnknownVerb, Verb};
+pub use regatta_proto::access::{Acl, DenialReason, ParseAclError, Principal, Right, UnknownVerb, Verb};

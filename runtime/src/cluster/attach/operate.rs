@@ -15,8 +15,8 @@ use super::serve::{Body, ready};
 use crate::actor::foreign;
 use crate::actor::timers::Deadline;
 use crate::actor::typed_message::Encoded;
-use crate::attach::{Action, JsonCall, Operate, Operated};
-use crate::cluster::access::Verb;
+use crate::attach::{Action, Forget, JsonCall, Operate, Operated, Target};
+use crate::cluster::access::{Audited, Operation, Right, Verb};
 use crate::cluster::core::Core;
 use crate::cluster::names::conflict::OnConflict;
 use crate::cluster::node::ClusterNode;
@@ -64,6 +64,42 @@ impl Core {
             _ => return self.operate_on_process(request, encoding),
         }
         Ok(ready(&Operated::default()))
+    }
+
+    pub(super) fn forget_for_operator(
+        &self,
+        asker: Option<&Asker>,
+        request: &Forget,
+    ) -> Result<Body, String> {
+        let node = cut(&request.node, 255);
+        let detail = format!("{}forget {node}", if request.dry_run { "dry run: " } else { "" });
+        if asker.is_some_and(|asker| !self.grants(asker, Right::Forget, &detail)) {
+            return Ok(Body::Denied);
+        }
+
+        self.audit(asker, Right::Forget, &Target::default(), &detail)?;
+        if !request.dry_run {
+            self.forget(&node).map_err(|error| error.to_string())?;
+        }
+        Ok(ready(&Operated::default()))
+    }
+
+    /// Whether the peer has a right on this node. A denial is logged and audited, like those of the engine.
+    fn grants(&self, asker: &Asker, right: Right, detail: &str) -> bool {
+        let Asker { peer, serial, .. } = asker;
+        let Err(reason) = self.with_engine(|_, engine, _| engine.check_right(peer, right)) else {
+            return true;
+        };
+
+        let (target, clock) = (self.id.name.as_str(), self.runtime.clock());
+        if let Some(left_out) = self.guard.denials.lock().admit(clock.now()) {
+            tracing::warn!(node = %target, left_out, "denied `{right}` on {target:?} to {peer}: {reason}");
+        }
+        if let Some(log) = &self.guard.audit {
+            let operation = Operation { peer, serial, right, target, detail };
+            log.record(&self.id.name, &**clock, &Audited::Forbidden(operation, reason));
+        }
+        false
     }
 
     fn operate_on_process(&self, request: Operate, encoding: Option<Encoding>) -> Result<Body, String> {

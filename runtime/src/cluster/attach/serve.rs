@@ -12,10 +12,10 @@ use regatta_proto::wire::query::{Query, QueryAnswer, QueryDenied, QueryKind, Que
 
 use super::page::cut;
 use crate::attach::{
-    DigestNames, EntryTable, Inspect, InspectEntities, ListEntries, ListNames, ListProcesses, OperateEntity,
-    ProcessOrder, StartTrace, Target, VERSION,
+    DigestNames, EntryTable, Forget, Inspect, InspectEntities, ListEntries, ListNames, ListProcesses,
+    OperateEntity, ProcessOrder, StartTrace, Target, VERSION,
 };
-use crate::cluster::access::{Operation, Verb};
+use crate::cluster::access::{Operation, Right, Verb};
 use crate::cluster::core::Core;
 use crate::cluster::state::attach::Asker;
 
@@ -27,6 +27,8 @@ pub(super) enum Body {
     Ready(Vec<u8>),
     /// It depends on a process. The error is the reason of a refusal.
     Later(Pin<Box<dyn Future<Output = Result<Vec<u8>, String>> + Send>>),
+    /// The peer lacks a right that only the body of its query asks for.
+    Denied,
 }
 
 impl Core {
@@ -57,6 +59,7 @@ impl Core {
         let body = match body {
             Body::Ready(body) => body,
             Body::Later(body) => body.await?,
+            Body::Denied => unreachable!("the node's own program needs no right"),
         };
         Ok(QueryAnswer { body, cost_ns })
     }
@@ -77,6 +80,9 @@ impl Core {
         match result {
             Err(reason) => self.finish(&asker, Err(reason), 0),
             Ok((Body::Ready(body), cost_ns)) => self.finish(&asker, Ok(body), cost_ns),
+            Ok((Body::Denied, _)) => {
+                self.end_query(&asker, QueryReplyKind::Denied(QueryDenied { limited: false }));
+            }
             Ok((Body::Later(mut body), mut cost_ns)) => {
                 let core = self.clone();
                 self.run_boxed(Box::pin(async move {
@@ -93,17 +99,19 @@ impl Core {
     }
 
     fn finish(&self, asker: &Asker, body: Result<Vec<u8>, String>, cost_ns: u64) {
+        let reply = match body {
+            Ok(body) => QueryReplyKind::Answer(QueryAnswer { body, cost_ns }),
+            Err(reason) => QueryReplyKind::Refused(cut(&reason, 1_024)),
+        };
+        self.end_query(asker, reply);
+    }
+
+    fn end_query(&self, asker: &Asker, reply: QueryReplyKind) {
         self.attach.queue.lock().pending.retain(|peer, pending| {
             *pending -= usize::from(*peer == asker.peer);
             *pending > 0
         });
-        self.reply(
-            asker,
-            match body {
-                Ok(body) => QueryReplyKind::Answer(QueryAnswer { body, cost_ns }),
-                Err(reason) => QueryReplyKind::Refused(cut(&reason, 1_024)),
-            },
-        );
+        self.reply(asker, reply);
     }
 
     fn reply(&self, asker: &Asker, kind: QueryReplyKind) {
@@ -165,6 +173,9 @@ impl Core {
             QueryKind::Operate if decode::<OperateEntity>(query)?.action != 0 => {
                 self.operate_entity(asker, decode(query)?)?
             }
+            QueryKind::Operate if !decode::<Forget>(query)?.node.is_empty() => {
+                self.forget_for_operator(asker, &decode(query)?)?
+            }
             QueryKind::Operate => self.operate(asker, decode(query)?, decode(query)?)?,
         };
         Ok((body, self.runtime.age().saturating_sub(begun)))
@@ -174,7 +185,7 @@ impl Core {
     pub(super) fn audit(
         &self,
         asker: Option<&Asker>,
-        verb: Verb,
+        right: impl Into<Right>,
         target: &Target,
         detail: &str,
     ) -> Result<(), String> {
@@ -186,7 +197,7 @@ impl Core {
             None => cut(&target.name, 255),
         };
         if let Some(log) = &self.guard.audit {
-            let operation = Operation { peer, serial, verb, target, detail };
+            let operation = Operation { peer, serial, right: right.into(), target, detail };
             let recorded = log.record_first(&self.id.name, &**self.runtime.clock(), operation);
             recorded.map_err(|error| error.to_string())?;
         }

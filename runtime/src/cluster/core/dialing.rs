@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use super::engine::is_in_engine;
 use super::shared::Core;
 use crate::actor::SendError;
+use crate::cluster::error::ForgetError;
 use crate::cluster::state::outbox::Outbox;
 
 impl Core {
@@ -113,6 +114,15 @@ impl Core {
         match self.peers.by_name(node) {
             None => tokio::time::timeout(timeout, self.reach(node)).await.ok().flatten(),
             outbox => outbox,
+        }
+    }
+
+    /// See [`ClusterNode::forget`](crate::ClusterNode::forget).
+    pub(crate) fn forget(&self, node: &str) -> Result<(), ForgetError> {
+        match self.with_engine(|now, engine, host| engine.forget(now, node, host)) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ForgetError::Unknown { node: node.to_owned() }),
+            Err(_) => Err(ForgetError::Connected { node: node.to_owned() }),
         }
     }
 

@@ -121,6 +121,11 @@ impl fmt::Display for Response {
 
 /// `a, b, c and 7 more`
 pub(crate) fn some_of(names: &[impl AsRef<str>]) -> String {
+    first_of(names, names.len() as u64)
+}
+
+/// The same for `count` names, of which `names` has the first.
+pub(crate) fn first_of(names: &[impl AsRef<str>], count: u64) -> String {
     let first = names.iter().take(3).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    if names.len() > 3 { format!("{first} and {} more", names.len() - 3) } else { first }
+    if count > 3 { format!("{first} and {} more", count - 3) } else { first }
 }

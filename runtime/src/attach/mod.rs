@@ -57,7 +57,7 @@ pub use local::{Listing, LocalNode, state_dir};
 pub use names::{DigestNames, ListNames, NAME_BUCKETS, NameDigests};
 pub use node::{
     Concern, Connection, Counter, Entry, EntryPage, EntryTable, GetHealth, GetStatus, Health, ListEntries,
-    ListPeers, Peer, PeerPage, Status,
+    ListPeers, LostVoters, Peer, PeerPage, Status,
 };
 pub use operation::{Action, Forget, JsonCall, Operate, Operated};
 pub use pages::{Paged, Pages};

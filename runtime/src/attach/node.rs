@@ -58,6 +58,23 @@ messages! {
         20 advertised: Vec<String> = (string, repeated),
         /// The incarnations of the members that it is connected to over TCP; at most 4,096. To the others, that is UDP.
         21 over_tcp: Vec<u64> = (fixed64, repeated),
+        /// The lost voters that it still counts, if it has any and votes itself.
+        22 lost_voters: Option<LostVoters> = (message, optional),
+    }
+
+    /// The voters that a node has lost, and what they leave of its majority.
+    #[non_exhaustive]
+    LostVoters {
+        /// How many are lost.
+        1 count: u64 = (uint64),
+        /// The first 16 of their names.
+        2 names: Vec<String> = (string, repeated),
+        /// The voters of which a new confirmed name needs a majority, lost or not.
+        3 voters: u64 = (uint64),
+        /// The voters that the node is connected to, including itself.
+        4 connected: u64 = (uint64),
+        /// Its [`expect_nodes`](crate::cluster::ClusterNodeBuilder::expect_nodes), below which `voters` never falls.
+        5 expected: Option<u64> = (uint64, optional),
     }
 
     /// A problem that a node has for now.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta::attach::{
-    Activity, Dropped, GetHealth, GetStatus, Health, ListProcesses, ListTree, Peer, Process, ProcessId,
-    ProcessOrder, Status, TreeState,
+    Activity, Dropped, GetHealth, GetStatus, Health, ListProcesses, ListTree, LostVoters, Peer, Process,
+    ProcessId, ProcessOrder, Status, TreeState,
 };
 use regatta::cluster::MemberStatus;
 use regatta_text::plural;
@@ -14,7 +14,7 @@ use super::nodes::{change, loss_percent};
 use super::processes::callee;
 use super::{deadlocks, diff};
 use crate::inquiry::{ByNode, Inquiry};
-use crate::response::{FAILURE_LINES_MAX, Response, some_of};
+use crate::response::{FAILURE_LINES_MAX, Response, first_of, some_of};
 use crate::table::Value::{Bytes, Nanos, Percent};
 use crate::table::{Table, row};
 
@@ -75,6 +75,7 @@ pub(super) async fn run(inquiry: &Inquiry, window: Duration) -> Response {
     check.nodes();
     let healths = inquiry.ask_all(&GetHealth {}).await;
     let paths = check.paths(&healths);
+    check.voters(&healths);
     check.concerns(healths);
     // Last, because a node whose workers are blocked does not answer it.
     check.restarts().await;
@@ -113,6 +114,15 @@ async fn always_running(inquiry: &Inquiry, window: Duration) -> Option<Vec<(Proc
             .map(|(pid, last)| (last.clone(), last.messages.saturating_sub(first[pid].messages)))
             .collect(),
     )
+}
+
+/// How many more voters a node can lose and keep its majority. `None` if it has no majority.
+const fn spare_voters(lost: &LostVoters) -> Option<u64> {
+    lost.connected.checked_sub(majority_of(lost.voters))
+}
+
+const fn majority_of(voters: u64) -> u64 {
+    voters / 2 + 1
 }
 
 impl Check<'_> {
@@ -253,6 +263,31 @@ impl Check<'_> {
         let count = is_tcp.values().filter(|is_tcp| **is_tcp).count();
         (count > 0)
             .then(|| format!("TCP carries {count} of {} between nodes", plural(is_tcp.len(), "connection")))
+    }
+
+    /// One finding, before all others, for the node that lost voters leave with the least to spare.
+    fn voters(&mut self, healths: &ByNode<Health>) {
+        let losses = healths.iter().filter_map(|(node, health)| Some((node, health.lost_voters.as_ref()?)));
+        let Some((node, lost)) = losses.min_by_key(|(_, lost)| spare_voters(lost)) else { return };
+
+        let (problem, consequence) = match spare_voters(lost) {
+            None => ("no majority", "no unique process can start there".to_owned()),
+            Some(0) => ("lost voters", "one more loss costs the majority".to_owned()),
+            Some(spare) => ("lost voters", format!("{} more losses cost the majority", spare + 1)),
+        };
+        let remedy = match lost.expected {
+            Some(expected) if lost.connected < majority_of(expected) => {
+                format!("start more nodes, because `expect_nodes` is {expected}, and")
+            }
+            _ => "start them again, or".to_owned(),
+        };
+        let evidence = format!(
+            "{node} reaches {} of {} and has lost {}: {consequence}; {remedy} `forget` those that have ended",
+            lost.connected,
+            plural(lost.voters, "voter"),
+            first_of(&lost.names, lost.count),
+        );
+        self.findings.insert(0, Finding { problem, evidence, more: "forget --lost --dry-run".to_owned() });
     }
 
     fn concerns(&mut self, healths: ByNode<Health>) {

@@ -46,6 +46,8 @@ pub struct Voters {
     pub known: usize,
     /// How many it is connected to, including itself.
     pub connected: usize,
+    /// Of how many a new name needs a majority: the known ones and those that others report, or else the expected ones.
+    pub counted: usize,
     /// The time until its own votes count: zero once they do, and `None` if it is no voter.
     pub votes_in: Option<Duration>,
 }
@@ -59,12 +61,19 @@ impl Engine {
     /// The nodes that vote on confirmed names.
     #[must_use]
     pub fn voters(&self, now: Instant) -> Voters {
+        let electorate = self.electorate(now, None);
         Voters {
             expected: Some(self.expected_voters).filter(|count| *count > 0),
             known: self.known_voters(now),
-            connected: self.electorate(now, None).reach,
+            connected: electorate.reach,
+            counted: electorate.voters + electorate.unverified,
             votes_in: self.members.votes().then(|| self.voter.votes_in(now)),
         }
+    }
+
+    /// The voters that are lost and still count, ordered by name.
+    pub fn lost_voters(&self) -> impl Iterator<Item = &NodeName> {
+        self.members.lost_voters()
     }
 
     /// Asks a majority to confirm that a local process holds a name. The result arrives as

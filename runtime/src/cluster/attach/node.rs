@@ -8,7 +8,7 @@ use regatta_proto::id::{Incarnation, Name, Pid};
 use super::page::{cut, fill, nanos, rows_max};
 use crate::attach::{
     Concern, Connection, Counter, Dropped, Entry, EntryPage, EntryTable, Health, ListEntries, ListPeers,
-    NAME_BUCKETS, NameDigests, Peer, PeerPage, Status,
+    LostVoters, NAME_BUCKETS, NameDigests, Peer, PeerPage, Status,
 };
 use crate::cluster::core::Core;
 use crate::cluster::life::readiness::NotReady;
@@ -20,6 +20,8 @@ use crate::net::PathKind;
 const MEMBERS_MAX: usize = 8;
 const HOMES_MAX: usize = 256;
 const OVER_TCP_MAX: usize = 4_096;
+/// Lost voters that are named. The list of peers has them all.
+const LOST_NAMES_MAX: usize = 16;
 
 impl Core {
     pub(super) fn status(&self) -> Status {
@@ -87,7 +89,24 @@ impl Core {
                 let over_tcp = members.filter(|id| engine.path_to(id.name.as_str()) == Some(PathKind::Tcp));
                 over_tcp.map(|id| id.incarnation.raw()).take(OVER_TCP_MAX).collect()
             }),
+            lost_voters: self.lost_voters(),
         }
+    }
+
+    fn lost_voters(&self) -> Option<LostVoters> {
+        let now = self.runtime.clock().now();
+        self.read_engine(|engine| {
+            let voters = engine.voters(now);
+            let count = engine.lost_voters().count();
+            let is_voter = voters.votes_in.is_some();
+            (is_voter && count > 0).then(|| LostVoters {
+                count: count as u64,
+                names: engine.lost_voters().take(LOST_NAMES_MAX).map(ToString::to_string).collect(),
+                voters: voters.counted as u64,
+                connected: voters.connected as u64,
+                expected: voters.expected.map(|expected| expected as u64),
+            })
+        })
     }
 
     pub(super) fn list_peers(&self, request: &ListPeers) -> PeerPage {

@@ -86,6 +86,26 @@ impl Members {
         unverified.filter(|entry| !entry.hidden && !entry.sparse).count()
     }
 
+    /// The members that raise the majority for a new name, and that are down or have not answered a dial.
+    pub(crate) fn lost_voters(&self) -> impl Iterator<Item = &NodeName> {
+        let counts = |entry: &Entry| {
+            if entry.is_verified {
+                entry.votes() && entry.left_at.is_none()
+            } else {
+                !entry.hidden && !entry.sparse
+            }
+        };
+        let is_lost = |entry: &Entry| match entry.status {
+            MemberStatus::Down => true,
+            // A node that is just joining has this status too, until the first dial has succeeded.
+            MemberStatus::Discovered => entry.backoff.attempts() > 1,
+            MemberStatus::Up | MemberStatus::Suspect | MemberStatus::Unreachable | MemberStatus::Left => {
+                false
+            }
+        };
+        self.entries.iter().filter(move |(_, entry)| counts(entry) && is_lost(entry)).map(|(name, _)| name)
+    }
+
     /// Whether this node is connected to more than half of the voters.
     pub(super) fn reaches_majority(&self) -> bool {
         let others = self.entries.values().filter(|entry| entry.votes() && entry.left_at.is_none());

@@ -10,7 +10,7 @@ use regatta::cluster::{ClusterNodeBuilder, MemberStatus};
 use regatta::net::{PathKind, TcpMode, UdpSocket};
 use regatta::{ClusterClient, ClusterNode, Identity, Limits, Runtime};
 
-use super::world::{Probe, anywhere, bind, connect, run, shared};
+use super::world::{Probe, anywhere, bind, connect, park, run, shared};
 
 const PREAMBLE: &[u8] = b"regatta\x01";
 
@@ -236,14 +236,21 @@ fn a_node_whose_workers_are_blocked_accepts_streams_and_answers() {
         .expect("a runtime");
     let b = blocked.block_on(async { start(patient("b", &identity)) });
     let (_release, held) = mpsc::channel::<()>();
-    blocked.spawn(async move { held.recv() });
+    let process = b.runtime().spawn(|_| park()).pid();
+    let (blocks, is_blocked) = mpsc::channel();
+    blocked.spawn(async move {
+        blocks.send(()).expect("the test waits");
+        held.recv()
+    });
+    // From here to the end of the test, the only worker of `b` runs nothing else.
+    is_blocked.recv().expect("the task starts");
 
     run(async {
         let a = start(patient("a", &identity));
         Forward::connect(&a, &b).await;
-        while b.stats().takeovers == 0 {
-            a.remote_processes("b").await.expect("it answers");
-        }
+        assert_eq!(a.path_to("b"), Some(PathKind::Tcp));
+        assert_eq!(a.remote_pids("b").await, Ok(vec![process]));
+        assert!(b.stats().takeovers > 0, "the fallback thread has done that");
     });
 }
 

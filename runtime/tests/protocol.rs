@@ -4,6 +4,7 @@
 //! jitter come from a seed, which every failure message names.
 
 mod protocol {
+    mod socket;
     pub(crate) mod world;
 
     mod access;
@@ -24,6 +25,7 @@ mod protocol {
     mod long_paths;
     mod loss;
     mod names;
+    mod nodes;
     mod paths;
     mod relay;
     mod releases;

@@ -12,7 +12,7 @@ use regatta_proto::engine::RawConnection;
 use regatta_proto::testing::Mesh;
 
 use super::allocator;
-use super::socket::Network;
+use crate::protocol::socket::Network;
 use crate::protocol::world::{SOON, ca, ends, engine, issue, mesh};
 
 /// The attacker's incarnation.

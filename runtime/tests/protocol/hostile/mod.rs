@@ -12,4 +12,3 @@ mod names;
 mod random;
 mod replies;
 mod requests;
-mod socket;

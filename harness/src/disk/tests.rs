@@ -1,6 +1,6 @@
 //! The simulated disk does what real files do, and a crash leaves what the API says.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,6 +57,8 @@ async fn keeps_its_promises(folder: DataFolder) -> Result {
             folder.file(name).await.map(drop).map_err(|error| error.kind()),
             Err(ErrorKind::InvalidInput)
         );
+        let error = folder.read(name).await.expect_err("it is no name");
+        assert!(error.to_string().contains("cannot be the name"), "{error}");
     }
     Ok(())
 }
@@ -240,4 +242,52 @@ fn killing_a_simulated_node_loses_unsynced_writes_as_the_seed_chooses() {
     assert!(all.iter().all(|left| left.starts_with("a: s")), "{all:?}");
     assert!(all.contains(&"a: s".to_owned()) && all.iter().any(|left| left != "a: s"), "{all:?}");
     assert_eq!(left(0), all[0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_random_changes_a_folder_has_what_was_written_to_it() -> Result {
+    let names = ["a-a", "a_B.1", &"c".repeat(200)].map(str::to_owned);
+    for seed in 0..20 {
+        let mut random = Random::new(seed);
+        let mut below = |count: usize| random.below(count as u64) as usize;
+        let folder = SimDisk::new(Random::new(seed)).mount();
+        for name in &names {
+            folder.replace(name, Vec::new()).await?;
+        }
+        let mut files = BTreeMap::from(names.clone().map(|name| (name, Vec::new())));
+
+        for number in 0..20 {
+            let name = &names[below(names.len())];
+            let bytes = vec![number; below(9)];
+            let file = folder.file(name).await?;
+            let content = files.entry(name.clone()).or_default();
+            let place = below(content.len() + 1);
+            let part: Vec<u8> = content.iter().copied().skip(place).take(3).collect();
+            assert_eq!(file.size().await?, content.len() as u64, "seed {seed}");
+            assert_eq!(file.read_at(place as u64, 3).await?, part, "seed {seed}");
+
+            match below(5) {
+                0 => {
+                    files.remove(name);
+                    folder.remove(name).await?;
+                }
+                1 => {
+                    content.clone_from(&bytes);
+                    folder.replace(name, bytes).await?;
+                }
+                2 => {
+                    content.truncate(place);
+                    file.truncate(place as u64).await?;
+                }
+                _ => {
+                    content.extend(&bytes);
+                    file.append(bytes).await?;
+                    file.sync().await?;
+                }
+            }
+            assert_eq!(folder.read(name).await?.as_ref(), files.get(name), "seed {seed}");
+            assert_eq!(folder.names().await?, Vec::from_iter(files.keys().cloned()), "seed {seed}");
+        }
+    }
+    Ok(())
 }

@@ -398,6 +398,47 @@ mod tests {
     }
 
     #[test]
+    fn one_odd_character_at_any_place_decides_whether_a_text_is_a_name_or_a_node_name() {
+        let odd = ["", "-", "A", " ", "~", "ß", "\0", "\x1f", "\x7f", "\u{85}"];
+        let lengths = [0, 1, 2, 3, 4, 6, 7, 8, 12, 20, 62, 63, 254, 255];
+        for plain in lengths.into_iter().flat_map(|length| ["a", "z", "0"].map(|it| it.repeat(length))) {
+            for (place, odd) in (0..=plain.len()).flat_map(|place| odd.map(|odd| (place, odd))) {
+                let text = [&plain[..place], odd, &plain[place..]].concat();
+                let is_name = (1..=255).contains(&text.len()) && !text.contains(char::is_control);
+                let is_label = (1..=63).contains(&text.len())
+                    && text.chars().all(|letter| matches!(letter, 'a'..='z' | '0'..='9' | '-'))
+                    && text.trim_matches('-') == text;
+
+                assert_eq!(Name::new(&text).is_ok(), is_name, "{text:?} as a name");
+                assert_eq!(NodeName::new(&text).is_ok(), is_label, "{text:?} as a node name");
+            }
+        }
+
+        let error = NodeName::new("member").expect_err("it is reserved");
+        assert!(error.to_string().contains("reserved"), "{error}");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_pid_and_a_client_show_their_start_in_hexadecimal(since_2020_us in 1..=1_u64 << 50, serial in 1..=1_u64 << 40) {
+            let raw = since_2020_us * 4_096 + serial % 4_096;
+            let incarnation = Incarnation::at(1_577_836_800_000_000 + since_2020_us, serial);
+            let pid = Pid::new(incarnation, serial);
+
+            assert_eq!(pid.to_string(), format!("<{raw:x}.{serial:x}>"));
+            assert_eq!(pid.with_node(&"n1".parse().expect("a label")), format!("<n1.{raw:x}.{serial:x}>"));
+            for (start, is_pid) in [("<", true), ("<n1.", true), ("", false), ("<N.", false), ("<a.b.", false)] {
+                assert_eq!(format!("{start}{raw:x}.{serial:x}>").parse().ok(), is_pid.then_some(pid));
+            }
+
+            let client = NodeId::client(incarnation);
+            let namesake = NodeId { incarnation: Incarnation::from_raw(raw + 1), ..client.clone() };
+            assert!(client.is_client() && !namesake.is_client());
+            assert_eq!(client.to_string(), format!("{}.{raw:x}", client.name));
+        }
+    }
+
+    #[test]
     fn a_later_start_has_a_higher_incarnation() {
         let early = Incarnation::at(1_700_000_000_000_000, 0xfff);
         let late = Incarnation::at(1_700_000_000_000_001, 0);

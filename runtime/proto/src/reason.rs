@@ -107,4 +107,11 @@ mod tests {
         assert_eq!(shown("Größe\u{1b}".as_bytes()), "custom: Größe\\u{1b}");
         assert_eq!(shown(b"a\xff"), "custom: a\\xff");
     }
+
+    #[test]
+    fn the_length_of_a_reason_counts_its_bytes_and_not_their_escapes() {
+        let reason = ExitReason::custom(b"a\n\xff");
+        assert_eq!((reason.to_string().as_str(), reason.payload_len()), ("custom: a\\n\\xff", 3));
+        assert_eq!(ExitReason::Panic("ab".into()).payload_len(), 2);
+    }
 }

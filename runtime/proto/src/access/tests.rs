@@ -125,3 +125,21 @@ fn a_bucket_allows_its_burst_and_then_its_rate() {
     assert_eq!([0, 99, 500, 60_000].map(taken), [30, 0, 5, 30]);
     assert!(!TokenBucket::default().take(start, 0, 0));
 }
+
+#[test]
+fn a_file_of_another_shape_is_refused_with_the_cause() {
+    let cases = [
+        ("\ngrants = []", "line 2: unknown key"),
+        ("grant = [1]", "expected a table"),
+        ("grant = { peer = 'here' }", "unknown peer"),
+        ("grant = { peer = 'node/A' }", "no certificate"),
+        ("grant = { peer = '*', verb = [] }", "`verb` is missing"),
+        ("grant = { peer = '*', verb = 'fly' }", "unknown verb"),
+        ("grant = { peer = 'operator/*', verb = 'send' }", "cannot have"),
+        ("limit = { peer = '*', processes = -1 }", "expected 0 to"),
+    ];
+    for (text, cause) in cases {
+        let error = text.parse::<Acl>().expect_err(text).to_string();
+        assert!(error.contains(cause), "{text}: {error}");
+    }
+}

@@ -20,6 +20,7 @@ async fn a_held_process_waits_for_its_release() {
     let process = rt.spawn_with(options, |_| async {});
     turns().await;
     assert_eq!(rt.process_info(process.pid()).unwrap().status, ProcessStatus::Suspended);
+    assert_eq!(rt.process_handle(process.pid()).map(|handle| handle.pid()), Some(process.pid()));
     assert!(rt.release(process.pid()));
     assert!(!rt.release(process.pid()), "only once");
     assert_eq!(process.join().await, ExitReason::Normal);

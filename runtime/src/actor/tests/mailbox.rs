@@ -8,7 +8,7 @@ use bytes::Bytes;
 use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
-use super::world::{Probe, dead, parked};
+use super::world::{Probe, dead, parked, pick, seeded};
 use crate::actor::{
     Context, MailboxLimits, OverflowPolicy, ProcessHandle, Received, Runtime, SendError, SpawnOptions,
 };
@@ -409,4 +409,46 @@ async fn a_selective_receive_with_a_timeout_of_zero_finds_a_match_even_out_of_bu
         assert_eq!(ctx.recv_match_timeout(Duration::ZERO, |_| true).await, None);
     });
     assert_eq!(process.join().await, ExitReason::Normal);
+}
+
+#[test]
+fn the_oldest_messages_are_dropped_except_those_that_a_selective_receive_has_skipped() {
+    seeded(async |rng| {
+        let limits = MailboxLimits {
+            messages_max: rng.u64(4..=8),
+            bytes_max: pick(rng, &[40, 1_000]),
+            policy: OverflowPolicy::DropOldest,
+        };
+        let mut rng = rng.fork();
+        let process = bounded(limits).spawn(move |mut ctx| async move {
+            let skipped = rng.usize(..3);
+            let mut queue: Vec<Vec<u8>> = Vec::new();
+
+            for number in 0..20 {
+                if usize::from(number) == skipped {
+                    ctx.recv_match_timeout(Duration::ZERO, |_| false).await;
+                }
+                let body = vec![number; rng.usize(1..=10)];
+                ctx.try_send(ctx.pid(), body.clone()).expect("it is sent");
+
+                queue.push(body);
+                while queue.len() as u64 > limits.messages_max
+                    || queue.concat().len() as u64 > limits.bytes_max
+                {
+                    queue.remove(skipped);
+                }
+            }
+
+            assert_eq!(
+                ctx.runtime().stats().dropped_overflow,
+                20 - queue.len() as u64,
+                "the dropped messages"
+            );
+            for body in queue {
+                assert_eq!(ctx.recv_timeout(Duration::ZERO).await, Some(Received::Message(body.into())));
+            }
+            assert_eq!(ctx.recv_timeout(Duration::ZERO).await, None);
+        });
+        assert_eq!(process.join().await, ExitReason::Normal);
+    });
 }

@@ -5,10 +5,12 @@
 
 mod aliases;
 mod blocking;
+mod context;
 mod exits;
 mod groups;
 mod hold;
 mod info;
+mod inspection;
 mod links;
 mod mailbox;
 mod monitors;

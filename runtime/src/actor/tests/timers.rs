@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use regatta_proto::reason::ExitReason;
 use tokio::time::Instant;
 
-use super::world::{Bomb, Probe, dead, parked};
+use super::world::{Bomb, Probe, dead, ms, parked, pick, seeded, settle};
 use crate::actor::timers::Deadline;
 use crate::actor::{Received, Runtime};
 
@@ -239,4 +239,41 @@ fn timers_work_after_a_change_of_the_executor() {
             assert_eq!(process.join().await, ExitReason::Normal);
         });
     }
+}
+
+/// More processes and timers than fit into one part of a table or a queue.
+#[test]
+fn each_of_a_crowd_of_processes_wakes_at_its_deadline_or_its_message() {
+    seeded(async |rng| {
+        let mut rng = rng.fork();
+        let process = Runtime::new().spawn(move |ctx| async move {
+            let rt = ctx.runtime();
+            let began = Instant::now();
+            let (wakes, woken) = std::sync::mpsc::channel();
+            let mut expected = Vec::new();
+
+            for _ in 0..pick(&mut rng, &[50, 300, 1_500]) {
+                let time = ms(rng.u64(3..=40));
+                let wakes = wakes.clone();
+                let process = ctx.spawn(move |mut ctx| async move {
+                    ctx.recv_timeout(time).await;
+                    wakes.send((ctx.pid(), began.elapsed())).expect("the test listens");
+                });
+                expected.push((process.pid(), time));
+            }
+            settle().await;
+            assert!(rt.processes().iter().skip(1).eq(expected.iter().map(|(pid, _)| pid)), "all are listed");
+
+            for (pid, time) in expected.iter_mut().filter(|_| rng.f64() < 0.6) {
+                ctx.try_send(*pid, vec![]).expect("it is sent");
+                *time = began.elapsed();
+            }
+            tokio::time::sleep(ms(40)).await;
+            let mut woken: Vec<_> = woken.try_iter().collect();
+            woken.sort_unstable();
+            assert_eq!(woken, expected);
+            assert_eq!((rt.process_count(), rt.timer_count()), (1, 0), "processes and timers that are left");
+        });
+        assert_eq!(process.join().await, ExitReason::Normal);
+    });
 }

@@ -1,9 +1,13 @@
-//! Processes for tests.
+//! Processes and seeds for tests.
 
+use std::fmt::Display;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context as Poller, Poll};
+use std::thread;
+use std::time::Duration;
 
+use fastrand::Rng;
 use tokio::sync::mpsc;
 
 use crate::actor::{ProcessHandle, Received, Runtime};
@@ -55,6 +59,49 @@ pub(crate) async fn dead(rt: &Runtime) -> Pid {
     process.pid()
 }
 
+/// Runs a test in paused time with each seed, on a thread that is named after the seed, so that a panic prints it.
+///
+/// Every second seed makes the runtime's pages and batches tiny.
+pub(crate) fn seeded(test: impl AsyncFn(&mut Rng) + Sync) {
+    for seed in 0..SEEDS {
+        let run = || {
+            if seed % 2 == 1 {
+                regatta_proto::constants::seed_thread(seed);
+            }
+            let tokio =
+                tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+            tokio.expect("a tokio runtime").block_on(test(&mut Rng::with_seed(seed)));
+        };
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().name(format!("seed {seed}")).spawn_scoped(scope, run);
+            assert!(thread.expect("a thread").join().is_ok(), "the test fails with the seed {seed}");
+        });
+    }
+}
+
+pub(crate) fn pick<T: Clone>(rng: &mut Rng, all: &[T]) -> T {
+    all[rng.usize(..all.len())].clone()
+}
+
+/// In paused time, waits until all processes that are ready have run.
+pub(crate) async fn settle() {
+    tokio::time::sleep(ms(2)).await;
+}
+
+pub(crate) const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Asserts an error whose text has `cause` in it.
+#[track_caller]
+pub(crate) fn assert_fails<T>(result: Result<T, impl Display>, cause: &str) {
+    let result = result.map(drop).map_err(|error| error.to_string());
+    assert!(
+        result.as_ref().is_err_and(|text| text.contains(cause)),
+        "{result:?} is no error about {cause:?}"
+    );
+}
+
 /// A message, or a body that waits for ever. Its destructor panics.
 pub(crate) struct Bomb;
 
@@ -79,3 +126,5 @@ impl Drop for Bomb {
 }
 
 const MARK: &str = "up to here";
+
+const SEEDS: u64 = 16;

@@ -43,6 +43,9 @@ mod signature;
 #[cfg(feature = "generate")]
 mod template;
 mod tls;
+#[cfg(test)]
+#[cfg(not(feature = "model"))]
+mod validity_tests;
 mod watch;
 mod x509;
 

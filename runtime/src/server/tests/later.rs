@@ -6,7 +6,8 @@ use regatta_proto::reason::ExitReason;
 use tokio::time::{Instant, sleep};
 
 use super::world::{Ask, Clerk, MS, clerk, echo};
-use crate::actor::{Context, Runtime};
+use crate::actor::tests::world::seeded;
+use crate::actor::{Context, Received, Runtime};
 use crate::server::{CallError, Next, ReplyTo, Server, ServerOptions, ServerRef};
 
 /// Forwards each call, and stops after a second without one.
@@ -103,4 +104,69 @@ async fn a_suspended_server_is_not_idle() {
         rt.resume(pid);
     };
     assert_eq!(tokio::join!(rt.call(&porter, echo("hi")), resume).0.as_deref(), Ok("hi"));
+}
+
+#[test]
+fn timed_casts_and_messages_come_in_the_order_of_their_times_and_are_counted() {
+    seeded(async |rng| {
+        let period = rng.u32(3..=50) * MS;
+        let rt = Runtime::new();
+        let (clerk, mut notes) = clerk(&rt, false).await;
+
+        let process = rt.spawn(move |mut ctx| async move {
+            let rt = ctx.runtime().clone();
+            rt.cast_interval(&clerk, "each".to_owned(), period);
+            rt.cast_after(&clerk, "once".to_owned(), period + MS);
+            let own = ctx.send_self_every("each", period);
+            ctx.send_self_after("once", period + MS);
+            assert_eq!((rt.timer_count(), rt.stats().timers), (4, 4));
+
+            sleep(3 * period + MS).await;
+            for text in ["each", "once", "each", "each"] {
+                assert_eq!(notes.try_recv().as_deref(), Ok(text));
+                assert_eq!(ctx.recv_timeout(Duration::ZERO).await, Some(Received::Message(text.into())));
+            }
+            assert!(notes.is_empty());
+            assert_eq!(ctx.recv_timeout(Duration::ZERO).await, None);
+            assert_eq!(rt.cancel_timer(own), Some(period - MS), "the time that was left");
+
+            rt.stop(&clerk, ExitReason::Normal).await.expect("it ends");
+            sleep(period).await;
+            assert_eq!(rt.timer_count(), 0, "the interval ends with its server");
+        });
+        assert_eq!(process.join().await, ExitReason::Normal);
+    });
+}
+
+/// Gets one cast just before it would be idle for too long.
+struct Napper(Duration);
+
+impl Server for Napper {
+    type Args = Duration;
+    type Call = ();
+    type Reply = ();
+    type Cast = ();
+
+    async fn init(timeout: Duration, context: &mut Context) -> Result<Self, ExitReason> {
+        context.cast_self_after::<Self>((), timeout - MS);
+        Ok(Self(timeout))
+    }
+
+    async fn call(&mut self, (): (), _: ReplyTo<Self>, _: &mut Context) -> Next {
+        Next::Continue
+    }
+
+    fn idle_timeout(&self) -> Option<Duration> {
+        Some(self.0)
+    }
+}
+
+#[test]
+fn a_cast_of_a_server_to_itself_puts_off_its_idle_timeout() {
+    seeded(async |rng| {
+        let timeout = rng.u32(3..=50) * MS;
+        let began = Instant::now();
+        let napper = Runtime::new().spawn_server::<Napper>(ServerOptions::default(), timeout);
+        assert_eq!((napper.join().await, began.elapsed()), (ExitReason::Normal, 2 * timeout - MS));
+    });
 }

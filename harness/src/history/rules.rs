@@ -57,11 +57,18 @@ pub struct Violation {
     pub rule: String,
     /// What happened instead.
     pub details: String,
+    /// Whether the run says nothing about the rule.
+    pub(crate) is_unjudged: bool,
 }
 
 impl Violation {
     /// A violation of `rule`.
     pub fn new(rule: impl Into<String>, details: impl Into<String>) -> Self {
-        Self { rule: rule.into(), details: details.into() }
+        Self { rule: rule.into(), details: details.into(), is_unjudged: false }
+    }
+
+    /// Something that the file asks for, and that the checker cannot judge. The run is invalid, unless it fails.
+    pub fn unjudged(what: impl Into<String>, details: impl Into<String>) -> Self {
+        Self { is_unjudged: true, ..Self::new(what, details) }
     }
 }

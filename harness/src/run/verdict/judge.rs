@@ -179,8 +179,12 @@ fn check_rules(session: &Session, rules: &Rules, history: &History, ended: Durat
     let mut reported = BTreeSet::new();
     violations.retain(|violation| reported.insert(violation.rule.clone()));
     let findings = violations.into_iter().map(|violation| {
-        let message = format!("the history breaks a rule: {}", violation.rule);
-        Finding { values: Some(violation.details), ..finding(Outcome::Fail, "", message) }
+        let (outcome, message) = if violation.is_unjudged {
+            (Outcome::Invalid, format!("cannot judge {}", violation.rule))
+        } else {
+            (Outcome::Fail, format!("the history breaks a rule: {}", violation.rule))
+        };
+        Finding { values: Some(violation.details), ..finding(outcome, "", message) }
     });
     findings.collect()
 }

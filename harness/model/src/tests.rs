@@ -1,6 +1,7 @@
 //! That each rule finds its bugs is tested with the planted ones, in `harness/tests/planted.rs`.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use regatta_harness::behaviour::Behaviours;
@@ -55,26 +56,44 @@ fn a_seed_repeats_its_file_and_its_run() {
     assert_eq!(first.digest, run(&text, 3).digest);
 }
 
-#[test]
-fn the_drills_with_nodes_of_their_own_pass() {
-    let text = crate::scenario(16);
-    assert!(text.contains(r#"of = "traces""#), "{text}");
+/// A file with one player, which does these acts.
+fn with_acts(acts: &[&str]) -> String {
+    let steps: String = acts.iter().map(|act| format!("{{ act = 'a', with = {act} }}, ")).collect();
+    format!(
+        r#"
+        about   = "Some acts."
+        node    = [{{ name = "n1" }}]
+        process = [{{ on = "n1", behaviour = "player", label = "a" }}]
+        step    = [{steps}{{ sleep = "1ms" }}]
+        expect  = [{{ id = "semantics", history = "semantics" }}]
+        "#
+    )
+}
 
-    let report = run(&text, 16);
-    assert!(report.findings.iter().all(|finding| finding.outcome != Outcome::Fail), "{:?}", report.findings);
+#[test]
+fn a_released_file_with_drills_that_have_moved_is_invalid_and_names_a_test_file_for_each() {
+    let report = run(include_str!("../released/a345edf7-seed-16.toml"), 16);
+    assert_eq!((report.outcome, report.findings.len()), (Outcome::Invalid, 1), "{:?}", report.findings);
+
+    let details = report.findings[0].values.as_deref().unwrap_or_default();
+    let files: Vec<_> = details.split_whitespace().filter(|word| word.ends_with(".rs")).collect();
+    assert_eq!(files.len(), 27, "{details}");
+    for file in files {
+        assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(file).exists(), "{file}");
+    }
+}
+
+#[test]
+fn a_drill_that_has_moved_hides_no_failure_of_the_other_acts() {
+    let report = run(&with_acts(&["{ do = 'drill', of = 'calls' }", "{ do = 'drill', of = 'cals' }"]), 1);
+    assert_eq!(report.outcome, Outcome::Fail);
+    let details = report.findings[0].values.as_deref().unwrap_or_default();
+    assert!(details.contains("unknown variant `cals`, expected one of `mailbox`"), "{details}");
 }
 
 #[test]
 fn an_act_that_cannot_be_read_fails_the_run_and_is_named() {
-    let text = r#"
-        about   = "A misspelt key."
-        node    = [{ name = "n1" }]
-        process = [{ on = "n1", behaviour = "player", label = "a" }]
-        step    = [{ act = "a", with = { do = "send", too = "a" } }, { sleep = "1ms" }]
-        expect  = [{ id = "semantics", history = "semantics" }]
-    "#;
-
-    let report = run(text, 1);
+    let report = run(&with_acts(&["{ do = 'send', too = 'a' }"]), 1);
     assert_eq!(report.outcome, Outcome::Fail);
     let details = report.findings[0].values.as_deref().unwrap_or_default();
     assert!(details.contains("an act of `a`: unknown field `too`"), "{details}");

@@ -11,7 +11,7 @@ use super::stage::Stage;
 use super::supervisor::Supervised;
 use super::{names, payload};
 use crate::drills;
-use crate::trace::{Act, Answer, Drill, Ending, Failure, OpId, Target};
+use crate::trace::{Act, Answer, DrillName, Ending, Failure, OpId, Target};
 
 pub(super) struct Player {
     pub(super) stage: Stage,
@@ -119,13 +119,15 @@ impl Player {
         }
     }
 
-    fn drill(&self, act: &Act, drill: Drill, seed: u64) {
+    fn drill(&self, act: &Act, name: DrillName, seed: u64) {
         self.stage.at_once(self.context.pid(), act, None, |_| Answer::Done);
+        // The checker reports a drill that has moved.
+        let DrillName::Current(drill) = name else { return };
 
         let stage = self.stage.clone();
         self.context.runtime().spawn(move |context| async move {
             // A node that leaves takes its processes out of their groups.
-            if let Err(mismatch) = drills::run(drill, seed, context, || stage.data_folder()).await
+            if let Err(mismatch) = drills::run(drill, seed, context).await
                 && !stage.is_leaving()
             {
                 stage.wrong(drills::rule(drill), mismatch.to_string());

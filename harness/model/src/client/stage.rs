@@ -80,10 +80,6 @@ impl Stage {
         self.setup.shared()
     }
 
-    pub(super) fn data_folder(&self) -> regatta::disk::DataFolder {
-        self.setup.data_folder()
-    }
-
     pub(super) fn record(&self, record: &Record) {
         self.setup.record(KIND, record);
     }

@@ -19,6 +19,7 @@ mod links;
 mod mailboxes;
 mod membership;
 mod monitors;
+mod moved;
 mod names;
 mod news;
 mod order;
@@ -75,6 +76,7 @@ pub(crate) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
         part(&facts, &mut verdict);
     }
     situations::note(&facts);
+    verdict.0.extend(moved::drills(run.scenario));
     verdict.0
 }
 

@@ -21,10 +21,6 @@ const ALL_VOTE_MS: u64 = 3_500;
 const NOTICED_MS: u64 = 4_200;
 
 pub(crate) fn write(seed: u64) -> String {
-    if let Some(text) = super::labs::write(seed) {
-        return text;
-    }
-
     let mut dice = Dice::new(seed);
     let acts = Acts::draw(&mut dice);
     let floods = Floods::draw(seed);

@@ -10,7 +10,6 @@ mod faults;
 mod file;
 mod floods;
 mod inline;
-mod labs;
 mod sequels;
 mod topics;
 

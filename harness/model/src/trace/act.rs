@@ -5,6 +5,8 @@ use std::time::Duration;
 use regatta::ExitReason;
 use serde::{Deserialize, Serialize};
 
+use super::DrillName;
+
 /// How long a server takes for a `slow` or `late` reply.
 pub(crate) const SLOW_MS: u64 = 300;
 
@@ -195,7 +197,7 @@ pub(crate) enum Act {
 
     /// Starts a process that checks a promise by itself.
     Drill {
-        of: Drill,
+        of: DrillName,
         #[serde(default)]
         seed: u64,
     },
@@ -342,19 +344,7 @@ words! {
     Overflow { Reject, DropNewest, DropOldest, ExitReceiver }
     Strategy { OneForOne, OneForAll, RestForOne }
     Restart { Permanent, Transient, Temporary }
-    Drill {
-        Mailbox, Timers, Server, Supervisor, Groups, Folder,
-        Codec, Ids, Certificates, Damage,
-        Inspection, Shutdown, Process,
-        Calls, Sends, Topics, Children, Access, Rates, Limits, Dials, Restarts, Trust, Members, Discovery, Quorums, Conflicts,
-        Processes, Tables, Status, Operations, Traces
-    }
-}
-
-impl Drill {
-    /// Those that run among other acts and faults. The others have a file of their own.
-    pub(crate) const AMONG_ACTS: &[Self] =
-        &[Self::Mailbox, Self::Timers, Self::Server, Self::Supervisor, Self::Groups];
+    Drill { Mailbox, Timers, Server, Supervisor, Groups }
 }
 
 impl Ending {

@@ -12,9 +12,14 @@
 mod bank;
 
 mod simulated {
+    // It comes first, because the others use its macro.
+    #[macro_use]
+    pub(crate) mod rig;
+
     pub(crate) mod bad_day;
-    pub(crate) mod drills;
+    mod drills;
     pub(crate) mod generator;
+    mod promises;
     pub(crate) mod punctual;
     mod sabotage;
     pub(crate) mod transfers;
@@ -38,7 +43,7 @@ fn main() -> ExitCode {
     behaviours.add("punctual", simulated::punctual::measure);
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
-    simulated::drills::add(&mut behaviours);
+    simulated::rig::add(&mut behaviours);
     simulated::transfers::add(&mut behaviours);
     behaviours.add_generator("entities", simulated::generator::scenario);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)

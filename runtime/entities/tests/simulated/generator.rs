@@ -2,7 +2,8 @@
 
 use regatta_harness::behaviour::Random;
 
-use super::drills::{self, pick};
+use super::drills;
+use super::rig::pick;
 
 pub(crate) fn scenario(seed: u64) -> String {
     let random = &mut Random::apart(seed, "entities");

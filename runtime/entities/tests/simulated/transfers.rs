@@ -8,7 +8,7 @@ use regatta_entities::{Entities, EntitiesBuilder, Entity, HostError};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
 use regatta_harness::linear::{self, Keyed};
 
-use super::drills::pick;
+use super::rig::pick;
 use super::way::Way;
 use crate::bank::{self, Giro, Order, Readers, Savings};
 

@@ -9,8 +9,8 @@ use regatta_entities::store::Store;
 use regatta_entities::{Cause, Entities, Request};
 use tokio::time::{sleep, timeout};
 
-use super::purse::{Do, KIND, Purse, events};
-use super::rig::{Rig, fails_with, failure, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse, events};
+use crate::simulated::rig::{Rig, fails_with, failure, ms};
 
 /// One key, and what it must hold.
 struct Reference {

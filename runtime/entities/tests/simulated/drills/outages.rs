@@ -6,8 +6,8 @@ use regatta::always;
 use regatta_entities::{Cause, HostError};
 use tokio::time::{Instant, sleep};
 
-use super::purse::{Do, KIND, Purse};
-use super::rig::{Rig, fails_with, failure, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse};
+use crate::simulated::rig::{Rig, fails_with, failure, ms};
 use crate::simulated::way::BAD;
 
 pub(super) async fn for_all(mut rig: Rig) {

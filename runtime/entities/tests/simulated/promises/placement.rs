@@ -1,4 +1,4 @@
-//! Hosts that join, leave, block or disagree.
+//! Hosts that join, leave or disagree.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use regatta_entities::store::{Simulated, StoreId};
 use regatta_entities::{Entities, HostError};
 use tokio::time::{Instant, sleep};
 
-use super::purse::{Do, KIND, Purse};
-use super::rig::{Rig, fails_with, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse};
+use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn moves(mut rig: Rig) {
     rig.shards = rig.pick(&[1, 4, 7, 13, 41]);
@@ -68,31 +68,6 @@ async fn add_slowly(rig: &Rig, round: usize) {
     let purses = rig.caller::<Purse>();
     let calls = ["a", "b", "c", "d", "e", "f"].map(|key| purses.call(key, Do::Linger(ms(400))));
     same!(join_all(calls).await, vec![Ok(round as u64); 6], "callers notice nothing of a move");
-}
-
-/// One key blocks a host twice. The drill's own node hosts nothing, so that it goes on.
-pub(super) async fn blocks(mut rig: Rig) {
-    rig.shards = 2;
-    let key = rig.pick(&["k".to_owned(), "é".repeat(200)]);
-    for node in [1, 2] {
-        rig.host_on(node, rig.builder::<Purse>(node).blocked_timeout(ms(1_000))).await;
-    }
-    let purses = rig.caller::<Purse>().with_timeout(ms(500));
-
-    for (count, reason) in [(1, "is refused while it does"), (2, "again and again")] {
-        rig.spread(&[1, 2], ms(10_000)).await;
-        same!(purses.call(&key, Do::Block(ms(8_000))).await.ok(), None, "a blocked node does not reply");
-        sleep(ms(6_000)).await;
-        fails_with(&purses.call(&key, Do::Read).await, reason);
-        for other in ["a", "b", "c", "d"] {
-            same!(purses.call(other, Do::Add).await, Ok(count), "a key in trouble holds up no other");
-        }
-
-        sleep(ms(8_000)).await;
-        let later = purses.call(&key, Do::Read).await;
-        always!(later.is_ok() == (count == 1), "only a key that blocks again stays refused", "{later:?}");
-    }
-    rig.reports("again and again").await;
 }
 
 pub(super) async fn refusals(mut rig: Rig) {

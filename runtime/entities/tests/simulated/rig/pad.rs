@@ -5,21 +5,23 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use regatta::always;
-use regatta_entities::{Effect, Emits, Entities, Entity, EntityContext, StoredReply};
+use regatta_entities::{
+    Effect, Emits, Entities, Entity, EntityContext, Feed, QueryError, Start, StoredReply,
+};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::ms;
 use crate::Counter;
-use crate::simulated::drills::rig::ms;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Pad<const VERSION: u32 = 1> {
-    pub(super) notes: Vec<String>,
+pub(crate) struct Pad<const VERSION: u32 = 1> {
+    pub(crate) notes: Vec<String>,
 }
 
 /// The reply to each has the notes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Do {
+pub(crate) enum Do {
     Read,
     /// Also emits the note.
     Note(String),
@@ -38,7 +40,7 @@ pub(super) enum Do {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Mail {
+pub(crate) enum Mail {
     FailsUntil(u32),
     Takes(Duration),
 }
@@ -109,20 +111,20 @@ impl<const VERSION: u32> Pad<VERSION> {
     }
 }
 
-pub(super) fn note(text: impl ToString) -> Do {
+pub(crate) fn note(text: impl ToString) -> Do {
     Do::Note(text.to_string())
 }
 
-pub(super) fn send(key: &str, orders: impl IntoIterator<Item = Do>) -> Do {
+pub(crate) fn send(key: &str, orders: impl IntoIterator<Item = Do>) -> Do {
     Do::Send(key.to_owned(), orders.into_iter().collect())
 }
 
-pub(super) async fn tell(pads: &Entities<Pad>, key: &str, order: Do) {
+pub(crate) async fn tell(pads: &Entities<Pad>, key: &str, order: Do) {
     same!(pads.call(key, order).await.err(), None, "a call succeeds");
 }
 
 /// Demands that a read which begins within this time finds these notes.
-pub(super) async fn has_notes(pads: &Entities<Pad>, key: &str, expected: &str, within_ms: u64) {
+pub(crate) async fn has_notes(pads: &Entities<Pad>, key: &str, expected: &str, within_ms: u64) {
     let deadline = Instant::now() + ms(within_ms);
     loop {
         let is_last = Instant::now() >= deadline;
@@ -139,10 +141,23 @@ pub(super) async fn has_notes(pads: &Entities<Pad>, key: &str, expected: &str, w
     }
 }
 
-pub(super) fn has_text(value: &impl std::fmt::Debug, text: &str) {
+pub(crate) fn has_text(value: &impl std::fmt::Debug, text: &str) {
     always!(
         format!("{value:?}").contains(text),
         "an answer gives its reason",
         "`{text}` is not in {value:?}"
     );
+}
+
+/// The events that come without a pause of 20 ms.
+pub(crate) async fn drain(feed: &mut Feed<Pad>) -> Result<String, QueryError> {
+    let mut events = Vec::new();
+    while let Ok(next) = timeout(ms(20), feed.next()).await {
+        events.push(next.map(|it| format!("{}:{:.4}", it.key, it.event))?);
+    }
+    Ok(events.join(","))
+}
+
+pub(crate) async fn events(pads: &Entities<Pad>, start: Start) -> Result<String, QueryError> {
+    drain(&mut pads.feed(start).await?).await
 }

@@ -6,10 +6,10 @@ use futures_util::future::join_all;
 use regatta_entities::Cause;
 use tokio::time::sleep;
 
-use super::pad::{Do, Pad, has_notes, has_text, note, tell};
-use crate::simulated::drills::rig::{Rig, ms};
+use crate::simulated::rig::pad::{Do, Pad, has_notes, has_text, note, tell};
+use crate::simulated::rig::{Rig, ms};
 
-pub(in crate::simulated::drills) async fn once(mut rig: Rig) {
+pub(super) async fn once(mut rig: Rig) {
     let idle = ms(rig.pick(&[4, 60_000]));
     let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(idle).reads_on_lease()).await;
     let once = async |key: &str, id: &str, order| {

@@ -9,12 +9,11 @@ use regatta_entities::transfer::{export, import};
 use regatta_entities::{QueryError, Start};
 use tokio::time::sleep;
 
-use super::effects::{Attempts, take_counts, with_mail};
-use super::pad::{Do, Mail, Pad, has_notes, has_text, note, send, tell};
-use super::queries::events;
-use crate::simulated::drills::rig::{Rig, ms};
+use crate::simulated::rig::mail::{Attempts, take_counts, with_mail};
+use crate::simulated::rig::pad::{Do, Mail, Pad, events, has_notes, has_text, note, send, tell};
+use crate::simulated::rig::{Rig, ms};
 
-pub(in crate::simulated::drills) async fn exports(mut rig: Rig) {
+pub(super) async fn exports(mut rig: Rig) {
     let last = rig.nodes.len() - 1;
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();

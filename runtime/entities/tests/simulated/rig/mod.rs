@@ -1,32 +1,82 @@
-//! The nodes and the store of a drill, and what an operator sees of them.
+//! The nodes and the store of a drill or a test, and what an operator sees of them. `purse` and `pad` are their entities.
+
+/// An `always!` that shows both values.
+macro_rules! same {
+    ($actual:expr, $expected:expr, $promise:literal) => {{
+        let actual = &$actual;
+        let expected = &$expected;
+        regatta::always!(actual == expected, $promise, "{actual:?} instead of {expected:?}");
+    }};
+}
+
+pub(crate) mod mail;
+pub(crate) mod pad;
+pub(crate) mod purse;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use regatta::attach::{EntityReport, EntityView, GetHealth, Health, InspectEntities, Request};
 use regatta::{ClusterNode, always};
 use regatta_entities::store::Simulated;
 use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity, EntityError};
-use regatta_harness::behaviour::{Random, Setup};
+use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
 use tokio::time::{Instant, sleep};
 
-use super::pick;
-use super::purse::KIND;
-use crate::simulated::way::{Faults, Way};
+use super::way::{Faults, Way};
+use super::{drills, promises};
+use purse::KIND;
 
-/// The drill runs on node 0.
-pub(super) struct Rig {
-    pub(super) random: Random,
-    pub(super) nodes: Vec<ClusterNode>,
-    pub(super) store: Arc<Simulated>,
-    pub(super) faults: Arc<Faults>,
-    pub(super) shards: u32,
-    pub(super) has_store: bool,
+/// A drill or a test.
+pub(crate) type Body = fn(Rig) -> BoxFuture<'static, ()>;
+
+/// The nodes that have started.
+type Members = Mutex<Vec<Setup>>;
+
+pub(crate) fn add(behaviours: &mut Behaviours) {
+    behaviours.add("member", member);
+    behaviours.add("drill", run);
+    behaviours.add("promise", run);
+}
+
+pub(crate) fn pick<T: Clone>(random: &mut Random, all: &[T]) -> T {
+    all[random.below(all.len() as u64) as usize].clone()
+}
+
+async fn member(_: Inbox, setup: Setup) {
+    setup.shared::<Members>().lock().push(setup);
+}
+
+/// Runs the drill or test `args.of` at its first message, and then takes the name `done`.
+async fn run(mut inbox: Inbox, setup: Setup) {
+    inbox.next().await;
+    // Files that a345edf7 wrote call each of them a drill.
+    let name = setup.text("of").unwrap_or_default();
+    let body = drills::find(name).or_else(|| promises::find(name)).expect("`of` names a drill or a test");
+    setup.cluster_node().expect("the node runs").ready().await;
+    let members = std::mem::take(&mut *setup.shared::<Members>().lock());
+    body(Rig::new(members)).await;
+
+    let pid = regatta::actor::current().expect("this is a process");
+    setup.cluster_node().expect("the node runs").register_global("done", pid);
+    std::future::pending::<()>().await;
+}
+
+/// The body runs on node 0.
+pub(crate) struct Rig {
+    pub(crate) random: Random,
+    pub(crate) nodes: Vec<ClusterNode>,
+    pub(crate) store: Arc<Simulated>,
+    pub(crate) faults: Arc<Faults>,
+    pub(crate) shards: u32,
+    pub(crate) has_store: bool,
     setups: Vec<Setup>,
 }
 
 impl Rig {
-    pub(super) fn new(mut setups: Vec<Setup>) -> Self {
+    fn new(mut setups: Vec<Setup>) -> Self {
         setups.sort_by(|one, other| one.node.cmp(&other.node));
         let mut random = Random::apart(setups[0].seed, "drill");
         Self {
@@ -40,26 +90,26 @@ impl Rig {
         }
     }
 
-    pub(super) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
+    pub(crate) fn pick<T: Clone>(&mut self, all: &[T]) -> T {
         pick(&mut self.random, all)
     }
 
-    pub(super) fn builder<E: Entity>(&self, node: usize) -> EntitiesBuilder<E> {
+    pub(crate) fn builder<E: Entity>(&self, node: usize) -> EntitiesBuilder<E> {
         let setup = &self.setups[node];
         let builder = Entities::builder().shards(self.shards).extension(setup.clone());
         if self.has_store { builder.store(Arc::new(Way::of(setup))) } else { builder }
     }
 
-    pub(super) fn caller<E: Entity>(&self) -> Entities<E> {
+    pub(crate) fn caller<E: Entity>(&self) -> Entities<E> {
         Entities::new(self.nodes[0].runtime())
     }
 
-    pub(super) async fn host_on<E: Entity>(&self, node: usize, builder: EntitiesBuilder<E>) {
+    pub(crate) async fn host_on<E: Entity>(&self, node: usize, builder: EntitiesBuilder<E>) {
         same!(builder.host(&self.nodes[node]).await.err(), None, "a node that agrees with the others hosts");
     }
 
     /// Hosts on all nodes, and waits until the shards are spread.
-    pub(super) async fn host<E: Entity>(
+    pub(crate) async fn host<E: Entity>(
         &self,
         set: impl Fn(EntitiesBuilder<E>) -> EntitiesBuilder<E>,
     ) -> Entities<E> {
@@ -72,7 +122,7 @@ impl Rig {
     }
 
     /// Waits until these hosts have all shards, each within a tenth of the mean or next to it.
-    pub(super) async fn spread(&self, hosts: &[usize], within: Duration) {
+    pub(crate) async fn spread(&self, hosts: &[usize], within: Duration) {
         let deadline = Instant::now() + within;
         let shards = u64::from(self.shards);
         let count = hosts.len() as u64;
@@ -92,14 +142,14 @@ impl Rig {
         }
     }
 
-    pub(super) fn owners(&self) -> Vec<Option<String>> {
+    pub(crate) fn owners(&self) -> Vec<Option<String>> {
         (0..self.shards)
             .map(|shard| self.nodes[0].whereis_global(&format!("entities/{KIND}/{shard}")))
             .collect()
     }
 
     /// The sum over all nodes.
-    pub(super) async fn gauge(&self, name: &str) -> u64 {
+    pub(crate) async fn gauge(&self, name: &str) -> u64 {
         let mut sum = 0;
         for node in 0..self.nodes.len() {
             sum += self.gauge_of(node, name).await;
@@ -108,18 +158,18 @@ impl Rig {
     }
 
     /// Demands that some node has a concern with this text.
-    pub(super) async fn reports(&self, text: &str) {
+    pub(crate) async fn reports(&self, text: &str) {
         let concerns = self.concerns().await;
         always!(concerns.contains(text), "trouble is reported", "`{text}` is not in `{concerns}`");
     }
 
     /// Demands that there is no concern, and nothing under way.
-    pub(super) async fn is_at_rest(&self) {
+    pub(crate) async fn is_at_rest(&self) {
         same!(self.concerns().await, "", "trouble is reported only while it lasts");
         same!(self.gauge("queued_bytes").await, 0, "calls that have ended hold no bytes");
     }
 
-    pub(super) async fn concerns(&self) -> String {
+    pub(crate) async fn concerns(&self) -> String {
         let mut texts = Vec::new();
         for node in 0..self.nodes.len() {
             let concerns = self.health(node).await.concerns.into_iter();
@@ -129,14 +179,14 @@ impl Rig {
     }
 
     /// What the owner of a key says about it.
-    pub(super) async fn show(&self, key: &str) -> EntityReport {
+    pub(crate) async fn show(&self, key: &str) -> EntityReport {
         let request = inspect(EntityView::Entity, key);
         let owner = self.ask(0, &request).await.owner;
         let node = self.nodes.iter().position(|node| Some(node.name()) == owner.as_deref());
         self.ask(node.expect("the shard has an owner"), &request).await
     }
 
-    pub(super) async fn ask<R: Request>(&self, node: usize, request: &R) -> R::Reply {
+    pub(crate) async fn ask<R: Request>(&self, node: usize, request: &R) -> R::Reply {
         let node = &self.nodes[node];
         node.attach().ask(node.name(), request).await.expect("a node answers itself").reply
     }
@@ -150,7 +200,7 @@ impl Rig {
     }
 }
 
-pub(super) fn inspect(view: EntityView, key: &str) -> InspectEntities {
+pub(crate) fn inspect(view: EntityView, key: &str) -> InspectEntities {
     let mut request = InspectEntities::default();
     request.set_view(view);
     request.kind = KIND.to_owned();
@@ -159,16 +209,16 @@ pub(super) fn inspect(view: EntityView, key: &str) -> InspectEntities {
 }
 
 /// The cause of a failure, and whether the call may have happened.
-pub(super) fn failure(result: Result<u64, EntityError>) -> Option<(Cause, bool)> {
+pub(crate) fn failure(result: Result<u64, EntityError>) -> Option<(Cause, bool)> {
     result.err().map(|error| (error.cause().clone(), error.may_have_happened()))
 }
 
 /// Demands a failure with this text.
-pub(super) fn fails_with(result: &Result<u64, EntityError>, text: &str) {
+pub(crate) fn fails_with(result: &Result<u64, EntityError>, text: &str) {
     let has_text = result.as_ref().is_err_and(|error| error.to_string().contains(text));
     always!(has_text, "a call fails with its reason", "`{text}` is not in {result:?}");
 }
 
-pub(super) const fn ms(count: u64) -> Duration {
+pub(crate) const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }

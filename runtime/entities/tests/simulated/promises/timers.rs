@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use regatta::always;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::purse::{Do, Event, Purse, events};
-use super::rig::{Rig, ms};
+use crate::simulated::rig::purse::{Do, Event, Purse, events};
+use crate::simulated::rig::{Rig, ms};
 
 pub(super) async fn schedule(mut rig: Rig) {
     let idle = ms(rig.pick(&[4, 60_000]));

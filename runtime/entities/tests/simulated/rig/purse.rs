@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Purse<const VERSION: u32 = 2> {
-    pub(super) count: u64,
-    pub(super) ballast: String,
+pub(crate) struct Purse<const VERSION: u32 = 2> {
+    pub(crate) count: u64,
+    pub(crate) ballast: String,
 }
 
 /// The reply to each is the count, except for `Cancel`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) enum Do {
+pub(crate) enum Do {
     Read,
     Add,
     /// Adds, and replaces the ballast.
@@ -37,10 +37,10 @@ pub(super) enum Do {
 
 /// Published with each addition.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Event {
-    pub(super) key: String,
-    pub(super) count: u64,
-    pub(super) timer: Option<String>,
+pub(crate) struct Event {
+    pub(crate) key: String,
+    pub(crate) count: u64,
+    pub(crate) timer: Option<String>,
 }
 
 impl<const VERSION: u32> Purse<VERSION> {
@@ -88,8 +88,8 @@ impl<const VERSION: u32> Entity for Purse<VERSION> {
     }
 }
 
-pub(super) fn events() -> Topic<Event> {
+pub(crate) fn events() -> Topic<Event> {
     Topic::new("events").expect("a name")
 }
 
-pub(super) const KIND: &str = "purse_of-2";
+pub(crate) const KIND: &str = "purse_of-2";

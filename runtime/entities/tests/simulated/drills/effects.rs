@@ -1,45 +1,16 @@
 //! Effects: their attempts, pauses, deadline and concurrency.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
 use regatta::always;
 use regatta_entities::store::OutboxStore;
-use regatta_entities::{EffectAttempt, EntitiesBuilder};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::pad::{Do, Mail, Pad, has_notes, tell};
-use crate::simulated::drills::rig::{Rig, ms};
+use crate::simulated::rig::mail::{Attempts, take_counts, with_mail};
+use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, tell};
+use crate::simulated::rig::{Rig, ms};
 
-/// The idempotency key of each attempt, and when it began.
-pub(super) type Attempts = Arc<Mutex<Vec<(String, Instant)>>>;
-
-pub(super) fn with_mail(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
-    let attempts = attempts.clone();
-    builder.effect(move |mail: Mail, attempt: EffectAttempt| {
-        attempts.lock().push((attempt.idempotency_key().to_owned(), Instant::now()));
-        async move {
-            match mail {
-                Mail::FailsUntil(number) if attempt.number() < number => {
-                    return Err(format!("no mail for {}", attempt.key()));
-                }
-                Mail::FailsUntil(_) => {}
-                Mail::Takes(time) => sleep(time).await,
-            }
-            Ok(attempt.number())
-        }
-    })
-}
-
-/// The numbers of the attempts so far, and of their keys.
-pub(super) fn take_counts(attempts: &Attempts) -> [usize; 2] {
-    let all = std::mem::take(&mut *attempts.lock());
-    [all.len(), all.into_iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len()]
-}
-
-pub(in crate::simulated::drills) async fn attempts(rig: Rig) {
+pub(super) async fn attempts(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.host::<Pad>(|it| with_mail(it, &attempts)).await;
 

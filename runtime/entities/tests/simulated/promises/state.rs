@@ -9,8 +9,8 @@ use regatta_entities::store::{Simulated, Store};
 use regatta_entities::transfer::{export, import, kind_of};
 use tokio::time::sleep;
 
-use super::purse::{Do, KIND, Purse};
-use super::rig::{Rig, fails_with, failure, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse};
+use crate::simulated::rig::{Rig, fails_with, failure, ms};
 
 /// A later or an earlier build takes over.
 pub(super) async fn versions(mut rig: Rig) {

@@ -8,8 +8,8 @@ use regatta::attach::{EntityAction, EntityView, OperateEntity};
 use regatta::server::Codec;
 use tokio::time::sleep;
 
-use super::purse::{Do, KIND, Purse};
-use super::rig::{Rig, inspect, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse};
+use crate::simulated::rig::{Rig, inspect, ms};
 
 pub(super) async fn inspection(mut rig: Rig) {
     rig.has_store = rig.random.happens(0.6);

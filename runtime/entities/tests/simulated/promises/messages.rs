@@ -1,4 +1,4 @@
-//! Messages: their order and their delay, mistakes, parking, and what floods and stuck receivers do to others.
+//! Messages: mistakes, parking, and what floods and stuck receivers do to others.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,42 +10,11 @@ use regatta_entities::store::{OutboxStore, Simulated, StoreId};
 use regatta_entities::{Cause, Entities, EntitiesBuilder};
 use tokio::time::sleep;
 
-use super::pad::{Do, Mail, Pad, has_notes, has_text, note, send, tell};
 use crate::Counter;
-use crate::simulated::drills::rig::{Rig, ms};
-use crate::simulated::way::BAD;
+use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, has_text, note, send, tell};
+use crate::simulated::rig::{Rig, ms};
 
-pub(in crate::simulated::drills) async fn order(mut rig: Rig) {
-    let idle = ms(rig.pick(&[4, 60_000]));
-    let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(idle)).await;
-    for key in ["a", "b", "\0", "a/b", &"ü".repeat(256)] {
-        tell(&pads, "a", send(key, [note("hello")])).await;
-        has_notes(&pads, key, "hello", 10).await;
-    }
-    tell(&pads, "asker", Do::Ask("b".to_owned(), Box::new(Do::Read))).await;
-    has_notes(&pads, "asker", r#"Some(("pad", "b")) says hello to Read"#, 25).await;
-
-    let count = rig.pick(&[2, 256, 300]);
-    rig.faults.loses_reply.store(true, Relaxed);
-    tell(&pads, "a", send("many", (0..count).map(note))).await;
-    rig.faults.loses_reply.store(true, Relaxed);
-    tell(&pads, "a", send("many", [note(count)])).await;
-    has_notes(&pads, "many", &Vec::from_iter((0..=count).map(|it| it.to_string())).join(","), 1_500).await;
-
-    rig.faults.is_locked.store(true, Relaxed);
-    tell(&pads, "a", send(BAD, [note(1), note(2)])).await;
-    tell(&pads, "a", send("free", [note(1)])).await;
-    has_notes(&pads, "free", "1", 20).await;
-    sleep(ms(1_500)).await;
-    rig.faults.is_locked.store(false, Relaxed);
-    has_notes(&pads, BAD, "1,2", 2_000).await;
-
-    sleep(ms(11_500)).await;
-    same!(rig.store.backlog(9).await, Ok(0), "a message that was handled leaves no row");
-    rig.is_at_rest().await;
-}
-
-pub(in crate::simulated::drills) async fn misuse(mut rig: Rig) {
+pub(super) async fn misuse(mut rig: Rig) {
     let pads = rig.host::<Pad>(|it| it.outbox().message_attempts(1)).await;
     for (order, reason) in [
         (Do::NotePicky("x".to_owned()), "sends to a pad whose key has 0 bytes"),
@@ -75,7 +44,7 @@ pub(in crate::simulated::drills) async fn misuse(mut rig: Rig) {
     }
 }
 
-pub(in crate::simulated::drills) async fn parking(rig: Rig) {
+pub(super) async fn parking(rig: Rig) {
     let is_mended = Arc::<AtomicBool>::default();
     // A member may only operate on itself.
     rig.host_on(0, rig.builder::<Pad>(0).outbox().message_attempts(3).extension(is_mended.clone())).await;
@@ -121,7 +90,7 @@ pub(in crate::simulated::drills) async fn parking(rig: Rig) {
     rig.is_at_rest().await;
 }
 
-pub(in crate::simulated::drills) async fn neighbours(rig: Rig) {
+pub(super) async fn neighbours(rig: Rig) {
     let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
     for key in 0..20 {
         tell(&pads, "a", send(&format!("stuck {key}"), vec![Do::Sleep(ms(3_600_000)); 256])).await;
@@ -149,7 +118,7 @@ pub(in crate::simulated::drills) async fn neighbours(rig: Rig) {
     }
 }
 
-pub(in crate::simulated::drills) async fn backlog(rig: Rig) {
+pub(super) async fn backlog(rig: Rig) {
     let pads = rig.host::<Pad>(|it| it.outbox().backlog_max(20)).await;
     tell(&pads, "a", send("relay", [Do::Sleep(ms(3_000)), send("end", [note("relayed")])])).await;
     let hasty = pads.with_timeout(ms(300));

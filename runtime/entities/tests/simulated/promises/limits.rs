@@ -5,8 +5,8 @@ use regatta::{CallError, always};
 use regatta_entities::Cause;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::purse::{Do, KIND, Purse};
-use super::rig::{Rig, failure, ms};
+use crate::simulated::rig::purse::{Do, KIND, Purse};
+use crate::simulated::rig::{Rig, failure, ms};
 
 pub(super) async fn memory(mut rig: Rig) {
     rig.shards = 1;

@@ -1,4 +1,4 @@
-//! The feed, scans and projections.
+//! The feed and projections.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -6,27 +6,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::join_all;
 use regatta::always;
 use regatta_entities::store::{Sql, SqlStore};
-use regatta_entities::{Entities, EntitiesBuilder, Feed, Projection, QueryError, Start};
+use regatta_entities::{Entities, EntitiesBuilder, Projection, QueryError, Start};
 use tokio::time::{sleep, timeout};
 
-use super::effects::{Attempts, with_mail};
-use super::pad::{Do, Mail, Pad, has_text, note, tell};
-use crate::simulated::drills::rig::{Rig, ms};
+use crate::simulated::rig::mail::{Attempts, with_mail};
+use crate::simulated::rig::pad::{Do, Mail, Pad, drain, events, has_text, note, tell};
+use crate::simulated::rig::{Rig, ms};
 
-/// The events that come without a pause of 20 ms.
-pub(super) async fn drain(feed: &mut Feed<Pad>) -> Result<String, QueryError> {
-    let mut events = Vec::new();
-    while let Ok(next) = timeout(ms(20), feed.next()).await {
-        events.push(next.map(|it| format!("{}:{:.4}", it.key, it.event))?);
-    }
-    Ok(events.join(","))
-}
-
-pub(super) async fn events(pads: &Entities<Pad>, start: Start) -> Result<String, QueryError> {
-    drain(&mut pads.feed(start).await?).await
-}
-
-pub(in crate::simulated::drills) async fn feed(rig: Rig) {
+pub(super) async fn feed(rig: Rig) {
     let pads = rig.host::<Pad>(|it| it.outbox().feed_retention(ms(20_000), 4)).await;
     tell(&pads, "a", note(1)).await;
     let mut all = pads.feed(Start::Now).await.expect("a feed");
@@ -95,7 +82,7 @@ pub(in crate::simulated::drills) async fn feed(rig: Rig) {
 }
 
 /// The store is silent for the host on the reader's node.
-pub(in crate::simulated::drills) async fn silence(rig: Rig) {
+pub(super) async fn silence(rig: Rig) {
     let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
     let mut feed = pads.feed(Start::Now).await.expect("a feed");
     tell(&pads, "a", note(1)).await;
@@ -112,40 +99,6 @@ pub(in crate::simulated::drills) async fn silence(rig: Rig) {
         "a reader learns that the store is away",
         "{next:?}"
     );
-}
-
-pub(in crate::simulated::drills) async fn scans(mut rig: Rig) {
-    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
-    let mut expected: BTreeMap<_, _> = (0..rig.pick(&[0, 7, 40])).map(|key| (key.to_string(), key)).collect();
-    expected.extend(["\0", "a", "a\0", "ü"].map(|key| (key.to_owned(), 150_000)));
-    for (key, bytes) in &expected {
-        tell(&pads, key, note("x".repeat(*bytes))).await;
-    }
-    tell(&pads, "gone", note(1)).await;
-    tell(&pads, "gone", Do::Delete).await;
-
-    let max = rig.pick(&[0, 1, 7, u32::MAX]);
-    let mut found = Vec::new();
-    let mut next = Some(String::new());
-    while let Some(after) = next {
-        let page = pads.scan(&after, max).await.expect("a page");
-        let sizes = Vec::from_iter(
-            page.entities.into_iter().map(|(key, pad)| (key, pad.expect("a pad").notes[0].len())),
-        );
-        let bytes: usize = sizes.iter().map(|(_, bytes)| bytes).sum();
-        always!(sizes.len() <= max.max(1) as usize && bytes <= 256 << 10, "a page keeps its bounds");
-        found.extend(sizes);
-        next = page.next;
-    }
-    found.sort();
-    same!(found, Vec::from_iter(expected), "a scan has each entity once");
-
-    has_text(
-        &rig.caller::<Pad<0>>().scan("", 9).await,
-        "has state of version 1, and this build reads up to 0",
-    );
-    has_text(&rig.caller::<Pad<2>>().migrate_all().await, "upgrade all hosts first");
-    same!(pads.migrate_all().await, Ok(0), "state of the current version is not migrated");
 }
 
 /// A row for each note.
@@ -172,7 +125,7 @@ impl<const VERSION: u32> Projection for Notes<VERSION> {
     }
 }
 
-pub(in crate::simulated::drills) async fn projections(rig: Rig) {
+pub(super) async fn projections(rig: Rig) {
     let last = rig.nodes.len() - 1;
     let pads = rig.caller::<Pad>();
     rig.host_on(last, rig.builder(last).shards(1).projection::<Notes<1>>().feed_retention(ms(6_000), 9_999))
@@ -234,7 +187,7 @@ async fn has_rows(rig: &Rig, version: u32, count: u64) {
 }
 
 /// A new version, on a database that is slow and fails long transactions. The rebuild outlasts the retention of the feed.
-pub(in crate::simulated::drills) async fn rebuilds(rig: Rig) {
+pub(super) async fn rebuilds(rig: Rig) {
     let pads = rig.caller::<Pad>();
     let builder = |node| rig.builder(node).shards(8).feed_retention(ms(4_000), 9_999);
     rig.host_on(2, with_mail(builder(2), &Attempts::default()).projection::<Notes<1>>()).await;

@@ -6,7 +6,7 @@ use regatta_entities::{Cause, Entities, Entity, EntityContext};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::rig::{Rig, ms};
+use crate::simulated::rig::{Rig, ms};
 
 /// Counts its calls.
 #[derive(Default, Serialize, Deserialize)]

@@ -49,12 +49,12 @@ mod tests {
             (0..1_000).filter_map(|_| limit.admit(now)).collect::<Vec<u64>>()
         };
         assert_eq!(flood(0), [0; 10]);
-        assert_eq!(flood(999), []);
+        assert!(flood(999).is_empty());
         let mut second = [0; 10];
         second[0] = 1_990;
         assert_eq!(flood(1_000), second);
         // A delayed caller passes an earlier time. That starts no new period.
-        assert_eq!(flood(500), []);
+        assert!(flood(500).is_empty());
     }
 
     #[test]

@@ -109,10 +109,8 @@ fn variables_with_another_meaning_are_left_alone_and_a_misspelt_one_is_logged() 
 fn a_copied_character_in_a_setting_or_an_acl_is_named() {
     let folder = folder();
     let mistakes = [
-        read(folder.path(), "name =\u{a0}'a'", &[]).expect_err("it is no TOML").to_string(),
-        read(folder.path(), "", &[("REGATTA_EXPECT_NODES", "1\u{a0}000")])
-            .expect_err("no number")
-            .to_string(),
+        read(folder.path(), "name =\u{a0}'a'", &[]).expect_err("it is no TOML"),
+        read(folder.path(), "", &[("REGATTA_EXPECT_NODES", "1\u{a0}000")]).expect_err("no number"),
         "grant =\u{a0}[]".parse::<regatta::cluster::Acl>().expect_err("it is no TOML").to_string(),
     ];
     for mistake in mistakes {

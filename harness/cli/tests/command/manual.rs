@@ -48,8 +48,9 @@ fn the_page_of_commands_lists_every_command_with_its_options() {
 
     for row in rows.iter().filter(|row| row[0] != "`ui`" || cfg!(feature = "ui")) {
         let help = folder.regatta([row[0].trim_matches('`'), "--help"]).text;
-        let is_own =
-            |word: &&str| word.starts_with("--") && !["--help", "--suite", "--profile"].contains(word);
+        // Every command has the first three. Only a build with planted bugs has the last.
+        let others = ["--help", "--suite", "--profile", "--plant"];
+        let is_own = |word: &&str| word.starts_with("--") && !others.contains(word);
         let options: BTreeSet<&str> = entries(&help).filter(is_own).collect();
         assert_eq!(code(row[2]).collect::<BTreeSet<_>>(), options, "the options of {}", row[0]);
     }

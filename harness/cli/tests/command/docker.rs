@@ -109,7 +109,8 @@ fn until(what: &str, mut holds: impl FnMut() -> bool) {
 /// Runs the command that a report shows after this label, with more arguments.
 fn type_in(report: &str, label: &str, more: &str) -> String {
     let lines = report.lines().filter_map(|line| line.trim().strip_prefix(label));
-    let path = format!("{}:{}", Path::new(REGATTA).parent().expect("a folder").display(), env!("PATH"));
+    let inherited = std::env::var("PATH").expect("PATH is set");
+    let path = format!("{}:{inherited}", Path::new(REGATTA).parent().expect("a folder").display());
     let run =
         |line: &str| Command::new("sh").args(["-c", &format!("{line} {more}")]).env("PATH", &path).output();
     let outputs: Vec<String> = lines.map(|line| checked(&run(line).expect("a shell"), Some(0))).collect();

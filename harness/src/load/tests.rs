@@ -9,7 +9,7 @@ use super::error::LoadError;
 use super::open::{self, Offer};
 use super::schedule::Rates;
 use super::staircase::Enough;
-use super::{Slices, Source, closed, run, search};
+use super::{Source, closed, search};
 use crate::behaviour::message::{Kind, Message};
 
 const PAUSE: Duration = Duration::from_millis(100);
@@ -126,12 +126,9 @@ async fn an_open_load_of_mixed_sizes_answers_what_it_offers() {
     let (a, _b, echo) = pair(false).await;
     let open = LoadModel::Open { rate: 1_000.0, arrivals: Arrivals::Poisson };
     let load = Load { mix: vec![(64, 9), (4_096, 1)], senders: 3, ..load(open, Duration::from_secs(1)) };
-    let figures = match run(&load, &a, &[echo], None, &Slices::default()).await {
-        Err(LoadError::Late { .. }) => {
-            return eprintln!("not judged: the generator could not keep its times");
-        }
-        figures => figures.expect("it measures").expect("there is one slice"),
-    };
+    // A busy machine makes the generator late, which a whole load refuses. The counts of its trial hold all the same.
+    let trial = open::run(&load, &a, echo, Offer::new(&load, 1_000.0), |_| {}).await.expect("it measures");
+    let figures = trial.report(&load, &[]).expect("there are replies");
     assert_eq!((figures.errors, figures.replies), (0, figures.requests));
     // A thousand on average; four standard deviations of a Poisson process.
     assert!((875..1_125).contains(&figures.requests), "{}", figures.requests);

@@ -58,7 +58,7 @@ need_from_conda() {
     prefix=$root/target/tools/$1-$2
     if [ ! -x "$prefix/bin/$1" ]; then
         need_micromamba
-        micromamba create -q -y -p "$prefix" -c conda-forge "$1=$2" >/dev/null
+        micromamba create -q -y -p "$prefix" -c conda-forge "$1=$2"
     fi
     PATH="$prefix/bin:$PATH"
 }

@@ -212,28 +212,6 @@ fn forgotten_nodes_no_longer_count_as_voters() {
 }
 
 #[test]
-fn a_node_that_was_cut_off_while_others_were_forgotten_learns_of_it() {
-    let mut mesh = five(7);
-    (3..5).for_each(|node| mesh.crash(node));
-    mesh.partition(&[&[0, 1], &[2]]);
-    mesh.run_for(2 * SOON);
-    for name in &NAMES[3..] {
-        assert_eq!(mesh.act(0, |now, engine, host| engine.forget(now, name, host)), Ok(true));
-    }
-    mesh.run_for(SOON);
-
-    mesh.heal();
-    mesh.run_for(3 * SOON);
-    let voters = [0, 1, 2].map(|node| mesh.act(node, |now, engine, _| engine.voters(now).known));
-    assert_eq!(voters, [3; 3]);
-
-    // Two of three are a majority only if neither counts five.
-    mesh.crash(0);
-    mesh.run_for(2 * SOON);
-    confirmed(&mut mesh, 1, 1).expect("two of three");
-}
-
-#[test]
 fn a_pending_confirmation_blocks_plain_local_claims() {
     let mut mesh = five(8);
     mesh.path.latency = Duration::from_millis(50);

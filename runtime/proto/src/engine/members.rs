@@ -77,7 +77,6 @@ impl Engine {
         host: &mut impl Host,
     ) -> Result<(), Stop> {
         let peer = connection.peer_id().clone();
-        let departures = self.members.departures_for(&peer, now);
         self.members.make_room(&peer.name);
         self.detector.connection_up(&peer, connection.id.generation, now);
         self.heartbeat_due.get_or_insert_with(|| now + self.limits.heartbeat_interval);
@@ -90,7 +89,7 @@ impl Engine {
             // Another node may have its address now.
             self.members.dial_ended(&wanted, wanted != peer.name, now);
         }
-        for members in self.members.introduction(&peer.name, now).into_iter().chain(departures) {
+        for members in self.members.introduction(&peer.name, now) {
             connection.send_control(ControlBody::Members(members))?;
         }
         if let Some(connections) = self.topology.introduction() {

@@ -197,23 +197,6 @@ impl Members {
         in_messages(std::iter::once(me).chain(known.map(|entry| to_wire(entry, now))).collect())
     }
 
-    /// The members that have left or were forgotten, for a peer that is connecting again. It may have missed that news
-    /// while it was cut off, and would go on counting them as voters. Call this before the peer is marked as up.
-    pub(crate) fn departures_for(&self, peer: &NodeId, now: Instant) -> Vec<control::Members> {
-        // A new start has lost no member, and needs no list that grows with each node that leaves.
-        let is_returning = self
-            .status(&peer.name)
-            .is_some_and(|(id, status)| id == peer && status != MemberStatus::Discovered);
-        if !is_returning {
-            return Vec::new();
-        }
-
-        let left = self.entries.values().filter(|entry| {
-            entry.status == MemberStatus::Left && entry.id != *peer && self.passes_on(&entry.id.name)
-        });
-        in_messages(left.map(|entry| to_wire(entry, now)).collect())
-    }
-
     /// Updates that are due: each member, with the peer that reported it and need not be sent it.
     pub(crate) fn take_updates(&mut self, now: Instant) -> Vec<(NodeName, control::Member)> {
         if self.announce_at.is_none_or(|at| at > now) {

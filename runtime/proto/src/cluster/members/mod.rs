@@ -3,8 +3,7 @@
 //! Each node announces where it can be dialled, and others pass that on. When a connection comes up, each end
 //! sends the other all members that it knows, and announces a newcomer to all its peers once. A node that
 //! joins through one member therefore soon knows all of them, and dials those that have not dialled it. A
-//! lost member is dialled again until it is connected, has left, or is forgotten. A peer that connects again is also
-//! sent the members that have left.
+//! lost member is dialled again until it is connected, has left, or is forgotten.
 //!
 //! # Invariants
 //! - Gossip never marks a node as up. It gives reasons to dial; only a handshake of this node's own makes a

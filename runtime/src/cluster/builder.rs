@@ -450,7 +450,10 @@ impl ClusterNodeBuilder {
             membership: self.membership,
             families: AddressFamilies::of(addr),
             limits: Limits {
-                forget_after: self.forget_after.unwrap_or(self.limits.forget_after),
+                // A node that has left must stay a voter for a little more than two leases, which a program may lengthen.
+                forget_after: self
+                    .forget_after
+                    .map_or(self.limits.forget_after, |time| time.max(self.limits.lease.saturating_mul(3))),
                 ..self.limits
             },
             endpoint: trust::endpoint_config(&identity, &id.name, entropy),

@@ -33,8 +33,9 @@ const LAST_LINES_WITHIN: Duration = Duration::from_secs(2);
     global    = "front"
     to        = "stock"
 
-Further keys: address, advertise, identity, issuer, development, acl, audit, expect_nodes, forget_after, http,
-leave_within; for a process: group. A variable such as REGATTA_EXPECT_NODES overrides its key.
+Further keys: address, advertise, identity, issuer, development, acl, audit, expect_nodes,
+forget_after, http, leave_within; for a process: group.
+A variable such as REGATTA_EXPECT_NODES overrides its key.
 Exit codes: 0 stopped or drained, 64 wrong command line, 65 wrong settings, 69 the node cannot start,
 70 its processes were given up."#)]
 pub struct NodeArgs {

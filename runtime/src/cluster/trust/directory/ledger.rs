@@ -151,6 +151,16 @@ impl Ledger {
         }
     }
 
+    /// Records a revoked certificate that the ledger has lost, as an earlier one of `holder`. One that it knows stays as it is.
+    pub(super) fn restore_revoked(&mut self, holder: &IssuedCertificate, serial: &str, now: SystemTime) {
+        // A revocation list has no zeros before a serial number, and the ledger has 32 digits.
+        let serial = format!("{:0>32}", serial.trim_start_matches('0'));
+        if self.entries.iter().all(|entry| entry.serial != serial) {
+            // At the start, because the last line of a name is its present certificate.
+            self.entries.insert(0, IssuedCertificate { serial, revoked_at: Some(now), ..holder.clone() });
+        }
+    }
+
     /// The serial number and time of each revocation.
     pub(super) fn revoked(&self) -> Vec<(&str, SystemTime)> {
         self.entries.iter().filter_map(|entry| Some((&*entry.serial, entry.revoked_at?))).collect()

@@ -163,6 +163,17 @@ impl CaDirectory {
         for name in names {
             self.ledger.revoke(name, self.now);
         }
+
+        // A ledger from a backup lacks the certificates that were issued since. A list does not say whose a revoked one
+        // was, so it is recorded for the holder that is revoked again.
+        if let Some(name) = names.first() {
+            let holder = self.holder(name)?.clone();
+            for identity in self.in_folders().values() {
+                for serial in identity.roots().revoked_serials() {
+                    self.ledger.restore_revoked(&holder, &serial, self.now);
+                }
+            }
+        }
         self.publish(BTreeMap::new(), |_| false).map(drop)
     }
 

@@ -178,3 +178,21 @@ fn a_record_that_has_lost_lines_undoes_no_revocation_and_hides_no_holder() {
     open(&dir).renew(&[]).expect("renewed");
     assert!(matches!(admits(&load(&dir, "a"), &revoked), Err(CertificateError::Revoked { .. })));
 }
+
+#[test]
+fn revoking_again_mends_a_record_that_lacks_a_renewal_and_its_revocation() {
+    let dir = directory();
+    let path = dir.path().join("issued.txt");
+    let backup = fs::read_to_string(&path).expect("a file");
+    open(&dir).renew(&names("b")).expect("renewed");
+    let renewed = load(&dir, "b");
+    open(&dir).revoke(&names("b")).expect("revoked");
+    fs::write(&path, backup).expect("written");
+
+    let refused = open(&dir).renew(&[]);
+    assert!(matches!(refused, Err(CaDirectoryError::RevocationLost { .. })), "{refused:?}");
+
+    open(&dir).revoke(&names("b")).expect("the remedy works");
+    open(&dir).renew(&[]).expect("renewed");
+    assert!(matches!(admits(&load(&dir, "a"), &renewed), Err(CertificateError::Revoked { .. })));
+}

@@ -31,7 +31,11 @@ struct Part<'a> {
 impl Verify {
     pub(super) fn run(&self, out: &mut Output<'_>) -> Answer {
         let mut parts = Vec::new();
-        for file in &self.files {
+        for (index, file) in self.files.iter().enumerate() {
+            // Two patterns of a shell may match the same file.
+            if self.files[..index].contains(file) {
+                continue;
+            }
             match AuditLog::verify(file) {
                 // The newest file is empty after a rotation. A file that was emptied leaves a gap.
                 Ok(log) if log.lines == 0 => {

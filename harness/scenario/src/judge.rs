@@ -103,9 +103,11 @@ impl Verdict {
             return false;
         }
 
-        // A load has its figures only once it has ended. `end` notices one that never got them.
-        let waits_for_load = value.as_ref().is_err_and(ConditionError::lacks_figure)
-            && condition.words().any(|word| word == "loads");
+        // A load has its figures only once it has ended, and `end` notices one that never got them. Until then `always` must
+        // hold with zeros. Otherwise `invariant || loads.x.errors > 0` would not be judged while the load runs.
+        let waits_for_load = matches!(expectation.rule, Rule::Always(_))
+            && value.as_ref().is_err_and(ConditionError::lacks_figure)
+            && condition.evaluate(&observation.with_zero_figures()) == Ok(true);
 
         match &expectation.rule {
             Rule::Always(_) if waits_for_load => {}

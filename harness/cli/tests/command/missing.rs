@@ -114,6 +114,17 @@ fn a_bound_on_the_p99_fails_whether_requests_wait_or_are_lost() {
 }
 
 #[test]
+fn a_bound_that_relates_two_lost_times_fails() {
+    for rule in [
+        "finally = 'loads.ask.max_us <= 2.0 * loads.ask.p99_us'",
+        "never = 'loads.ask.max_us - loads.ask.p99_us > 1000.0'",
+        "never = 'loads.ask.max_us / loads.ask.p99_us > 2.0'",
+    ] {
+        runs(&lossy(&expect(rule)), 1, &["both sides are lost"]);
+    }
+}
+
+#[test]
 fn a_file_that_bounds_no_lost_figure_passes_with_a_warning() {
     let folder = project(&lossy(&expect("finally = 'loads.ask.p50_us < 20000'")));
     ends(&folder, "run --json r.json", 0, &["has lost 49 of 200 requests", "`errors == 0`"]);
@@ -217,6 +228,8 @@ fn a_load_without_figures_meets_no_bound() {
     let always = expect(&format!("always = {bound}"));
     runs(&steady(&always), 0, &[]);
     runs(&lossy(&always), 1, &["is lost"]);
+    // A figure that is not there yet excuses no other part of the condition.
+    runs(&steady(&expect("always = 'loads.ask.done || loads.ask.errors > 0'")), 1, &["did not hold"]);
 
     let tolerated = steady(&format!("tolerate = ['failed-steps']\n{always}"));
     let unanswered = tolerated.replace("behaviour = 'echo'", "behaviour = 'sink'");

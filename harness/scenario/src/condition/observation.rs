@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::value::{Value, list, map};
 use super::variables;
+use crate::document::Figures;
 
 /// One observation of the cluster: a value for each variable of conditions, which `docs/CONDITIONS.md` describes.
 #[derive(Debug, Clone)]
@@ -32,6 +33,21 @@ impl Observation {
     #[must_use]
     pub fn json(&self, variable: &str) -> serde_json::Value {
         self.variable(variable).map_or(serde_json::Value::Null, Into::into)
+    }
+
+    /// The same, but each load that has no figures yet has 0 for all of them.
+    pub(crate) fn with_zero_figures(&self) -> Self {
+        let Some(Value::Map(loads)) = self.variable("loads") else { return self.clone() };
+        let zeros = Value::from(&serde_json::json!(Figures::default()));
+        let loads = loads.iter().map(|(id, load)| {
+            // Until then, a load has only `done`.
+            let is_pending = matches!(load, Value::Map(fields) if fields.len() == 1);
+            (&**id, if is_pending { zeros.clone() } else { load.clone() })
+        });
+
+        let mut filled = self.clone();
+        filled.variables.insert("loads", map(loads));
+        filled
     }
 
     /// Whether the variables whose names occur in this text have the same values in another observation.

@@ -8,6 +8,7 @@ use super::datum::{Datum, List, Map};
 use super::expression::Operator;
 use super::no_value::{BOOLEAN, LIST_OR_MAP, NUMBER, NoValue, TEXT, WHOLE};
 use super::value::Value;
+use crate::document::lost::LOST;
 
 pub(super) fn binary(
     operator: Operator,
@@ -15,6 +16,20 @@ pub(super) fn binary(
     right: &Datum,
     budget: &mut Budget,
 ) -> Result<Datum, NoValue> {
+    // Infinity is not above infinity, so two lost times would meet a bound such as `during <= 2 * before`.
+    let relates = matches!(
+        operator,
+        Operator::Less
+            | Operator::LessOrEqual
+            | Operator::Greater
+            | Operator::GreaterOrEqual
+            | Operator::Subtract
+            | Operator::Divide
+    );
+    if relates && matches!((left, right), (Datum::Double(LOST), Datum::Double(LOST))) {
+        return Err(NoValue::Unusable("both sides are lost, or infinite".to_owned()));
+    }
+
     let holds = match operator {
         Operator::Equal => equal(left, right, budget)?,
         Operator::NotEqual => !equal(left, right, budget)?,

@@ -278,6 +278,16 @@ fn accepted_values_that_nothing_measures_fail_the_gate_until_they_are_removed() 
 }
 
 #[test]
+fn a_gate_on_lost_requests_that_is_removed_is_noticed() {
+    let requests = "{ metric = 'ask.requests', exact = true }";
+    let folder = project(&steady(&format!("gate = [{requests}, {{ metric = 'ask.errors', exact = true }}]")));
+    ends(&folder, "gate --accept", 0, &[]);
+
+    folder.write(FILE, steady(&format!("gate = [{requests}]")));
+    ends(&folder, "gate", 3, &["ask.errors: 0 -> no longer measured"]);
+}
+
+#[test]
 fn a_snapshot_that_no_scenario_takes_gets_a_warning() {
     let snapshot = "snapshot = [{ id = 'all', after = 'up', view = 'members' }]";
     let folder = project(&steady(snapshot));

@@ -136,14 +136,17 @@ impl Benchmark {
     }
 }
 
-/// The change in loss, if either run has lost a request. Loss does not follow the speed of the machine, so one round counts.
+/// The change in loss, if either run has lost a request. One round counts, because a slow machine alone loses nothing.
 fn compare_loss(before: &LoadResult, now: &LoadResult) -> Option<Change> {
     let (was, is) = (before.lost_share(), now.lost_share());
     if was.max == 0.0 && is.max == 0.0 {
         return None;
     }
 
-    let rounds = if was.max == 0.0 || is.min > was.max {
+    // The requests of a closed load follow its speed, so the same number of lost ones can be a greater share.
+    let errors = [before, now].map(|load| load.figures.get("errors"));
+    let loses_more = matches!(errors, [Some(earlier), Some(later)] if later.min > earlier.max);
+    let rounds = if was.max == 0.0 || (loses_more && is.min > was.max) {
         Rounds::Worse
     } else if is.max < was.min {
         Rounds::Better
@@ -235,6 +238,13 @@ mod tests {
         assert_eq!(rounds([4.0, 5.0, 6.0], [7.0; 3]), Some(Rounds::Worse));
         assert_eq!(rounds([4.0, 5.0, 6.0], [6.0; 3]), Some(Rounds::Overlap));
         assert_eq!(rounds([4.0, 5.0, 6.0], [0.0; 3]), Some(Rounds::Better));
+    }
+
+    #[test]
+    fn the_same_number_of_lost_requests_in_a_slower_run_is_no_more_loss() {
+        let of = |requests| load(3, &[("requests", [requests; 3]), ("errors", [1.0; 3])]);
+        let change = compare_loss(&of(304.0), &of(274.0)).expect("both have a loss");
+        assert_eq!(change.rounds, Rounds::Overlap);
     }
 
     #[test]

@@ -284,11 +284,11 @@ fn differences(accepted: &BTreeMap<String, f64>, now: &BTreeMap<String, f64>) ->
     let mut names: Vec<&String> = accepted.keys().chain(now.keys()).collect();
     names.sort_unstable();
     names.dedup();
-    let all = names.into_iter().map(|name| Difference {
-        name: name.clone(),
-        accepted: accepted.get(name).copied(),
-        // A load that loses nothing any more is still measured.
-        now: now.get(name).copied().or(losing_load(name).map(|_| 0.0)),
+    let all = names.into_iter().map(|name| {
+        let accepted = accepted.get(name).copied();
+        // A load that loses nothing any more is still measured. An accepted 0 comes from a gate, which must still be there.
+        let had_loss = losing_load(name).is_some() && accepted.is_some_and(|count| count > 0.0);
+        Difference { name: name.clone(), accepted, now: now.get(name).copied().or(had_loss.then_some(0.0)) }
     });
     all.filter(|difference| difference.accepted != difference.now).collect()
 }

@@ -31,8 +31,9 @@ enter_own_cluster() {
     cd "$root/examples/own-cluster"
 }
 
+# With the variables of the caller, which tell rustup where the compiler is, and Cargo how the workspace was built.
 as_root() {
-    if [ "$(id -u)" = 0 ]; then "$@"; else sudo env "PATH=$PATH" "$@"; fi
+    if [ "$(id -u)" = 0 ]; then "$@"; else sudo -E env "PATH=$PATH" "HOME=$HOME" "$@"; fi
 }
 
 # Ends the step, because the machine lacks something.

@@ -54,6 +54,8 @@ jobs:
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.job.name }}
+      - name: remove the folders of tools that the cache has emptied, so that the steps install them again
+        run: mkdir -p target && find target -mindepth 1 -type d -empty -delete
       - uses: taiki-e/install-action@nextest
       - uses: mamba-org/setup-micromamba@v2
       - name: allow user namespaces, in which tests have their own mounts and networks

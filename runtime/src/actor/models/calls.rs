@@ -51,10 +51,7 @@ fn a_call_ends_when_its_server_does() {
     check(|rt| {
         let server = block_on(rt.start::<Adder>(())).expect("it starts");
         let process = rt.find_server(&server).map(|cell| crate::ProcessHandle { cell }).expect("it lives");
-        let caller = {
-            let server = server.clone();
-            aside(rt, move |rt| block_on(rt.call_timeout(&server, 1, NEVER)))
-        };
+        let caller = aside(rt, move |rt| block_on(rt.call_timeout(&server, 1, NEVER)));
         end(&process);
         match caller.join().expect("it calls") {
             Ok(1) | Err(CallError::Down(ExitReason::Killed) | CallError::NotDelivered(SendError::NoProc)) => {

@@ -23,7 +23,7 @@ fn messages_of_two_senders_are_complete_and_keep_their_order() {
         let to = process.pid();
         let senders = [0_u8, 1].map(|sender| {
             aside(rt, move |rt| {
-                (0..3_u8).for_each(|n| rt.try_send(to, vec![sender, n]).expect("it waits for all"))
+                (0..3_u8).for_each(|n| rt.try_send(to, vec![sender, n]).expect("it waits for all"));
             })
         });
         assert_eq!(end_of(&process), ExitReason::Normal);

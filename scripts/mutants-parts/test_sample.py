@@ -83,4 +83,5 @@ class Score(unittest.TestCase):
 
         manual = (ROOT / "docs/PLANTED.md").read_text()
         self.assertIn(document["command"], manual)
-        self.assertIn(text.splitlines()[-1].replace(" of ", " of the other ").replace(" mutants", ""), manual)
+        score = text.splitlines()[-1].removeprefix("finds ")
+        self.assertIn("found " + score.replace(" of ", " of the other ").replace(" mutants", ""), manual)

@@ -1,27 +1,34 @@
 //! The processes of a node that hosts one kind of entities.
 //!
 //! ```text
-//!  keeper ── starts and ends ──► shard ── job ──► activation ── outcome ──► committer ── reply ──► caller
-//!                                  ▲                   │ load                   │ commit    └ events ──► announcer
-//!  alarm ── keys that are due ─────┘                   ▼                        ▼
-//!                                                               store
+//!  balancer ── starts and ends ──► shard ── job ──► activation ── outcome ──► committer ── reply ──► caller
+//!                                    ▲                   │ load                   │ commit    └ events ──► announcer
+//!  alarm, inboxes ── what is due ────┘                   ▼                        ▼
+//!                                                                 store
 //! ```
 //!
-//! | File | Its one job |
+//! Each folder uses only those below it, except that it may name a server of any folder to send to it.
+//!
+//! | Folder | Its one job |
 //! |---|---|
-//! | `keeper`, `shedding` | which shards this node asks for, and gives up; when it does the latter |
-//! | `alarm` | wakes the entities whose timers are due |
-//! | `shard`, `opener` | holds a confirmed name, and starts and stops entities; gets the name and the epoch |
-//! | `activation`, `live`, `failure` | the process of one entity; one step of its state; why one is undone |
-//! | `stuck`, `cycles` | reports and ends handlers that take too long; finds handlers that wait for each other |
-//! | `committer`, `backlog` | commits the outcomes of all shards in batches, and then replies and publishes; which come next |
-//! | `steward` | answers other hosts |
-//! | `clerk`, `scan` | takes hints and answers queries; a page of states |
-//! | `outbox` | messages, effects, the feed and projections |
-//! | `reach`, `blocked` | gives shards up when the node alone lacks the store; and when its workers are blocked |
-//! | `desk`, `usage` | answers operators; the hot and the slow keys |
-//! | `job` | a request on its way, and the entity and the term that it belongs to |
-//! | `shared`, `figures`, `concerns` | what all of them share; what they count; what is wrong |
+//! | `ownership` | starts a host, and decides which shards it owns |
+//! | `operator` | what an operator sees of a host, and can do to it |
+//! | `upkeep` | keeps the tables of the outbox within their bounds |
+//! | `projections` | keeps the tables of projections up to date |
+//! | `queries` | reads the feed and the states, for any node or client |
+//! | `peers` | what the hosts of a kind ask each other |
+//! | `messages`, `effects` | hands stored messages to their receivers; runs effects |
+//! | `shards` | the server of one shard |
+//! | `handlers`, `commits` | runs the handlers of one entity; commits their outcomes in batches |
+//! | `shared` | the state that all of them share |
+//!
+//! Operators and access control lists know some processes by these released names:
+//!
+//! | Label | Code |
+//! |---|---|
+//! | `keeper` | `ownership::balancer` |
+//! | `steward`, `clerk` | `peers::peer_server`, `queries::query_server` |
+//! | `courier`, `janitor` | `messages::inboxes`, `upkeep` |
 //!
 //! # Invariants
 //! - **A term is one epoch of one shard.** Its entities load after the claim, and end with it.
@@ -31,36 +38,24 @@
 //! - **An entity with a job is not stopped** within its term, so a load never misses a change that is still to be committed.
 //! - **Nothing is committed of an entity whose change the store has refused.** It is spoiled, and starts again from the store.
 
-mod activation;
-mod alarm;
-mod backlog;
-mod blocked;
-mod clerk;
-mod committer;
-mod concerns;
-pub(crate) mod cycles;
-mod desk;
-mod failure;
-mod figures;
-mod job;
-mod keeper;
-mod live;
-mod opener;
-mod outbox;
-mod reach;
-mod scan;
-mod shard;
+mod commits;
+mod effects;
+mod handlers;
+mod messages;
+mod operator;
+mod ownership;
+mod peers;
+mod projections;
+mod queries;
+mod shards;
 mod shared;
-mod shedding;
-mod spans;
-mod steward;
-mod stuck;
-mod usage;
+mod upkeep;
 
-pub(crate) use activation::activate;
-pub(crate) use clerk::Clerk;
-pub(crate) use keeper::start;
-pub(crate) use outbox::{OutboxSettings, enable_outbox};
-pub(crate) use reach::wait_for_store;
-pub(crate) use shard::Shard;
-pub(crate) use shared::Settings;
+pub(crate) use handlers::activation::activate;
+pub(crate) use ownership::balancer::start;
+pub(crate) use ownership::start::enable_outbox;
+pub(crate) use peers::cycles;
+pub(crate) use peers::reach::wait_for_store;
+pub(crate) use queries::query_server::Clerk;
+pub(crate) use shards::shard::Shard;
+pub(crate) use shared::settings::{OutboxSettings, Settings};

@@ -1,0 +1,201 @@
+//! Commits the outcomes of all shards of a host, as many at a time as have gathered during the previous commit.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use regatta::{Context, fault_point, sometimes};
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::batches::{Backlog, Group};
+use super::hints;
+use crate::entity::Event;
+use crate::host::shared::Host;
+use crate::host::shared::alarm;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::job::{Outcome, Ticket};
+use crate::host::shared::term::Term;
+use crate::protocol::Answer;
+use crate::record::encode_floor;
+use crate::store::erased::AnyStore;
+use crate::store::{Change, Commit, Scope, StoreError};
+use crate::time::sleep;
+
+pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outcome>) {
+    let Some(store) = host.store() else { return };
+    let mut backlog = Backlog::default();
+    let mut check_at = host.now() + CHECK_EVERY;
+    loop {
+        std::iter::from_fn(|| outcomes.try_recv().ok())
+            .take(outcomes_max(&host))
+            .for_each(|outcome| backlog.add(outcome));
+        let now = host.now();
+        let batch = backlog.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
+
+        if batch.is_empty() && now < check_at {
+            let until = backlog.next_at().map_or(check_at, |at| at.min(check_at));
+            tokio::select! {
+                biased;
+                outcome = outcomes.recv() => match outcome {
+                    Some(outcome) => backlog.add(outcome),
+                    None => return,
+                },
+                () = sleep(&host.runtime, until.saturating_duration_since(now)) => {}
+            }
+            continue;
+        }
+
+        // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
+        let checked = if now >= check_at { host.terms() } else { Vec::new() };
+        send(&host, store, &mut backlog, batch, checked).await;
+        if now >= check_at {
+            check_at = host.now() + CHECK_EVERY;
+        }
+    }
+}
+
+/// More cannot be under way, so taking them ends even if entities never pause.
+fn outcomes_max(host: &Host) -> usize {
+    (host.settings.queued_bytes_max / 256).try_into().unwrap_or(usize::MAX)
+}
+
+async fn send(
+    host: &Host,
+    store: &dyn AnyStore,
+    backlog: &mut Backlog,
+    mut batch: Vec<Group>,
+    mut checked: Vec<Arc<Term>>,
+) {
+    loop {
+        // After the gathering: a term ends before the next one of its shard begins, so only one of them is left.
+        checked.retain(|term| !term.is_over());
+        batch.retain(|group| !group.resident.term.is_over());
+        batch.extract_if(.., |group| group.resident.spoiled().is_some()).for_each(refuse);
+        if batch.is_empty() && checked.is_empty() {
+            return;
+        }
+
+        let commits = commits(&mut batch, &checked);
+        let asked = commits.len();
+        host.figures.commits.add((!batch.is_empty()).into());
+        host.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
+
+        let begun = host.now();
+        let writes = hints::writes_of(&batch);
+        let result = match store.outbox() {
+            Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
+            _ => store.commit(host.kind, commits).await,
+        };
+        if result.as_ref().is_err_and(|error| spoil(host, &batch, error)) {
+            // They have had no effect, so their callers may be told so.
+            batch
+                .iter_mut()
+                .flat_map(|group| &mut group.outcomes)
+                .for_each(|outcome| outcome.responder.set_committing(false));
+            continue;
+        }
+
+        // A check that succeeds does not show that the store takes writes.
+        let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
+        let Ok(mut accepted) = host.noted(concern, result) else {
+            // The callers of the outcomes, which are dropped, try again.
+            return batch.iter().for_each(|group| group.resident.term.end());
+        };
+
+        sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
+        host.figures.fenced.add(asked.saturating_sub(accepted.len()));
+        accepted.sort_unstable();
+        let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
+        checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
+
+        hints::committed(host, batch.iter().filter(|group| is_accepted(&group.resident.term)));
+
+        let now = host.now();
+        backlog.committed(&batch, now - begun, now);
+        return batch.into_iter().for_each(|group| settle(is_accepted(&group.resident.term), group));
+    }
+}
+
+/// Spoils the entities that an error blames. Returns whether there are any.
+fn spoil(host: &Host, batch: &[Group], error: &StoreError) -> bool {
+    let Scope::Keys(keys) = &error.scope else { return false };
+
+    // A deletion also writes the shard's own record.
+    let has_floor = keys.iter().any(|key| key.is_empty());
+    let deletes = |group: &Group| group.change.as_ref().is_some_and(|change| change.record.is_none());
+    let blamed =
+        batch.iter().filter(|group| keys.contains(&group.resident.key) || has_floor && deletes(group));
+    let blamed: Vec<_> = blamed.map(|group| &group.resident).collect();
+
+    for resident in &blamed {
+        let text = format!("{} cannot be committed: {error}", host.the(&resident.key));
+        host.figures.store_errors.add(1);
+        host.occurred(Concern::Locked, text.clone());
+        resident.spoil(text, host.now());
+    }
+    !blamed.is_empty()
+}
+
+fn refuse(group: Group) {
+    let reason = group.resident.spoiled().map_or("", |spoiled| &spoiled.reason);
+    group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Store(reason.to_owned())));
+}
+
+/// Publishes events in the order of their commits. This may wait for a slow node, which commits must not.
+pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec<Event>, Ticket)>) {
+    while let Some((events, ticket)) = committed.recv().await {
+        for (group, event) in events {
+            ctx.send_group(group, event).await;
+        }
+
+        // Timers wait for their events, so a wake-up may have been refused since the commit.
+        if ticket.is_wake {
+            let resident = ticket.resident.clone();
+            drop(ticket);
+            alarm::set(&resident, 0);
+        }
+    }
+}
+
+/// A commit for each shard, with the last change to each key.
+fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
+    let mut shards: BTreeMap<_, _> =
+        checked.iter().map(|term| (term.shard, (term.epoch, BTreeMap::new()))).collect();
+    for group in batch {
+        group.outcomes.iter_mut().for_each(|outcome| outcome.responder.set_committing(true));
+        let term = &group.resident.term;
+        let (_, changes) = shards.entry(term.shard).or_insert_with(|| (term.epoch, BTreeMap::new()));
+        let Some(change) = group.change.clone() else { continue };
+
+        if change.record.is_none() {
+            let floor = encode_floor(term.floor_us.load(Ordering::SeqCst));
+            changes.insert("".into(), Change { key: "".into(), record: Some(floor.into()), due_us: None });
+        }
+        changes.insert(change.key.clone(), change);
+    }
+
+    let commit = |(shard, (epoch, changes)): (_, (_, BTreeMap<_, _>))| Commit {
+        shard,
+        epoch,
+        changes: changes.into_values().collect(),
+    };
+    shards.into_iter().map(commit).collect()
+}
+
+fn settle(is_accepted: bool, group: Group) {
+    if !is_accepted {
+        group.resident.term.end();
+        return group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Moving));
+    }
+
+    group.resident.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
+    group.outcomes.into_iter().for_each(Outcome::release);
+    if let Some(due_us) = group.change.and_then(|change| change.due_us) {
+        alarm::set(&group.resident, due_us);
+    }
+}
+
+/// Entities in one batch.
+const BATCH_MAX: usize = 1_024;
+const CHECK_EVERY: Duration = Duration::from_secs(1);

@@ -1,0 +1,99 @@
+//! The outbox's part of a commit: numbers the events before it, and gives hints after it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+
+use regatta::{Pid, ServerRef, fault_point};
+
+use super::batches::Group;
+use crate::host::queries::query_server::Clerk;
+use crate::host::shared::Host;
+use crate::host::shared::term::Term;
+use crate::outbox::{Pair, StoredEvent};
+use crate::placement::{clerks_group, readers_group, shard_name};
+use crate::protocol::Hint;
+use crate::store::{Table, Write};
+
+/// The writes of a batch. Its events use their numbers up only when it is [`committed`].
+pub(crate) fn writes_of(batch: &[Group]) -> Vec<Write> {
+    let mut heads = BTreeMap::new();
+    let number = |(term, write): (&Term, &Write)| {
+        let mut write = write.clone();
+        if is_new_event(&write) {
+            let head = heads.entry(term.shard).or_insert_with(|| term.head.load(Ordering::SeqCst));
+            write.key = StoredEvent::key(*head);
+            *head += 1;
+        }
+        write
+    };
+    batch.iter().flat_map(writes).map(number).collect()
+}
+
+/// Tells couriers, effects and readers what the store has accepted. This never waits.
+pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
+    let Some(outbox) = &host.outbox else { return };
+    let mut heads = BTreeMap::new();
+    let mut receivers: BTreeMap<&str, Receivers<'_>> = BTreeMap::new();
+
+    for (term, write) in accepted.flat_map(writes) {
+        match (write.table, &write.value) {
+            _ if is_new_event(write) => {
+                heads.insert(term.shard, term.head.fetch_add(1, Ordering::SeqCst) + 1);
+                outbox.figures.events.add(1);
+            }
+            (Table::Messages, Some(_)) => {
+                let keys = receivers.entry(&write.kind).or_default().entry(write.shard).or_default();
+                keys.extend(Pair::of(&write.key).map(|pair| pair.receiver));
+            }
+            (Table::Messages, None) => outbox.figures.delivered.add(1),
+            (Table::Effects, Some(_)) => outbox.effects.iter().for_each(|shards| shards.add([term.shard])),
+            _ => {}
+        }
+    }
+
+    for (kind, receivers) in receivers {
+        hint_owners(host, kind, receivers);
+    }
+    if !heads.is_empty() {
+        let heads = Hint::Heads(heads.into_iter().collect());
+        for clerk in host.runtime.group_members(readers_group(host.kind)) {
+            hint(host, Some(clerk), heads.clone());
+        }
+    }
+}
+
+/// The keys of one kind, by shard.
+type Receivers<'a> = BTreeMap<u32, BTreeSet<&'a str>>;
+
+fn hint_owners(host: &Host, kind: &str, receivers: Receivers<'_>) {
+    let clerks = host.runtime.group_members(clerks_group(kind));
+    let mut by_clerk: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (shard, keys) in receivers {
+        let owner = host.node.whereis_global_pid(&shard_name(kind, shard)).map(|pid| pid.incarnation());
+        let clerk = clerks.iter().copied().find(|clerk| Some(clerk.incarnation()) == owner);
+        by_clerk.entry(clerk).or_default().extend(keys);
+    }
+
+    for (clerk, keys) in by_clerk {
+        for keys in keys.chunks(HINT_KEYS_MAX) {
+            hint(host, clerk, Hint::Messages(keys.iter().copied().map(str::to_owned).collect()));
+        }
+    }
+}
+
+fn hint(host: &Host, clerk: Option<Pid>, hint: Hint) {
+    let clerk = clerk.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<Clerk>::from_pid);
+    if clerk.is_none_or(|clerk| host.runtime.try_cast(&clerk, hint).is_err()) {
+        host.outbox().figures.hints_lost.add(1);
+    }
+}
+
+fn writes(group: &Group) -> impl Iterator<Item = (&Term, &Write)> {
+    group.outcomes.iter().flat_map(|outcome| &outcome.writes).map(|write| (&*group.resident.term, write))
+}
+
+fn is_new_event(write: &Write) -> bool {
+    write.table == Table::Events && write.key.is_empty()
+}
+
+const HINT_KEYS_MAX: usize = 100;

@@ -1,0 +1,5 @@
+//! Commits the outcomes of all shards in batches.
+
+pub(crate) mod batches;
+pub(crate) mod committer;
+pub(crate) mod hints;

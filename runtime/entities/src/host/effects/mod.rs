@@ -1,0 +1,3 @@
+//! Runs effects.
+
+pub(crate) mod runner;

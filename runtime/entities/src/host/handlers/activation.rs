@@ -1,0 +1,251 @@
+//! The process of one entity: loads it, and passes the outcome of each job on.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures_util::future::BoxFuture;
+use regatta::server::LocalOnly;
+use regatta::{Context, ExitReason, Next, ReplyTo, Server};
+use tracing::Instrument;
+
+use super::live::{Live, Step, TIMER_RETRY};
+use crate::entity::Entity;
+use crate::host::shared::alarm;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::failure::failure;
+use crate::host::shared::job::{Job, Outcome, Resident, Responder, Ticket, Work, bytes_of};
+use crate::host::shared::spans::{self, Activity};
+use crate::host::shared::usage::Usage;
+use crate::host::shared::waiters::ListedCall;
+use crate::protocol::Answer;
+use crate::record::Record;
+use crate::store::Change;
+use crate::time::unix_us_in;
+
+/// An entity of any type, as a server.
+pub(crate) struct Activation(Box<dyn Handler>);
+
+/// Creates the activation of an entity that is not loaded yet.
+pub(crate) type Activate = fn() -> Activation;
+
+pub(crate) fn activate<E: Entity>() -> Activation {
+    Activation(Box::new(Activated::<E> { live: None, usage: Usage::default() }))
+}
+
+impl Server for Activation {
+    type Args = Self;
+    type Call = ();
+    type Reply = ();
+    type Cast = LocalOnly<Job>;
+
+    const HAS_SPANS: bool = false;
+
+    async fn init(activation: Self, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(activation)
+    }
+
+    async fn call(&mut self, (): (), _: ReplyTo<Self>, _: &mut Context) -> Next {
+        Next::Continue
+    }
+
+    async fn cast(&mut self, LocalOnly(job): LocalOnly<Job>, ctx: &mut Context) -> Next {
+        let handled: BoxFuture<'_, ()> = match ctx.runtime().trace_context() {
+            None => self.0.handle(job),
+            Some(cause) => {
+                let resident = &job.ticket.resident;
+                let span = spans::of(&resident.term.host, &resident.key, Activity::Call, Some(&cause));
+                Box::pin(self.0.handle(job).instrument(span))
+            }
+        };
+        handled.await;
+        Next::Continue
+    }
+}
+
+/// The future is boxed, so that an idle entity has no room reserved for it.
+trait Handler: Send {
+    fn handle(&mut self, job: Job) -> BoxFuture<'_, ()>;
+}
+
+struct Activated<E> {
+    live: Option<Live<E>>,
+    usage: Usage,
+}
+
+impl<E: Entity> Handler for Activated<E> {
+    fn handle(&mut self, Job { work, responder, listed, was_queued, ticket }: Job) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let resident = &ticket.resident;
+            let host = &resident.term.host;
+            if resident.term.is_over() || resident.spoiled().is_some() {
+                return;
+            }
+            match listed
+                .as_deref()
+                .map_or_else(|| Some(!was_queued || responder.is_awaited()), ListedCall::begin)
+            {
+                Some(true) => {}
+                Some(false) => return host.figures.abandoned.add(1),
+                None => return,
+            }
+
+            let begun = host.now();
+            // The block keeps the step out of this future, which must stay small.
+            let after_commit = {
+                let stepped = step(&mut self.live, resident, work).await;
+                host.busiest.note(resident, &mut self.usage, begun, host.now());
+
+                // The writes of an entity are committed together, so they must not pile up.
+                let has_writes = stepped.as_ref().is_ok_and(|step| !step.writes.is_empty());
+                if !has_writes || resident.bytes() <= UNCOMMITTED_BYTES_MAX {
+                    return conclude(stepped, ticket, responder, listed);
+                }
+                Box::pin(async move {
+                    ticket.resident.commit(Vec::new()).await;
+                    conclude(stepped, ticket, responder, listed);
+                })
+            };
+            after_commit.await;
+        })
+    }
+}
+
+/// Answers a job, or passes its outcome on.
+#[inline]
+fn conclude(
+    stepped: Result<Step, Answer>,
+    ticket: Ticket,
+    responder: Responder,
+    listed: Option<Box<ListedCall>>,
+) {
+    let responder = listed.map_or(responder, |listed| listed.end());
+    match stepped {
+        // Nothing is left to commit or to publish.
+        Ok(step) if ticket.resident.term.host.store().is_none() && step.events.is_empty() => {
+            responder.answer(Answer::Reply(step.reply));
+        }
+        Ok(Step { reply, change, events, writes }) => {
+            pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events, writes });
+        }
+        // It may be due to state that is old, or is never committed.
+        Err(answer @ Answer::Failed(_)) => {
+            pass_on(Outcome {
+                ticket,
+                responder,
+                answer,
+                change: None,
+                events: Vec::new(),
+                writes: Vec::new(),
+            });
+        }
+        Err(answer) => {
+            spans::note_failure();
+            responder.answer(answer);
+        }
+    }
+}
+
+/// What is rare is boxed, which keeps the future of a call small enough for the allocator's fast path.
+async fn step<E: Entity>(
+    live: &mut Option<Live<E>>,
+    resident: &Arc<Resident>,
+    work: Work,
+) -> Result<Step, Answer> {
+    let term = &resident.term;
+    let host = &term.host;
+    // Jobs that were small when the shard took them can have large outcomes.
+    if host.figures.queued_bytes.value() / 2 > host.settings.queued_bytes_max {
+        host.figures.overloaded.add(1);
+        return Err(Answer::Overloaded);
+    }
+
+    let live = match live {
+        Some(live) => live,
+        None => match Box::pin(load(resident)).await? {
+            None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
+            Some(bytes) => match Record::decode(&bytes) {
+                Ok(record) => live.insert(Live::stored(record)),
+                Err(_) if matches!(work, Work::Delete) => {
+                    live.insert(Live::new(host.runtime.clock().unix_us()))
+                }
+                Err(why) => return unreadable(resident, bytes, &why, !matches!(work, Work::Wake)),
+            },
+        },
+    };
+    match work {
+        Work::Call(ref attempt) => live.call(resident, attempt).await,
+        Work::Wake => Box::pin(wake(live, resident)).await.ok_or(Answer::Moving),
+        Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
+        Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),
+        Work::Once(once) => Box::pin(once.call(live, resident)).await,
+        Work::Deliver(delivery) => Box::pin(delivery.handle(live, resident)).await,
+        Work::Unpark(unpark) => Box::pin(unpark.run(resident)).await,
+        Work::Migrate(version) => Box::pin(live.migrate(resident, version)).await,
+    }
+}
+
+/// Handles the timers that are due. If none is yet, sets the alarm for the next.
+async fn wake<E: Entity>(live: &mut Live<E>, resident: &Arc<Resident>) -> Option<Step> {
+    let due_us = live.due_us()?;
+    let now_us = resident.term.host.runtime.clock().unix_us();
+    if now_us < due_us {
+        // The shard takes no further wake-up until this one has ended.
+        alarm::set(resident, due_us.max(now_us + 1_000));
+        return None;
+    }
+
+    // A timer may act on the world outside, so the store must first have all changes of the entity, and confirm the term.
+    if resident.commit(Vec::new()).await { Some(live.wake(resident).await) } else { None }
+}
+
+async fn load(resident: &Resident) -> Result<Option<Vec<u8>>, Answer> {
+    let host = &resident.term.host;
+    let Some(store) = host.store() else { return Ok(None) };
+    let loaded = store.load(host.kind, resident.term.shard, &resident.key).await;
+    host.noted(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
+}
+
+/// Fails a call. Puts a timer off, with the record as it is, so that it does not stay ahead of all others.
+fn unreadable(resident: &Resident, record: Vec<u8>, why: &str, is_call: bool) -> Result<Step, Answer> {
+    let reason = failure(resident, &format!("cannot read its record: {why}"));
+    if is_call {
+        return Err(Answer::Failed(reason));
+    }
+
+    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
+    let due_us = Some(unix_us_in(&resident.term.host.runtime, TIMER_RETRY));
+    let change = Change { key: resident.key.clone(), record: Some(record.into()), due_us };
+    Ok(Step { change: Some(change), ..Step::default() })
+}
+
+fn pass_on(mut outcome: Outcome) {
+    let Outcome { ticket, answer, change, events, writes, .. } = &mut outcome;
+    let reply_bytes = if let Answer::Reply(reply) = answer { reply.len() } else { 0 };
+    let record_bytes =
+        change.as_ref().and_then(|change| change.record.as_ref()).map_or(0, |record| record.len());
+    ticket.grow(
+        reply_bytes
+            + record_bytes
+            + bytes_of(writes)
+            + events.iter().map(|(_, event)| event.len()).sum::<usize>(),
+    );
+
+    let resident = &ticket.resident;
+    let host = &resident.term.host;
+    let settings = &host.settings;
+    let uncommitted = resident.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
+    let reads_on_lease = settings.reads_on_lease
+        && change.is_none()
+        && writes.is_empty()
+        && uncommitted == 0
+        && !host.concerns.has(Concern::Rival);
+    if settings.store.is_none() || reads_on_lease {
+        return outcome.release();
+    }
+
+    ticket.span = spans::commit(host);
+    // Fails only when the host ends. The outcome is dropped then, which tells the caller.
+    let _ended = resident.term.outlets.committer.clone().send(outcome);
+}
+
+const UNCOMMITTED_BYTES_MAX: u64 = 8 << 20;

@@ -1,0 +1,388 @@
+//! An entity in memory, and one step of its state. Nothing here waits for a commit.
+
+use std::sync::{Arc, atomic};
+use std::time::Duration;
+
+use regatta::server::Codec;
+use regatta::sometimes;
+use tracing::Instrument;
+
+use super::outputs::{check_room, check_timer_data, stage};
+use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::failure::{Undone, guarded};
+use crate::host::shared::job::Resident;
+use crate::host::shared::spans::{self, Activity};
+use crate::host::shared::stuck::watched;
+use crate::outbox::{Address, Body};
+use crate::protocol::{Answer, Attempt};
+use crate::record::{Recall, Record, Requests, TimerCauses, TimerData, Timers};
+use crate::store::{Change, Write};
+use crate::time::unix_us_in;
+
+pub(crate) struct Live<E> {
+    /// Taken while a handler runs. If that fails, the next one gets it from the record again.
+    state: Option<E>,
+    /// What the store has once all changes are committed. An empty state stands for the default.
+    record: Record,
+}
+
+/// What a job has led to.
+#[derive(Default)]
+pub(crate) struct Step {
+    pub(crate) reply: Vec<u8>,
+    pub(crate) change: Option<Change>,
+    pub(crate) events: Vec<Event>,
+    pub(crate) writes: Vec<Write>,
+}
+
+/// What one handler has led to.
+pub(crate) struct Handled {
+    pub(crate) reply: Vec<u8>,
+    /// Whether the record differs.
+    pub(crate) has_changed: bool,
+    events: Vec<Event>,
+    writes: Vec<Write>,
+}
+
+/// Where a request comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum Origin<'a> {
+    Caller,
+    Message { sender: Address<'a>, wants_reply: bool },
+}
+
+impl Step {
+    pub(crate) fn add(&mut self, handled: Handled) {
+        self.events.extend(handled.events);
+        self.writes.extend(handled.writes);
+    }
+}
+
+impl<E: Entity> Live<E> {
+    pub(crate) const fn stored(record: Record) -> Self {
+        Self { state: None, record }
+    }
+
+    /// An entity without a record.
+    pub(crate) fn new(floor_us: u64) -> Self {
+        let requests = Requests::after(floor_us);
+        Self::stored(Record {
+            version: E::VERSION,
+            state: Vec::new(),
+            timers: Timers::new(),
+            expires_us: None,
+            requests,
+            timer_data: TimerData::new(),
+            timer_causes: TimerCauses::new(),
+        })
+    }
+
+    /// Handles a request, unless it has been handled.
+    pub(crate) async fn call(&mut self, resident: &Arc<Resident>, attempt: &Attempt) -> Result<Step, Answer> {
+        let host = &resident.term.host;
+        let recall = self.record.requests.recall(attempt.id, attempt.is_retry);
+        sometimes!(matches!(recall, Recall::Replied(_)), "a retry gets the reply that was stored");
+        match recall {
+            Recall::New => {}
+            Recall::Replied(reply) => return Ok(Step { reply: reply.to_vec(), ..Step::default() }),
+            Recall::Forgotten { horizon_us } => {
+                host.figures.forgotten.add(1);
+                return Err(Answer::Forgotten { horizon_us });
+            }
+        }
+
+        let Handled { reply, has_changed, events, writes } =
+            guarded(resident, self.request(resident, &attempt.body, Origin::Caller)).await?;
+
+        // A retry is stored even if it has changed nothing, because the attempt before it may still arrive, and would.
+        let is_stored = host.store().is_some()
+            && (has_changed || attempt.is_retry || !events.is_empty() || !writes.is_empty());
+        let change = is_stored.then(|| {
+            self.record.requests.remember(attempt.id, attempt.is_retry, &reply);
+            self.change(resident)
+        });
+        Ok(Step { reply, change, events, writes })
+    }
+
+    /// Runs [`Entity::call`].
+    pub(crate) async fn request(
+        &mut self,
+        resident: &Arc<Resident>,
+        body: &[u8],
+        origin: Origin<'_>,
+    ) -> Result<Handled, Undone> {
+        let host = &resident.term.host;
+        let request = Codec::Cbor
+            .decode(body)
+            .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
+            .map_err(|error| format!("cannot read the request: {error}"))?;
+        let mut state = self.take_state(resident)?;
+        let mut ctx = context(resident, &self.record);
+        if let Origin::Message { sender, .. } = origin {
+            ctx.sender = Some(sender);
+        }
+
+        let reply = watched(resident, state.call(request, &mut ctx)).await?;
+        let reply = match origin {
+            Origin::Message { wants_reply: false, .. } => Ok(Vec::new()),
+            _ => encode_within(resident, "reply", &reply),
+        };
+        let reply = match reply {
+            Ok(reply) => reply,
+            Err(reason) => {
+                // Without a store there is no earlier state to return to, so this one stays.
+                if host.store().is_none() {
+                    self.adopt(resident, state, &mut ctx)?;
+                }
+                return Err(reason.into());
+            }
+        };
+
+        match origin {
+            Origin::Caller => check_room(host, &ctx.outputs)?,
+            Origin::Message { sender, wants_reply: true } => {
+                let body = Body::Reply { request: body.to_vec(), reply: Ok(reply.clone().into()) };
+                ctx.outputs.push(Output::Message {
+                    kind: sender.kind.to_owned().into(),
+                    key: sender.key.to_owned(),
+                    body,
+                });
+            }
+            Origin::Message { .. } => {}
+        }
+        Ok(Handled { reply, ..self.finish(resident, state, &mut ctx).await? })
+    }
+
+    /// Runs [`Entity::reply`].
+    pub(crate) async fn reply(
+        &mut self,
+        resident: &Arc<Resident>,
+        sender: Address<'_>,
+        reply: StoredReply,
+    ) -> Result<Handled, Undone> {
+        let mut state = self.take_state(resident)?;
+        let mut ctx = context(resident, &self.record);
+        ctx.sender = reply.effect().is_none().then_some(sender);
+        watched(resident, state.reply(&reply, &mut ctx)).await?;
+
+        reply.check_read()?;
+        self.finish(resident, state, &mut ctx).await
+    }
+
+    /// Has the state stored in the version of this build, which must be at least the given one.
+    pub(crate) async fn migrate(&mut self, resident: &Resident, version: u32) -> Result<Step, Answer> {
+        let read = async {
+            if E::VERSION < version {
+                return Err(format!(
+                    "is on a node whose build has version {}; upgrade all hosts first",
+                    E::VERSION
+                )
+                .into());
+            }
+            Ok(self.take_state(resident)?)
+        };
+        self.state = Some(guarded(resident, read).await?);
+        Ok(Step { change: Some(self.change(resident)), ..Step::default() })
+    }
+
+    pub(crate) fn due_us(&self) -> Option<u64> {
+        self.record.due_us()
+    }
+
+    /// Handles the timers that are due, or has the record deleted if it has expired.
+    pub(crate) async fn wake(&mut self, resident: &Arc<Resident>) -> Step {
+        let runtime = &resident.term.host.runtime;
+        let now_us = runtime.clock().unix_us();
+        if self.record.expires_us.is_some_and(|at| at <= now_us) {
+            return Step { change: Some(self.expire(resident)), ..Step::default() };
+        }
+
+        let mut due: Vec<(u64, String)> =
+            self.record.timers.iter().map(|(name, at)| (*at, name.clone())).collect();
+        due.retain(|(at, _)| *at <= now_us);
+        due.sort_unstable();
+
+        let mut step = Step::default();
+        for (at, name) in &due {
+            // An earlier timer may have cancelled or moved it.
+            if self.record.timers.get(name) != Some(at) {
+                continue;
+            }
+
+            let cause = self.record.timer_causes.get(name);
+            let span = spans::of(&resident.term.host, &resident.key, Activity::Timer(name), cause);
+            match guarded(resident, self.timer(resident, name)).instrument(span).await {
+                Ok(handled) => step.add(handled),
+                Err(Undone::Store(_) | Undone::Backlog) => {
+                    self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_WAIT));
+                }
+                Err(Undone::Failed(reason)) => {
+                    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
+                    self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_RETRY));
+                }
+            }
+        }
+        step.change = (!due.is_empty()).then(|| self.change(resident));
+        step
+    }
+
+    async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Handled, Undone> {
+        let mut state = self.take_state(resident)?;
+        let mut ctx = context(resident, &self.record);
+        ctx.due_data = ctx.timer_data.remove(name);
+        ctx.cancel_timer(name);
+        watched(resident, state.timer(name, &mut ctx)).await?;
+
+        check_room(&resident.term.host, &ctx.outputs)?;
+        self.finish(resident, state, &mut ctx).await
+    }
+
+    /// Keeps all that a handler has done, or nothing of it.
+    async fn finish(
+        &mut self,
+        resident: &Resident,
+        state: E,
+        ctx: &mut EntityContext<'_>,
+    ) -> Result<Handled, Undone> {
+        let mut writes = Vec::new();
+        if !ctx.outputs.is_empty() {
+            writes = Box::pin(stage(resident, std::mem::take(&mut ctx.outputs))).await?;
+        }
+
+        let has_changed = self.adopt(resident, state, ctx)?;
+        Ok(Handled { reply: Vec::new(), has_changed, events: std::mem::take(&mut ctx.events), writes })
+    }
+
+    fn take_state(&mut self, resident: &Resident) -> Result<E, String> {
+        let host = &resident.term.host;
+        let note =
+            |why: &String| host.runtime.note_refusal("record", host.kind, &format_args!("an entity {why}"));
+        self.state.take().map_or_else(|| self.read_state().inspect_err(note), Ok)
+    }
+
+    fn read_state(&mut self) -> Result<E, String> {
+        let state = StoredState { version: self.record.version, bytes: &self.record.state }.read()?;
+        if self.record.state.is_empty() {
+            return Ok(state);
+        }
+
+        // A migration, or the order of a hash map, is no change that a read should store.
+        let encoded =
+            Codec::Cbor.encode(&state).map_err(|error| format!("cannot encode its state: {error}"))?;
+        if self.record.version != E::VERSION {
+            check_readable::<E>(&encoded)?;
+        }
+        self.record.state = encoded;
+        self.record.version = E::VERSION;
+        Ok(state)
+    }
+
+    /// Keeps what a handler has left. Returns whether that differs from the record.
+    fn adopt(
+        &mut self,
+        resident: &Resident,
+        mut state: E,
+        ctx: &mut EntityContext<'_>,
+    ) -> Result<bool, String> {
+        if ctx.is_deleted {
+            state = E::default();
+            ctx.timers.iter_mut().for_each(Timers::clear);
+            ctx.timer_data.clear();
+        }
+        if ctx.timer_data.iter().any(|(name, data)| self.record.timer_data.get(name) != Some(data)) {
+            check_timer_data(&resident.term.host, &ctx.timer_data)?;
+        }
+
+        let mut has_changed = false;
+        if let Some(timers) = ctx.timers.take() {
+            let mut encoded = encode_within(resident, "state", &state)?;
+            if ctx.is_deleted
+                || self.record.state != encoded
+                    && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
+            {
+                encoded = Vec::new();
+            }
+
+            if self.record.state != encoded && !encoded.is_empty() {
+                check_readable::<E>(&encoded)?;
+            }
+
+            has_changed = self.record.state != encoded
+                || self.record.timers != timers
+                || self.record.timer_data != ctx.timer_data;
+            if has_changed {
+                encoded.shrink_to_fit();
+                self.record.state = encoded;
+                self.record.version = E::VERSION;
+                self.record.set_timers(timers, || resident.term.host.runtime.trace_context());
+                self.record.timer_data = std::mem::take(&mut ctx.timer_data);
+            }
+        }
+        self.state = Some(state);
+        Ok(has_changed)
+    }
+
+    pub(crate) fn change(&mut self, resident: &Resident) -> Change {
+        let is_blank = self.record.state.is_empty() && self.record.timers.is_empty();
+        self.record.expires_us = is_blank.then(|| unix_us_in(&resident.term.host.runtime, BLANK_KEPT));
+        Change {
+            key: resident.key.clone(),
+            record: Some(self.record.encode().into()),
+            due_us: self.record.due_us(),
+        }
+    }
+
+    /// The record of an entity without a store, with its state as it is now.
+    pub(crate) fn show(&mut self) -> Result<Vec<u8>, String> {
+        let state = self.state.as_ref().map(|state| Codec::Cbor.encode(state)).transpose();
+        let state =
+            state.map_err(|error| format!("its state cannot be encoded: {error}"))?.unwrap_or_default();
+        Ok(Record { state, ..Self::new(0).record }.encode())
+    }
+
+    pub(crate) fn expire(&mut self, resident: &Resident) -> Change {
+        let latest_us = self.record.requests.latest_us();
+        resident.term.floor_us.fetch_max(latest_us, atomic::Ordering::SeqCst);
+        *self = Self::new(latest_us);
+        Change { key: resident.key.clone(), record: None, due_us: None }
+    }
+}
+
+fn context<'a>(resident: &'a Resident, record: &Record) -> EntityContext<'a> {
+    let host = &resident.term.host;
+    EntityContext {
+        key: &resident.key,
+        runtime: &host.runtime,
+        extensions: &host.settings.extensions,
+        timers: host.store().map(|_| record.timers.clone()),
+        timer_data: record.timer_data.clone(),
+        due_data: None,
+        sender: None,
+        outputs: Vec::new(),
+        events: Vec::new(),
+        is_deleted: false,
+    }
+}
+
+fn encode_within(resident: &Resident, what: &str, value: &impl serde::Serialize) -> Result<Vec<u8>, String> {
+    let max = resident.term.host.settings.state_bytes_max;
+    match Codec::Cbor.encode(value) {
+        Ok(bytes) if bytes.len() <= max => Ok(bytes),
+        Ok(bytes) => Err(format!("has a {what} of {} bytes, and `state_bytes_max` is {max}", bytes.len())),
+        Err(error) => Err(format!("cannot encode its {what}: {error}")),
+    }
+}
+
+/// An entity with such a state would work until it stops, and never again.
+fn check_readable<E: Entity>(state: &[u8]) -> Result<(), String> {
+    let decoded = Codec::Cbor.decode::<E>(state);
+    decoded.map(drop).map_err(|error| format!("has left a state that could not be read again: {error}"))
+}
+
+/// How long a timer is put off if the entity cannot handle it.
+pub(crate) const TIMER_RETRY: Duration = Duration::from_secs(60);
+/// The same, if the outbox cannot take what it sends.
+const TIMER_WAIT: Duration = Duration::from_secs(2);
+/// How long a record with the default state is kept, for the retries of its last requests.
+const BLANK_KEPT: Duration = Duration::from_secs(600);

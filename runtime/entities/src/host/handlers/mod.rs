@@ -1,0 +1,7 @@
+//! Runs the handlers of one entity.
+
+pub(crate) mod activation;
+pub(crate) mod delivery;
+pub(crate) mod live;
+pub(crate) mod once;
+pub(crate) mod outputs;

@@ -1,0 +1,264 @@
+//! Reads the messages of the entities that have any, and hands them over.
+//!
+//! It works in rounds of one read. Hinted entities, swept ones and those with more messages each have a share of a round, so
+//! none of them can starve the others.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::sync::mpsc::Receiver;
+use tokio::task::unconstrained;
+
+use super::position::Visit;
+use crate::host::handlers::delivery::Progress;
+use crate::host::shards::shard::{Errand, Shard};
+use crate::host::shared::Host;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::job::{Delivery, Responder, Work};
+use crate::host::shared::outbox::{ERROR_PAUSE, Page, READ_BYTES, READ_ROWS};
+use crate::host::shared::term::Term;
+use crate::placement::shard_of;
+use crate::protocol::Answer;
+use crate::record::decode;
+use crate::store::{Span, Table};
+use crate::time::sleep;
+
+pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
+    let mut courier = Courier::new(host.clone());
+    let hinted = &host.outbox().hinted;
+    loop {
+        while let Some(Some(done)) = unconstrained(courier.deliveries.next()).now_or_never() {
+            courier.finish(done);
+        }
+
+        let has_room = courier.has_room();
+        if has_room && (hinted.len() > 0 || !swept.is_empty() || !courier.waiting.is_empty()) {
+            let round = courier.gather(&mut swept);
+            courier.deliver(round).await;
+            continue;
+        }
+
+        tokio::select! {
+            biased;
+            Some(done) = courier.deliveries.next() => courier.finish(done),
+            () = hinted.added.notified(), if has_room => {}
+            Some(key) = swept.recv(), if has_room => hinted.add([key]),
+            () = async { sleep(&host.runtime, WINDOW_TIME).await }, if !has_room => {}
+        }
+    }
+}
+
+struct Courier {
+    host: Arc<Host>,
+    /// The keys of the inboxes that wait, are being read, or have a delivery.
+    open: BTreeSet<String>,
+    /// Those of them that were named again since their visit began.
+    named_again: BTreeSet<String>,
+    waiting: VecDeque<Inbox>,
+    deliveries: FuturesUnordered<BoxFuture<'static, Done>>,
+    /// The bytes of all deliveries.
+    bytes: usize,
+    /// The messages in those deliveries that have begun since `window_at`. Older ones may be stuck, and do not count.
+    window: usize,
+    window_at: Instant,
+}
+
+/// An entity that may have messages.
+struct Inbox {
+    term: Arc<Term>,
+    key: String,
+    visit: Visit,
+    /// How many rows to read. A slow entity gets few, and so takes little of the window.
+    rows_max: usize,
+}
+
+/// A delivery that has ended.
+struct Done {
+    inbox: Inbox,
+    /// Where the rows begin that were not looked at, if there are any.
+    rest: Option<Vec<u8>>,
+    messages: usize,
+    bytes: usize,
+    window_at: Instant,
+    answer: Option<Answer>,
+}
+
+impl Courier {
+    fn new(host: Arc<Host>) -> Self {
+        Self {
+            window_at: host.now(),
+            host,
+            open: BTreeSet::new(),
+            named_again: BTreeSet::new(),
+            waiting: VecDeque::new(),
+            deliveries: FuturesUnordered::new(),
+            bytes: 0,
+            window: 0,
+        }
+    }
+
+    fn has_room(&mut self) -> bool {
+        let now = self.host.now();
+        if now >= self.window_at + WINDOW_TIME {
+            self.window_at = now;
+            self.window = 0;
+        }
+        self.window < READ_ROWS && self.bytes < self.bytes_max()
+    }
+
+    fn bytes_max(&self) -> usize {
+        (self.host.settings.queued_bytes_max / 4).try_into().unwrap_or(usize::MAX)
+    }
+
+    /// The inboxes of the next round. Those that have waited come first, because large messages may cut the read short.
+    fn gather(&mut self, swept: &mut Receiver<String>) -> Vec<Inbox> {
+        let mut round: Vec<_> = self.waiting.drain(..SHARE.min(self.waiting.len())).collect();
+        let mut keys = self.host.outbox().hinted.take(SHARE);
+        keys.extend(std::iter::from_fn(|| swept.try_recv().ok()).take(SHARE));
+
+        for key in keys {
+            if self.open.contains(&key) {
+                self.named_again.insert(key);
+            } else if let Some(term) = self.host.term(shard_of(&key, self.host.layout.shards)) {
+                self.open.insert(key.clone());
+                round.push(Inbox { term, visit: Visit::new(&key), key, rows_max: DELIVERY_FIRST });
+            }
+        }
+        round
+    }
+
+    async fn deliver(&mut self, round: Vec<Inbox>) {
+        let host = self.host.clone();
+        let Some(share) = READ_ROWS.checked_div(round.len()) else { return };
+        let span = |inbox: &Inbox| {
+            Span::new(
+                Table::Messages,
+                inbox.term.shard,
+                inbox.visit.keys(),
+                share.min(inbox.rows_max).max(2) as u32,
+            )
+        };
+
+        let begun = host.now();
+        let pages = host.read(round.iter().map(span).collect(), READ_BYTES.min(self.bytes_max())).await;
+        let Ok(pages) = host.noted(Concern::Reads, pages) else {
+            round.into_iter().for_each(|inbox| self.wait(inbox));
+            return sleep(&host.runtime, ERROR_PAUSE).await;
+        };
+
+        let rows: usize = pages.iter().map(|page| page.rows.len()).sum();
+        let deliveries_before = self.deliveries.len();
+        for (inbox, page) in round.into_iter().zip(pages) {
+            self.hand_over(inbox, page).await;
+        }
+
+        // Many parked messages must not keep the store busy.
+        if rows >= DELIVERY_MAX && self.deliveries.len() == deliveries_before {
+            tokio::select! {
+                biased;
+                Some(done) = self.deliveries.next() => self.finish(done),
+                () = host.outbox().hinted.added.notified() => {}
+                () = sleep(&host.runtime, ERROR_PAUSE.min(REST_FACTOR * (host.now() - begun))) => {}
+            }
+        }
+    }
+
+    async fn hand_over(&mut self, mut inbox: Inbox, page: Page) {
+        if page.is_unread() {
+            return self.wait(inbox);
+        }
+
+        let (delivery, rest) = Delivery::of(&inbox.term, page, self.bytes_max() / ENTITY_SHARE);
+        let messages = delivery.len();
+        if messages == 0 {
+            let Some(rest) = rest else { return self.end_visit(inbox) };
+            inbox.visit.skip_to(rest);
+            inbox.rows_max = DELIVERY_MAX;
+            return self.wait(inbox);
+        }
+
+        let bytes = delivery.bytes;
+        let window_at = self.window_at;
+        self.window += messages;
+        self.bytes += bytes;
+
+        // If the shard is gone, the responder says so.
+        let (responder, answer) = Responder::channel();
+        Shard::send(&self.host, Errand::Work(inbox.key.clone(), Work::Deliver(delivery), responder)).await;
+        let runtime = self.host.runtime.clone();
+        self.deliveries.push(Box::pin(async move {
+            let answer = answer.await.ok();
+            if matches!(answer, Some(Answer::Overloaded)) {
+                sleep(&runtime, OVERLOADED_PAUSE).await;
+            }
+            Done { inbox, rest, messages, bytes, window_at, answer }
+        }));
+    }
+
+    fn finish(&mut self, Done { mut inbox, rest, messages, bytes, window_at, answer }: Done) {
+        self.bytes -= bytes;
+        if window_at == self.window_at {
+            self.window -= messages;
+        }
+
+        let progress = match answer {
+            Some(Answer::Reply(progress)) => progress,
+            Some(Answer::Overloaded) => return self.wait(inbox),
+            Some(Answer::Failed(reason)) => {
+                self.host.occurred(Concern::Message, reason.escape_debug().collect());
+                return self.close(&inbox);
+            }
+            _ => return self.close(&inbox),
+        };
+        let Progress { passed, next } = decode(&progress).expect("a delivery replies with its progress");
+        inbox.rows_max = DELIVERY_MAX.min(4 * passed);
+
+        match rest {
+            _ if passed < messages => inbox.visit.delivered_to(next),
+            // The entity is further if the last pair has failed, and the page is further if it ends with pairs that wait.
+            Some(rest) => inbox.visit.delivered_to(rest.max(next)),
+            None => return self.end_visit(inbox),
+        }
+        self.wait(inbox);
+    }
+
+    fn end_visit(&mut self, mut inbox: Inbox) {
+        let was_named_again = self.named_again.remove(&inbox.key);
+        if !was_named_again && !inbox.visit.has_left_some() {
+            return self.close(&inbox);
+        }
+        inbox.visit = Visit::new(&inbox.key);
+        self.wait(inbox);
+    }
+
+    fn wait(&mut self, inbox: Inbox) {
+        if inbox.term.is_over() || self.waiting.len() >= WAITING_MAX {
+            self.host.outbox().sweep.notify_one();
+            return self.close(&inbox);
+        }
+        self.waiting.push_back(inbox);
+    }
+
+    /// If the entity still has messages, the sweep finds it again.
+    fn close(&mut self, inbox: &Inbox) {
+        self.open.remove(&inbox.key);
+        self.named_again.remove(&inbox.key);
+    }
+}
+
+/// How many entities each source brings to a round.
+pub(crate) const SHARE: usize = 256;
+const WAITING_MAX: usize = 16_384;
+/// Messages in the first delivery to an entity, and in any.
+const DELIVERY_FIRST: usize = 16;
+const DELIVERY_MAX: usize = 256;
+/// One entity that is stuck may hold one of so many parts of the courier's bytes, and one message more.
+const ENTITY_SHARE: usize = 64;
+const REST_FACTOR: u32 = 4;
+const WINDOW_TIME: Duration = Duration::from_millis(500);
+/// The host has no room for another entity.
+const OVERLOADED_PAUSE: Duration = Duration::from_millis(50);

@@ -1,0 +1,23 @@
+//! The metrics and the findings of a host.
+
+use regatta::cluster::{Blocked, Report, Reporter};
+
+use crate::host::peers::blocked;
+use crate::host::shared::Host;
+use crate::store::erased::AnyStore;
+
+impl Reporter for Host {
+    fn report(&self, report: &mut Report) {
+        self.figures.report(report, self.kind, self.open.lock().len());
+        self.outbox.iter().for_each(|outbox| outbox.figures.report(report, self.kind));
+        let of_store = self.store().map(AnyStore::concerns).unwrap_or_default();
+        let of_store = of_store.into_iter().map(|text| format!("the store of `{}`: {text}", self.kind));
+        for text in self.concerns.sentences().into_iter().chain(of_store) {
+            report.concern("entities", text);
+        }
+    }
+
+    fn on_blocked(&self, blocked: &Blocked) {
+        blocked::give_up(self, blocked);
+    }
+}

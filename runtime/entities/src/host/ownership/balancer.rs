@@ -1,0 +1,335 @@
+//! Decides which shards this node asks for, and which it gives up.
+//!
+//! It remembers little. After each change it looks at the names and groups as they are, and acts on the [`Plan`] for those.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use regatta::actor::SpawnOptions;
+use regatta::cluster::NotReady;
+use regatta::server::{LocalOnly, ServerOptions};
+use regatta::{ClusterNode, Context, ExitReason, Pid, Received, ServerRef};
+use tokio::sync::mpsc;
+
+use super::shedding::Shedding;
+use super::start::spawn_helpers;
+use crate::error::HostError;
+use crate::host::commits::committer;
+use crate::host::handlers::activation::Activate;
+use crate::host::peers::peer_server::Steward;
+use crate::host::peers::reach::{self, BackOff};
+use crate::host::queries::query_server::Clerk;
+use crate::host::shards::opener::Opener;
+use crate::host::shards::shard::{Notice, Shard};
+use crate::host::shared::Host;
+use crate::host::shared::alarm;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::settings::Settings;
+use crate::host::shared::term::Outlets;
+use crate::placement::{Candidate, Layout, Plan, keeper_name, mix, shard_name};
+use crate::time::sleep;
+
+/// Starts the keeper of a kind on this node.
+pub(crate) fn start(
+    node: &ClusterNode,
+    kind: &'static str,
+    layout: Layout,
+    settings: Settings,
+    activate: Activate,
+) -> Result<(), HostError> {
+    let runtime = node.runtime();
+    let host = Arc::new(Host::new(kind, layout, settings, node));
+    let options =
+        SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
+    let keeper = runtime.spawn_with(options, |ctx| Keeper::run(ctx, host, activate));
+
+    let registered = runtime.register(keeper_name(kind), keeper.pid());
+    if registered.is_err() {
+        runtime.exit(keeper.pid(), ExitReason::Shutdown);
+    }
+    runtime.release(keeper.pid());
+    registered.map_err(|_| HostError::AlreadyHosted(kind))
+}
+
+struct Keeper {
+    ctx: Context,
+    host: Arc<Host>,
+    outlets: Outlets,
+    activate: Activate,
+    group: String,
+    shards: Vec<Watched>,
+    /// Since when the keeper is in the group.
+    joined_at: Option<Instant>,
+    shedding: Shedding,
+    /// It takes no shards before this, because its workers were blocked.
+    rests_until: Instant,
+    back_off: BackOff,
+}
+
+/// One shard, as the keeper knows it.
+struct Watched {
+    name: String,
+    /// The process that holds it here, or asks for it.
+    process: Option<Pid>,
+    is_closing: bool,
+    /// Since when it has no owner that this node reaches.
+    free_since: Option<Instant>,
+    not_before: Instant,
+}
+
+impl Keeper {
+    async fn run(ctx: Context, host: Arc<Host>, activate: Activate) -> ExitReason {
+        ctx.trap_exit(true);
+        host.node.add_reporter(&host);
+        host.node.add_entity_desk(&host);
+        let mut keeper = Self::new(ctx, host, activate);
+        keeper.ctx.monitor_group(&keeper.group);
+
+        let mut changes = keeper.host.node.changes();
+        let mut ended = std::pin::pin!(keeper.host.node.ended());
+        loop {
+            let is_settled = keeper.look().await;
+            let mut received = tokio::select! {
+                biased;
+                () = &mut ended => return ExitReason::Shutdown,
+                received = keeper.ctx.recv_timeout(if is_settled { LOOK_EVERY } else { LOOK_SOON }) => received,
+                _ = changes.changed() => None,
+            };
+
+            // Changes come in bursts.
+            sleep(&keeper.host.runtime, GATHER).await;
+            changes.mark_unchanged();
+            loop {
+                if let Some(Received::Exit { from, reason }) = received
+                    && let Err(reason) = keeper.exited(from, reason)
+                {
+                    return reason;
+                }
+                received = keeper.ctx.recv_timeout(Duration::ZERO).await;
+                if received.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+
+    fn new(ctx: Context, host: Arc<Host>, activate: Activate) -> Self {
+        let (committer, outcomes) = mpsc::unbounded_channel();
+        let (announcer, events) = mpsc::unbounded_channel();
+        let runtime = &host.runtime;
+        let helper = |role| SpawnOptions {
+            label: Some(format!("{role} of {}", host.kind)),
+            link: Some(ctx.pid()),
+            ..SpawnOptions::default()
+        };
+        runtime.spawn_with(helper("committer"), |_| committer::commit(host.clone(), outcomes));
+        runtime.spawn_with(helper("announcer"), |ctx| committer::announce(ctx, events));
+        runtime.spawn_with(helper("alarm"), |ctx| alarm::ring(ctx, host.clone()));
+        runtime.spawn_with(helper("prober"), |_| reach::watch(host.clone()));
+
+        let options =
+            ServerOptions { label: Some(format!("steward of {}", host.kind)), ..ServerOptions::default() };
+        let steward = runtime.spawn_server::<Steward>(options, host.clone()).pid();
+        ctx.link(steward);
+        host.steward.get_or_init(|| steward);
+
+        if host.store().is_some() {
+            ctx.link(Clerk::spawn(&host));
+        }
+        spawn_helpers(&ctx, &host);
+
+        let now = runtime.clock().now();
+        let watch = |shard| Watched {
+            name: shard_name(host.kind, shard),
+            process: None,
+            is_closing: false,
+            free_since: None,
+            not_before: now,
+        };
+        Self {
+            shards: (0..host.layout.shards).map(watch).collect(),
+            group: host.layout.group(host.kind),
+            outlets: Outlets { committer, announcer },
+            joined_at: None,
+            shedding: Shedding::new(now),
+            ctx,
+            back_off: BackOff::default(),
+            rests_until: now,
+            host,
+            activate,
+        }
+    }
+
+    /// Notes the end of a shard. Any other exit signal ends the keeper, and all that is linked to it.
+    fn exited(&mut self, from: Pid, reason: ExitReason) -> Result<(), ExitReason> {
+        let now = self.host.runtime.clock().now();
+        if let Some(shard) = self.shards.iter_mut().find(|shard| shard.process == Some(from)) {
+            shard.process = None;
+            shard.is_closing = false;
+            shard.not_before =
+                now + RETRY_PAUSE * (2 + mix(from.incarnation().raw() ^ from.serial()) % 4) as u32 / 4;
+            return Ok(());
+        }
+
+        match reason {
+            ExitReason::Normal => return Ok(()),
+            ExitReason::Shutdown => {}
+            _ => {
+                tracing::error!(kind = self.host.kind, %from, %reason, "the node hosts these entities no more; restart it");
+            }
+        }
+        Err(reason)
+    }
+
+    /// Acts on the cluster as it is now. Returns whether there is nothing to wait for.
+    async fn look(&mut self) -> bool {
+        let readiness = self.host.node.readiness();
+        let is_leaving = readiness.reasons().contains(&NotReady::Leaving);
+        let disagreement = self.host.layout.disagreement(&self.host.runtime, self.host.kind);
+        let now = self.host.now();
+        if self.host.blockers.take_given_up() {
+            self.rests_until = now + self.back_off.next(now);
+            self.back_off.ended(self.rests_until);
+        }
+
+        let cannot_serve = self.host.concerns.has(Concern::Cut) || now < self.rests_until;
+        let steps_down = is_leaving || disagreement.is_some() || cannot_serve;
+        self.host.concerns.set(Concern::Disagreement, disagreement);
+        self.host.concerns.set(Concern::Stuck, self.host.waiting.stuck(self.host.kind, now));
+        self.host.concerns.set(Concern::Refused, self.host.blockers.concern(now));
+        self.host.concerns.expire(now);
+        self.set_member(readiness.is_ready() && !steps_down);
+
+        if cannot_serve {
+            // Their calls would not be committed anyway.
+            self.host.terms().iter().for_each(|term| term.end());
+        }
+        if steps_down {
+            self.host.concerns.set(Concern::NoOwner, None);
+            self.shards.iter_mut().for_each(|shard| shard.is_closing = shard.process.is_some());
+        }
+        let is_settled = steps_down || self.follow_plan();
+
+        // Each time, because a full mailbox refuses it.
+        for pid in self.shards.iter().filter(|shard| shard.is_closing).filter_map(|shard| shard.process) {
+            let _ended = self.ctx.cast(&ServerRef::<Shard>::from_pid(pid), LocalOnly(Notice::Close)).await;
+        }
+        is_settled
+    }
+
+    fn set_member(&mut self, is_member: bool) {
+        if !is_member {
+            self.ctx.leave_group(&self.group);
+            self.joined_at = None;
+        } else if self.joined_at.is_none() && self.ctx.join_group(&self.group).is_ok() {
+            self.joined_at = Some(self.host.runtime.clock().now());
+        }
+    }
+
+    /// Asks for the free shards whose turn has come, or gives up some. Returns whether all are where they should be.
+    fn follow_plan(&mut self) -> bool {
+        let now = self.host.runtime.clock().now();
+        let (keepers, candidates) = self.hosts();
+        let owners = self.owners(&keepers, now);
+        self.report_free(now);
+
+        let own = keepers.iter().position(|keeper| *keeper == self.ctx.pid());
+        let Some((own, joined_at)) = own.zip(self.joined_at) else { return true };
+        // Nodes that start together first see each other.
+        if now < joined_at + LOOK_SOON {
+            return false;
+        }
+
+        let plan = Plan::new(&candidates, &owners);
+        if owners.iter().all(Option::is_some) {
+            return self.shed(plan, keepers, own, now);
+        }
+        for number in 0..self.shards.len() {
+            let shard = &self.shards[number];
+            let is_turn = |since| now >= since + TURN * plan.rank(number, own) as u32;
+            if shard.process.is_none() && now >= shard.not_before && shard.free_since.is_some_and(is_turn) {
+                self.shards[number].process = Some(self.ask_for(number as u32));
+            }
+        }
+        false
+    }
+
+    /// The ready hosts that this node reaches, in the same order on all nodes.
+    fn hosts(&self) -> (Vec<Pid>, Vec<Candidate>) {
+        let runtime = &self.host.runtime;
+        let mut keepers = runtime.group_members(&self.group);
+        keepers.sort_unstable();
+
+        let candidate = |keeper| {
+            let name = runtime.node_of(keeper)?;
+            let version = self.host.node.version_of(name.as_str()).unwrap_or_default();
+            Some((keeper, Candidate::new(name.as_str(), &version)))
+        };
+        keepers.into_iter().filter_map(candidate).unzip()
+    }
+
+    /// For each shard, the index of the host that owns it. Notes since when it is free.
+    fn owners(&mut self, keepers: &[Pid], now: Instant) -> Vec<Option<usize>> {
+        let owner = |shard: &mut Watched| {
+            // Whether a node that this one does not reach still has its lease, only the voters know.
+            let holder = self
+                .host
+                .node
+                .whereis_global_pid(&shard.name)
+                .filter(|pid| self.host.runtime.node_of(*pid).is_some());
+            shard.free_since = holder.is_none().then(|| shard.free_since.unwrap_or(now));
+            let holder = holder.filter(|_| !shard.is_closing)?;
+            keepers.iter().position(|keeper| keeper.incarnation() == holder.incarnation())
+        };
+        self.shards.iter_mut().map(owner).collect()
+    }
+
+    fn report_free(&self, now: Instant) {
+        let mut free =
+            self.shards.iter().filter(|shard| shard.free_since.is_some_and(|since| now >= since + FREE_LONG));
+        let text = free.next().map(|first| match free.count() {
+            0 => format!("the shard {} has no owner that this node reaches", first.name),
+            more => format!("the shard {} and {more} more have no owner that this node reaches", first.name),
+        });
+        self.host.concerns.set(Concern::NoOwner, text);
+    }
+
+    fn ask_for(&self, shard: u32) -> Pid {
+        let opener = Opener { host: self.host.clone(), outlets: self.outlets.clone(), shard };
+        let label = Some(format!("shard {shard} of {}", self.host.kind));
+        let options = ServerOptions { label, ..ServerOptions::default() };
+        let pid = self.host.runtime.spawn_server::<Shard>(options, (opener, self.activate)).pid();
+        self.ctx.link(pid);
+        pid
+    }
+
+    /// Returns whether there was nothing to give up.
+    fn shed(&mut self, plan: Plan<'_>, keepers: Vec<Pid>, own: usize, now: Instant) -> bool {
+        if plan.is_within_bounds() {
+            self.shedding.settled();
+        }
+
+        let unevenness = plan.unevenness();
+        let surplus = plan.surplus(own, SHED_MAX);
+        if !surplus.is_empty() && self.shedding.allows(keepers, unevenness, now) {
+            for number in &surplus {
+                let shard = &mut self.shards[*number];
+                shard.is_closing = shard.process.is_some();
+            }
+        }
+        surplus.is_empty()
+    }
+}
+
+/// The longest time between two looks, and that while shards are on their way.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_SOON: Duration = Duration::from_millis(100);
+const GATHER: Duration = Duration::from_millis(10);
+/// How long each host has to get a free shard before the next one asks too.
+const TURN: Duration = Duration::from_secs(1);
+/// About how long a node waits before it asks for a shard that it has lost, or did not get.
+const RETRY_PAUSE: Duration = Duration::from_millis(300);
+/// A node gives up so many shards at a time.
+const SHED_MAX: usize = 4;
+/// When a shard without an owner is reported.
+const FREE_LONG: Duration = Duration::from_secs(3);

@@ -1,0 +1,5 @@
+//! Starts a host, and decides which shards it owns.
+
+pub(crate) mod balancer;
+pub(crate) mod shedding;
+pub(crate) mod start;

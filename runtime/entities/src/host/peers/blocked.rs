@@ -1,0 +1,53 @@
+//! A node whose workers are all blocked gives up its shards, and the other hosts refuse the keys that block it.
+
+use std::sync::atomic::Ordering;
+
+use futures_util::FutureExt;
+use regatta::cluster::Blocked;
+use regatta::{Pid, ServerRef};
+
+use super::peer_server::{self, Question, Steward};
+use crate::host::shared::Host;
+use crate::placement::{keeper_name, shard_name};
+
+/// Runs on the node's fallback thread, each second. No process runs, so this does their part.
+pub(crate) fn give_up(host: &Host, blocked: &Blocked) {
+    // The only host keeps its shards, and refuses no key.
+    let runtime = &host.runtime;
+    let stewards = peer_server::of_other_hosts(host);
+    if blocked.time < host.settings.blocked_timeout || stewards.is_empty() {
+        return;
+    }
+
+    // First, so that the others know the keys before they have their shards.
+    let prefix = format!("{}/", host.kind);
+    let labelled =
+        blocked.processes.iter().filter_map(|process| Some((process.label.as_deref()?, process.pid)));
+    let culprits: Vec<(String, Pid)> = labelled
+        .filter(|(label, _)| label.starts_with(&prefix))
+        .map(|(label, pid)| (label.to_owned(), pid))
+        .collect();
+    host.blockers.note(culprits.clone(), host.now());
+    for steward in stewards.iter().filter(|_| !culprits.is_empty()) {
+        let told = Question::Blocked(culprits.clone());
+        let _again_in_a_second = runtime.cast(&ServerRef::<Steward>::from_pid(*steward), told).now_or_never();
+    }
+
+    if host.blockers.has_given_up.swap(true, Ordering::SeqCst) {
+        return;
+    }
+    tracing::warn!(kind = host.kind, "every worker is blocked, so the node gives its shards to other hosts");
+    if let Some(keeper) = runtime.whereis(keeper_name(host.kind)) {
+        runtime.leave_group(host.layout.group(host.kind), keeper);
+    }
+    host.terms().iter().for_each(|term| term.end());
+    host.open.lock().clear();
+
+    for name in (0..host.layout.shards).map(|shard| shard_name(host.kind, shard)) {
+        // Killed, so that it claims nothing when a worker is free again.
+        if let Some(shard) = runtime.whereis(&name) {
+            runtime.kill(shard);
+            host.node.unregister_global(&name);
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! What the hosts of a kind ask each other.
+
+pub(crate) mod blocked;
+pub(crate) mod cycles;
+pub(crate) mod peer_server;
+pub(crate) mod reach;

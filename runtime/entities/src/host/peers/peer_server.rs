@@ -1,0 +1,106 @@
+//! The server that answers other hosts. That a node has one also tells that it knows nested calls.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef};
+use serde::{Deserialize, Serialize};
+
+use super::reach;
+use crate::host::shared::Host;
+use crate::host::shared::waiters::{self, Waiter};
+use crate::placement::stewards_group;
+use crate::protocol::{Place, RequestId};
+
+pub(crate) struct Steward {
+    host: Arc<Host>,
+    /// The probe of the store that is under way. There is at most one.
+    probe: Option<Pid>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Question {
+    /// Which handlers wait for this entity, for the search of the call `id` to the entity `to`.
+    Waiters { key: String, to: Place, id: RequestId },
+    /// Fail this nested call if it is still in its queue.
+    Withdraw { key: String, id: RequestId, path: String },
+    /// Whether the node reaches the store now.
+    Probe,
+    /// These entities, each with its label and its process, block every worker of a node.
+    Blocked(Vec<(String, Pid)>),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Reply {
+    Done,
+    Waiters(Vec<Waiter>),
+    Reaches(bool),
+}
+
+/// `None` if the steward does not answer.
+pub(crate) async fn ask(host: &Host, steward: Pid, question: Question) -> Option<Reply> {
+    host.runtime.call_timeout(&ServerRef::<Steward>::from_pid(steward), question, ANSWER_WITHIN).await.ok()
+}
+
+/// The stewards of the other nodes that take shards.
+pub(crate) fn of_other_hosts(host: &Host) -> Vec<Pid> {
+    let keepers = host.runtime.group_members(host.layout.group(host.kind));
+    let mut stewards = host.runtime.group_members(stewards_group(host.kind));
+    stewards.retain(|steward| {
+        let node = steward.incarnation();
+        node != host.runtime.incarnation() && keepers.iter().any(|keeper| keeper.incarnation() == node)
+    });
+    stewards
+}
+
+impl Server for Steward {
+    type Args = Arc<Host>;
+    type Call = Question;
+    type Reply = Reply;
+    type Cast = Question;
+
+    const DROPS_ABANDONED_CALLS: bool = true;
+    const HAS_SPANS: bool = false;
+
+    async fn init(host: Arc<Host>, ctx: &mut Context) -> Result<Self, ExitReason> {
+        // The name is for access control lists, which grant by name.
+        let _taken = ctx.register(format!("entities/{}/steward", host.kind));
+        if let Err(error) = ctx.join_group(stewards_group(host.kind)) {
+            tracing::warn!(kind = host.kind, %error, "other hosts and operators cannot ask this one");
+        }
+        Ok(Self { host, probe: None })
+    }
+
+    async fn call(&mut self, question: Question, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+        match question {
+            Question::Probe if self.probe.is_none_or(|probe| !ctx.runtime().is_alive(probe)) => {
+                let host = self.host.clone();
+                let probe =
+                    |_| async move { caller.reply(Reply::Reaches(reach::probe(&host).await.is_ok())) };
+                self.probe = Some(ctx.spawn(probe).pid());
+            }
+            question => caller.reply(self.answer(question)),
+        }
+        Next::Continue
+    }
+
+    async fn cast(&mut self, question: Question, _: &mut Context) -> Next {
+        self.answer(question);
+        Next::Continue
+    }
+}
+
+impl Steward {
+    fn answer(&self, question: Question) -> Reply {
+        let host = &self.host;
+        match question {
+            Question::Waiters { key, to, id } => return Reply::Waiters(host.waiters.of(&key, &to, id)),
+            Question::Probe => return Reply::Reaches(false),
+            Question::Withdraw { key, id, path } => waiters::withdraw(host, &key, id, &path),
+            Question::Blocked(culprits) => host.blockers.note(culprits, host.now()),
+        }
+        Reply::Done
+    }
+}
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);

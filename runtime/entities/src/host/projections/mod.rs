@@ -1,0 +1,3 @@
+//! Keeps the tables of projections up to date.
+
+pub(crate) mod projector;

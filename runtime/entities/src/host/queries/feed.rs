@@ -1,0 +1,161 @@
+//! Reads events from the store. Any host can do this for all shards.
+
+use std::time::Duration;
+
+use crate::host::shared::Host;
+use crate::host::shared::outbox::{POLL_EVERY, READ_BYTES};
+use crate::outbox::{Cursor, StoredEvent, Witness, keys_from, keys_under};
+use crate::placement::mix;
+use crate::protocol::{EventPage, Refusal};
+use crate::record::decode;
+use crate::store::{Row, Span, StoreError, Table};
+use crate::time::sleep;
+
+/// The cursor behind all events that are committed.
+pub(crate) async fn now(host: &Host, key: Option<&str>) -> Result<Cursor, StoreError> {
+    let heads = &host.outbox().heads;
+    heads.refresh(host, Duration::ZERO).await?;
+
+    let mut cursor = Cursor::new(host.kind, key, host.layout.shards);
+    cursor.shards().for_each(|shard| cursor.set_next(shard, heads.of(shard)));
+    Ok(cursor)
+}
+
+/// The cursor before all events that have not expired.
+pub(crate) async fn oldest(host: &Host, key: Option<&str>) -> Result<Cursor, StoreError> {
+    let _turn = host.outbox().heads.reads.acquire().await;
+    let mut cursor = Cursor::new(host.kind, key, host.layout.shards);
+    let mut unread = cursor.shards();
+
+    while !unread.is_empty() {
+        let pages = host.read(unread.clone().map(|shard| span(shard, 0, 1)).collect(), READ_BYTES).await?;
+        for page in pages.iter().take_while(|page| !page.is_unread()) {
+            if let Some(row) = page.rows.first() {
+                let number = StoredEvent::number(&row.key)?;
+                cursor.set_next(unread.start, if row.value.is_empty() { number + 1 } else { number });
+            }
+            unread.start += 1;
+        }
+    }
+    Ok(cursor)
+}
+
+/// The next events, up to about `max`. If there are none, it `waits` for up to a second.
+pub(crate) async fn read(
+    host: &Host,
+    key: Option<&str>,
+    cursor: Cursor,
+    waits: bool,
+    max: usize,
+) -> Result<EventPage, Refusal> {
+    check(host, key, &cursor).await?;
+    let heads = &host.outbox().heads;
+    let behind =
+        || cursor.shards().filter(|shard| cursor.next(*shard) < heads.of(*shard)).collect::<Vec<_>>();
+
+    let raised = heads.raised(cursor.shards());
+    if waits && behind().is_empty() {
+        tokio::select! {
+            biased;
+            () = raised => {}
+            () = sleep(&host.runtime, POLL_EVERY) => return Ok(EventPage { events: Vec::new(), end: cursor }),
+        }
+    }
+
+    // A query that its reader has given up would only keep the others waiting.
+    let _turn = tokio::select! {
+        biased;
+        turn = heads.reads.acquire() => turn,
+        () = sleep(&host.runtime, 2 * POLL_EVERY) => {
+            host.figures.overloaded.add(1);
+            return Err(Refusal::Unavailable("the store does not keep up with the readers of the feed".to_owned()));
+        }
+    };
+    let mut page = read_shards(host, behind(), cursor, max).await?;
+    page.events.retain(|(_, event)| key.is_none_or(|key| key == event.entity));
+    Ok(page)
+}
+
+/// The events of a shard from this number on.
+pub(crate) fn span(shard: u32, first: u64, max: usize) -> Span {
+    Span::new(Table::Events, shard, keys_from(StoredEvent::key(first)), max as u32)
+}
+
+/// Moves the cursor behind the event of a row, which must be the next of its shard.
+pub(crate) fn pass(cursor: &mut Cursor, shard: u32, row: &Row) -> Result<(Witness, StoredEvent), Refusal> {
+    let number = StoredEvent::number(&row.key)?;
+    if number != cursor.next(shard) || row.value.is_empty() {
+        return Err(Refusal::Expired);
+    }
+
+    let unreadable = |why| StoreError::new(format!("event {number} of shard {shard} cannot be read: {why}"));
+    let event: StoredEvent = decode(&row.value).map_err(unreadable)?;
+    let place = Witness { shard, number, at_us: event.at_us };
+    cursor.pass(place);
+    Ok((place, event))
+}
+
+/// Refuses a cursor of another feed, and one that is ahead of the store.
+async fn check(host: &Host, key: Option<&str>, cursor: &Cursor) -> Result<(), Refusal> {
+    if !cursor.is_of(host.kind, key) {
+        return Err(Refusal::BadCursor);
+    }
+    if cursor.shard_count != host.layout.shards {
+        return Err(Refusal::Expired);
+    }
+
+    let heads = &host.outbox().heads;
+    for age in [POLL_EVERY, Duration::ZERO] {
+        heads.refresh(host, age).await?;
+        if cursor.shards().all(|shard| cursor.next(shard) <= heads.of(shard)) {
+            return Ok(());
+        }
+    }
+    Err(Refusal::Expired)
+}
+
+async fn read_shards(
+    host: &Host,
+    mut shards: Vec<u32>,
+    mut cursor: Cursor,
+    max: usize,
+) -> Result<EventPage, Refusal> {
+    // Large events may fill the page, so no shard is always the last.
+    let count = shards.len().max(1);
+    shards.rotate_left(mix(host.runtime.new_reference().raw()) as usize % count);
+    shards.truncate(max);
+    let max = max.div_ceil(count);
+
+    let witness = cursor
+        .witness
+        .map(|last| Span::new(Table::Events, last.shard, keys_under(&StoredEvent::key(last.number)), 1));
+    let spans = witness.into_iter().chain(shards.iter().map(|shard| span(*shard, cursor.next(*shard), max)));
+    let mut pages = host.read(spans.collect(), PAGE_BYTES).await?.into_iter();
+
+    if let Some(last) = cursor.witness
+        && let Some(row) = pages.next().unwrap_or_default().rows.first()
+        && decode::<StoredEvent>(&row.value).is_ok_and(|event| event.at_us != last.at_us)
+    {
+        return Err(Refusal::Expired);
+    }
+
+    // By time as far as the order within each shard allows, which is what people expect to see.
+    let mut events = Vec::new();
+    for (shard, page) in shards.into_iter().zip(pages) {
+        let mut latest_us = 0;
+        for row in &page.rows {
+            let (place, event) = pass(&mut cursor, shard, row)?;
+            latest_us = latest_us.max(event.at_us);
+            events.push((latest_us, (place, event)));
+        }
+        // The read may have overtaken the hint.
+        host.outbox().heads.raise(&[(shard, cursor.next(shard))]);
+    }
+    events.sort_by_key(|(latest_us, _)| *latest_us);
+
+    cursor.witness = events.last().map(|(_, (place, _))| *place).or(cursor.witness);
+    Ok(EventPage { events: events.into_iter().map(|(_, event)| event).collect(), end: cursor })
+}
+
+/// More than the largest event, which the witness may be.
+const PAGE_BYTES: usize = 260 << 10;

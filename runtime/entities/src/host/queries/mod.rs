@@ -1,0 +1,5 @@
+//! Reads the feed and the states, for any node or client.
+
+pub(crate) mod feed;
+pub(crate) mod query_server;
+pub(crate) mod scan;

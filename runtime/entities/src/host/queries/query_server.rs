@@ -1,0 +1,103 @@
+//! The server that takes hints and answers queries. That a host has one also tells that it can read a store of format 2.
+
+use std::sync::Arc;
+
+use regatta::server::{Codec, ServerOptions};
+use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server};
+use tokio::sync::Semaphore;
+
+use super::feed;
+use super::scan::scan;
+use crate::host::shared::Host;
+use crate::outbox::Cursor;
+use crate::placement::clerks_group;
+use crate::protocol::{EventPage, Found, Hint, Query, Refusal};
+
+pub(crate) struct Clerk {
+    host: Arc<Host>,
+    queries: Arc<Semaphore>,
+    scans: Arc<Semaphore>,
+}
+
+impl Clerk {
+    /// It is in its group when this returns, and so before the keeper is in that of the hosts.
+    pub(crate) fn spawn(host: &Arc<Host>) -> Pid {
+        let options =
+            ServerOptions { label: Some(format!("clerk of {}", host.kind)), ..ServerOptions::default() };
+        let clerk = host.runtime.spawn_server::<Self>(options, host.clone()).pid();
+        host.clerk.get_or_init(|| clerk);
+
+        // The name is for access control lists, which grant by name. The right to call entities must not include their store.
+        let _taken = host.runtime.register(format!("entity-store/{}", host.kind), clerk);
+        if let Err(error) = host.runtime.join_group(clerks_group(host.kind), clerk) {
+            tracing::warn!(kind = host.kind, %error, "this host gets no hints and no queries");
+        }
+        clerk
+    }
+}
+
+impl Server for Clerk {
+    type Args = Arc<Host>;
+    type Call = Query;
+    type Reply = Result<Found, Refusal>;
+    type Cast = Hint;
+
+    const CODEC: Codec = Codec::Postcard;
+    const HAS_SPANS: bool = false;
+
+    async fn init(host: Arc<Host>, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(Self {
+            host,
+            queries: Semaphore::new(QUERIES_MAX).into(),
+            scans: Semaphore::new(SCANS_MAX).into(),
+        })
+    }
+
+    async fn call(&mut self, query: Query, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
+        let host = self.host.clone();
+        let places = if matches!(query, Query::Scan { .. }) { &self.scans } else { &self.queries };
+        let Ok(place) = places.clone().try_acquire_owned() else {
+            host.figures.overloaded.add(1);
+            caller.reply(Err(Refusal::Unavailable(
+                "too many queries are under way; try again later".to_owned(),
+            )));
+            return Next::Continue;
+        };
+
+        ctx.spawn(|_| async move {
+            caller.reply(answer(&host, query).await);
+            drop(place);
+        });
+        Next::Continue
+    }
+
+    async fn cast(&mut self, hint: Hint, _: &mut Context) -> Next {
+        if let Some(outbox) = &self.host.outbox {
+            outbox.take(hint);
+        }
+        Next::Continue
+    }
+}
+
+async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
+    let at = |end: Cursor| Found::Events(EventPage { events: Vec::new(), end });
+    Ok(match query {
+        Query::Scan { after, max } => Found::States(scan(host, &after, max).await?),
+        _ if host.outbox.is_none() => {
+            return Err(Refusal::Unavailable(format!(
+                "`{}` has no feed; call `outbox` on its builder",
+                host.kind
+            )));
+        }
+        Query::Now { key } => at(feed::now(host, key.as_deref()).await?),
+        Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),
+        Query::Events { key, cursor, waits } => {
+            Found::Events(feed::read(host, key.as_deref(), cursor, waits, EVENTS_MAX).await?)
+        }
+    })
+}
+
+/// Each reader of the feed has one query under way.
+const QUERIES_MAX: usize = 10_000;
+const EVENTS_MAX: usize = 1_024;
+const SCANS_MAX: usize = 4;

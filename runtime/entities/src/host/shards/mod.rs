@@ -1,0 +1,4 @@
+//! The server of one shard.
+
+pub(crate) mod opener;
+pub(crate) mod shard;

@@ -1,0 +1,120 @@
+//! What is wrong with a host. The log says when it begins and ends, and `check` reports it in between.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+/// A kind of problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Concern {
+    Disagreement,
+    NoOwner,
+    /// Claims and commits of the store fail. A full disk, for one, still allows reads.
+    Writes,
+    Reads,
+    /// The store fails again soon after it has worked.
+    Unsteady,
+    /// The node has given up its shards, because it alone lacks the store.
+    Cut,
+    /// Another cluster claims the shards.
+    Rival,
+    Stuck,
+    Cycle,
+    /// The store refuses a key.
+    Locked,
+    /// An entity gets more calls than it handles.
+    Flooded,
+    Timer,
+    /// Keys that have blocked nodes are refused.
+    Refused,
+    /// A message fails, or is parked.
+    Message,
+    Parked,
+    /// Too many messages and effects wait.
+    Backlog,
+    /// Stored effects have no function.
+    Orphans,
+    /// Each with its name.
+    Effect(&'static str),
+    Projection(&'static str),
+}
+
+pub(crate) struct Concerns {
+    kind: &'static str,
+    /// Each text, and for trouble that comes and goes, until when it counts.
+    raised: Mutex<BTreeMap<Concern, (String, Option<Instant>)>>,
+}
+
+impl Concerns {
+    pub(crate) fn new(kind: &'static str) -> Self {
+        Self { kind, raised: Mutex::default() }
+    }
+
+    /// Raises or clears a concern. Returns whether it was raised before.
+    pub(crate) fn set(&self, concern: Concern, text: Option<String>) -> bool {
+        let Some(text) = text else {
+            let before = self.raised.lock().remove(&concern);
+            return before.map(|(text, _)| self.log_end(concern, &text)).is_some();
+        };
+        self.raise(concern, text, None)
+    }
+
+    /// Notes trouble that is over at once. It counts until it has not come back for a while.
+    pub(crate) fn occurred(&self, concern: Concern, text: String, now: Instant) {
+        let lasts = if matches!(concern, Concern::Timer | Concern::Effect(_)) { RETRY_LASTS } else { LASTS };
+        self.raise(concern, text, Some(now + lasts));
+    }
+
+    pub(crate) fn expire(&self, now: Instant) {
+        let mut raised = self.raised.lock();
+        for (concern, (text, _)) in
+            raised.extract_if(.., |_, (_, until)| until.is_some_and(|until| until <= now))
+        {
+            self.log_end(concern, &text);
+        }
+    }
+
+    pub(crate) fn text(&self, concern: Concern) -> Option<String> {
+        self.raised.lock().get(&concern).map(|(text, _)| text.clone())
+    }
+
+    pub(crate) fn has(&self, concern: Concern) -> bool {
+        self.raised.lock().contains_key(&concern)
+    }
+
+    pub(crate) fn sentences(&self) -> Vec<String> {
+        self.raised.lock().iter().map(|(concern, (text, _))| self.describe(*concern, text)).collect()
+    }
+
+    fn raise(&self, concern: Concern, text: String, until: Option<Instant>) -> bool {
+        let mut raised = self.raised.lock();
+        if !raised.contains_key(&concern) {
+            tracing::warn!(kind = self.kind, "{}", self.describe(concern, &text));
+        }
+        raised.insert(concern, (text, until)).is_some()
+    }
+
+    fn log_end(&self, concern: Concern, text: &str) {
+        tracing::info!(kind = self.kind, "no longer so: {}", self.describe(concern, text));
+    }
+
+    fn describe(&self, concern: Concern, text: &str) -> String {
+        let kind = self.kind;
+        match concern {
+            Concern::Writes => format!("the store of `{kind}` does not commit: {text}"),
+            Concern::Reads => format!("the store of `{kind}` cannot be read: {text}"),
+            Concern::Unsteady => format!("the store of `{kind}` fails now and then: {text}"),
+            Concern::Cycle => format!("calls have formed a cycle: {text}"),
+            Concern::Timer => format!("a timer fails, and is put off: {text}"),
+            Concern::Message => format!("a message fails, and is tried again: {text}"),
+            Concern::Effect(name) => format!("the effect `{name}` fails: {text}"),
+            Concern::Projection(name) => format!("the projection `{kind}/{name}` stands still: {text}"),
+            _ => text.to_owned(),
+        }
+    }
+}
+
+pub(crate) const LASTS: Duration = Duration::from_secs(10);
+/// Until the timer or the effect has been tried again.
+const RETRY_LASTS: Duration = Duration::from_secs(70);

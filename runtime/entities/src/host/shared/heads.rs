@@ -1,0 +1,105 @@
+//! The head of each shard's feed as this host knows it, so that all its readers wait together and read only where there is news.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+use tokio::sync::{Mutex, Notify, Semaphore, futures::Notified};
+
+use super::Host;
+use crate::outbox::StoredEvent;
+use crate::placement::readers_group;
+use crate::store::StoreError;
+
+pub(crate) struct Heads {
+    shards: Vec<Head>,
+    any_raised: Notify,
+    /// When the store was last asked, and how that ended.
+    polled: Mutex<Option<(Instant, Result<(), StoreError>)>>,
+    /// A turn to read events.
+    pub(crate) reads: Semaphore,
+}
+
+#[derive(Default)]
+struct Head {
+    number: AtomicU64,
+    raised: Notify,
+}
+
+impl Heads {
+    pub(crate) fn new(shards: u32) -> Self {
+        Self {
+            shards: (0..shards).map(|_| Head::default()).collect(),
+            any_raised: Notify::new(),
+            polled: Mutex::default(),
+            reads: Semaphore::new(READS_MAX),
+        }
+    }
+
+    pub(crate) fn of(&self, shard: u32) -> u64 {
+        self.shards[shard as usize].number.load(SeqCst)
+    }
+
+    /// Ends when one of these heads has been raised since this call.
+    pub(crate) fn raised(&self, shards: Range<u32>) -> Notified<'_> {
+        match shards.len() {
+            1 => self.shards[shards.start as usize].raised.notified(),
+            _ => self.any_raised.notified(),
+        }
+    }
+
+    pub(crate) fn raise(&self, heads: &[(u32, u64)]) {
+        for (shard, number) in heads {
+            if let Some(head) = self.shards.get(*shard as usize)
+                && head.number.fetch_max(*number, SeqCst) < *number
+            {
+                head.raised.notify_waiters();
+                self.any_raised.notify_waiters();
+            }
+        }
+    }
+
+    /// Asks the store, unless another reader began to do so less than `age` before this call.
+    pub(crate) async fn refresh(&self, host: &Host, age: Duration) -> Result<(), StoreError> {
+        let called_at = host.now();
+        let mut polled = self.polled.lock().await;
+        match &*polled {
+            Some((at, Ok(()))) if *at + age > called_at => return Ok(()),
+            Some((at, Err(error))) if *at > called_at => return Err(error.clone()),
+            Some(_) => {}
+            None => ask_for_hints(host),
+        }
+
+        let begun = host.now();
+        let result = self.poll(host).await;
+        *polled = Some((begun, result.clone()));
+        result
+    }
+
+    async fn poll(&self, host: &Host) -> Result<(), StoreError> {
+        let shards = 0..host.layout.shards;
+        let before: Vec<u64> = shards.clone().map(|shard| self.of(shard)).collect();
+        let last = host.outbox_store().last_events(host.kind, shards.clone()).await?;
+
+        for ((shard, before), last) in shards.zip(before).zip(last) {
+            let stored = StoredEvent::head(last)?;
+            if stored < before {
+                // The store has lost commits.
+                self.shards[shard as usize].number.store(stored, SeqCst);
+            }
+            self.raise(&[(shard, stored)]);
+        }
+        Ok(())
+    }
+}
+
+/// Hosts that have never had a reader get none.
+fn ask_for_hints(host: &Host) {
+    if let Some(Err(error)) =
+        host.clerk.get().map(|clerk| host.runtime.join_group(readers_group(host.kind), *clerk))
+    {
+        tracing::warn!(kind = host.kind, %error, "readers on this host get events only when it polls the store");
+    }
+}
+
+const READS_MAX: usize = 8;

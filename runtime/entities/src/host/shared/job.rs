@@ -1,0 +1,286 @@
+//! A request on its way through a host, and the entity that it belongs to.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use regatta::ReplyTo;
+use tokio::sync::oneshot;
+use tracing::Span;
+
+use super::figures::Count;
+use super::spans;
+use super::term::Term;
+use super::waiters::ListedCall;
+use crate::entity::Event;
+use crate::host::operator::parked::Unpark;
+use crate::host::shards::shard::Shard;
+use crate::outbox::StoredMessage;
+use crate::protocol::{Answer, Attempt};
+use crate::store::{Change, Write};
+
+/// What the shard, the process and the jobs of one entity share.
+pub(crate) struct Resident {
+    pub(crate) term: Arc<Term>,
+    pub(crate) key: Arc<str>,
+    /// Its tickets.
+    jobs: AtomicU32,
+    /// Their bytes.
+    bytes: Count,
+    /// Whether one of them is that of a wake-up.
+    is_waking: AtomicBool,
+    /// The time for which its alarm was last set.
+    pub(crate) alarm_us: AtomicU64,
+    /// Its changes that are not committed yet.
+    pub(crate) uncommitted: AtomicU32,
+    spoiled: OnceLock<Box<Spoiled>>,
+}
+
+/// The store has refused a change of an entity, so its state in memory counts for nothing.
+pub(crate) struct Spoiled {
+    pub(crate) reason: String,
+    pub(crate) at: Instant,
+}
+
+impl Resident {
+    pub(crate) fn new(term: Arc<Term>, key: Arc<str>) -> Self {
+        Self {
+            term,
+            key,
+            jobs: 0.into(),
+            bytes: Count::default(),
+            is_waking: false.into(),
+            alarm_us: 0.into(),
+            uncommitted: 0.into(),
+            spoiled: OnceLock::new(),
+        }
+    }
+
+    /// Commits these writes after all earlier outcomes of the entity. Returns whether the store has accepted all of that.
+    pub(crate) async fn commit(self: &Arc<Self>, writes: Vec<Write>) -> bool {
+        let (responder, answer) = Responder::channel();
+        let outcome = Outcome {
+            ticket: Ticket::new(self, bytes_of(&writes)),
+            responder,
+            answer: Answer::Reply(Vec::new()),
+            change: None,
+            events: Vec::new(),
+            writes,
+        };
+        self.term.outlets.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+    }
+
+    pub(crate) fn spoil(&self, reason: String, at: Instant) {
+        self.spoiled.get_or_init(|| Box::new(Spoiled { reason, at }));
+    }
+
+    pub(crate) fn spoiled(&self) -> Option<&Spoiled> {
+        self.spoiled.get().map(|spoiled| &**spoiled)
+    }
+
+    pub(crate) fn jobs(&self) -> u32 {
+        self.jobs.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.value()
+    }
+}
+
+/// Keeps an entity from being stopped, and counts bytes against the limit, until it is dropped.
+pub(crate) struct Ticket {
+    pub(crate) resident: Arc<Resident>,
+    pub(crate) bytes: usize,
+    pub(crate) is_wake: bool,
+    /// The `commit` span of a traced call, until the store has accepted its outcome.
+    pub(crate) span: Option<Box<Span>>,
+}
+
+impl Ticket {
+    pub(crate) fn new(resident: &Arc<Resident>, bytes: usize) -> Self {
+        resident.jobs.fetch_add(1, Ordering::SeqCst);
+        let mut ticket = Self { resident: resident.clone(), bytes: 0, is_wake: false, span: None };
+        ticket.grow(JOB_BYTES + bytes);
+        ticket
+    }
+
+    /// The ticket of a wake-up, unless one is under way. The store names a key until its timers are done, however long they take.
+    pub(crate) fn of_wake(resident: &Arc<Resident>) -> Option<Self> {
+        (!resident.is_waking.swap(true, Ordering::SeqCst)).then(|| {
+            let mut ticket = Self::new(resident, 0);
+            ticket.is_wake = true;
+            ticket
+        })
+    }
+
+    pub(crate) fn grow(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.resident.bytes.add(bytes);
+        self.resident.term.host.figures.queued_bytes.add(bytes);
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        if let Some(span) = &self.span {
+            span.in_scope(spans::note_failure);
+        }
+
+        self.resident.term.host.figures.queued_bytes.subtract(self.bytes);
+        self.resident.bytes.subtract(self.bytes);
+        if self.is_wake {
+            self.resident.is_waking.store(false, Ordering::SeqCst);
+        }
+        self.resident.jobs.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+/// Answers one attempt. If it is dropped, the caller is told that the attempt has had no effect.
+pub(crate) struct Responder {
+    /// `None` for a timer, and after the answer.
+    caller: Option<Caller>,
+    is_committing: bool,
+}
+
+/// Each takes it for an unknown outcome if it is dropped.
+enum Caller {
+    OfShard(ReplyTo<Shard>),
+    OfHost(oneshot::Sender<Answer>),
+}
+
+impl Responder {
+    pub(crate) const fn new(caller: ReplyTo<Shard>) -> Self {
+        Self { caller: Some(Caller::OfShard(caller)), is_committing: false }
+    }
+
+    /// For a part of the host itself.
+    pub(crate) fn channel() -> (Self, oneshot::Receiver<Answer>) {
+        let (caller, answer) = oneshot::channel();
+        (Self { caller: Some(Caller::OfHost(caller)), is_committing: false }, answer)
+    }
+
+    pub(crate) const fn none() -> Self {
+        Self { caller: None, is_committing: false }
+    }
+
+    /// Whether its caller has not given up. A timer has none that could.
+    pub(crate) fn is_awaited(&self) -> bool {
+        match &self.caller {
+            Some(Caller::OfShard(caller)) => caller.is_waiting(),
+            Some(Caller::OfHost(caller)) => !caller.is_closed(),
+            None => true,
+        }
+    }
+
+    pub(crate) fn answer(mut self, answer: Answer) {
+        self.tell(answer);
+    }
+
+    /// While it is committing, dropping it tells the caller that the outcome is unknown.
+    pub(crate) const fn set_committing(&mut self, is_committing: bool) {
+        self.is_committing = is_committing;
+    }
+
+    fn tell(&mut self, answer: Answer) {
+        match self.caller.take() {
+            Some(Caller::OfShard(caller)) => caller.reply(answer),
+            Some(Caller::OfHost(caller)) => drop(caller.send(answer)),
+            None => {}
+        }
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        if !self.is_committing {
+            self.tell(Answer::Moving);
+        }
+    }
+}
+
+/// Something for an entity to do.
+pub(crate) struct Job {
+    pub(crate) work: Work,
+    pub(crate) responder: Responder,
+    /// For a nested call, this has the responder. Boxed, because a job is moved many times.
+    pub(crate) listed: Option<Box<ListedCall>>,
+    /// Whether the entity had other jobs when it got this one.
+    pub(crate) was_queued: bool,
+    pub(crate) ticket: Ticket,
+}
+
+pub(crate) enum Work {
+    Call(Attempt),
+    /// Handle the timers that are due.
+    Wake,
+    /// Reply with the record, for an operator.
+    Show,
+    /// Delete the record, for an operator.
+    Delete,
+    /// A call with an id of its caller.
+    Once(Box<Once>),
+    /// Handle these stored messages.
+    Deliver(Delivery),
+    /// Retry or drop a parked message, for an operator.
+    Unpark(Box<Unpark>),
+    /// Store the state in this version, or in a later one.
+    Migrate(u32),
+}
+
+impl Work {
+    /// Whether it runs code of the program.
+    pub(crate) const fn has_handler(&self) -> bool {
+        !matches!(self, Self::Show | Self::Delete | Self::Unpark(_))
+    }
+}
+
+/// A call with an id of its caller.
+pub(crate) struct Once {
+    pub(crate) id: String,
+    pub(crate) body: Vec<u8>,
+}
+
+/// Stored messages to one entity.
+pub(crate) struct Delivery {
+    /// The term in which they were read.
+    pub(crate) term: Arc<Term>,
+    /// In the order of the keys of their rows.
+    pub(crate) messages: Vec<(Vec<u8>, StoredMessage)>,
+    pub(crate) bytes: usize,
+}
+
+/// What an entity has made of a job. It counts once the store has accepted the term's epoch.
+pub(crate) struct Outcome {
+    pub(crate) ticket: Ticket,
+    pub(crate) responder: Responder,
+    pub(crate) answer: Answer,
+    pub(crate) change: Option<Change>,
+    pub(crate) events: Vec<Event>,
+    /// Those to the outbox. The committer gives events their keys.
+    pub(crate) writes: Vec<Write>,
+}
+
+impl Outcome {
+    /// Replies, and has the events published.
+    pub(crate) fn release(self) {
+        let Self { mut ticket, responder, answer, events, .. } = self;
+        drop(ticket.span.take());
+        if !events.is_empty() {
+            let term = ticket.resident.term.clone();
+            // Fails only when the host ends.
+            let _ended = term.outlets.announcer.send((events, ticket));
+        }
+        responder.answer(answer);
+    }
+}
+
+/// About what these writes take in memory.
+pub(crate) fn bytes_of(writes: &[Write]) -> usize {
+    let bytes = |write: &Write| {
+        size_of::<Write>() + write.key.len() + write.value.as_ref().map_or(0, |value| value.len())
+    };
+    writes.iter().map(bytes).sum()
+}
+
+/// About what a job takes besides its request and its reply.
+const JOB_BYTES: usize = 512;

@@ -1,4 +1,4 @@
-//! What callers, shards and clerks say to each other.
+//! What callers, shards and query servers say to each other.
 //!
 //! These types travel as postcard, between builds too: add variants at the end, and change no existing one. The request
 //! and the reply of the entity are inside, as CBOR.
@@ -16,13 +16,13 @@ pub(crate) enum Ask {
         key: String,
         attempt: Attempt,
     },
-    /// A call from the handler of an entity. Only hosts with a steward know it.
+    /// A call from the handler of an entity. Only hosts with a peer server know it.
     Nested {
         key: String,
         attempt: Attempt,
         from: Box<Place>,
     },
-    /// A call with an id of its caller. Only hosts with a clerk know this and what follows.
+    /// A call with an id of its caller. Only hosts with a query server know this and what follows.
     Once {
         key: String,
         id: String,
@@ -36,10 +36,10 @@ pub(crate) enum Ask {
     },
 }
 
-/// An entity, and the steward of its host.
+/// An entity, and the peer server of its host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Place {
-    pub(crate) steward: Pid,
+    pub(crate) peer_server: Pid,
     pub(crate) kind: String,
     pub(crate) key: String,
 }
@@ -87,7 +87,7 @@ pub(crate) enum Answer {
     IdReused,
 }
 
-/// What a clerk learns after a commit. The store has the same, so a hint may be lost, late or repeated.
+/// What a query server learns after a commit. The store has the same, so a hint may be lost, late or repeated.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Hint {
     /// These entities have messages.
@@ -96,7 +96,7 @@ pub(crate) enum Hint {
     Heads(Vec<(u32, u64)>),
 }
 
-/// What a clerk is asked.
+/// What a query server is asked.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Query {
     Scan {
@@ -118,7 +118,7 @@ pub(crate) enum Query {
     },
 }
 
-/// What a clerk answers.
+/// What a query server answers.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Found {
     States(StatePage),
@@ -146,12 +146,12 @@ pub(crate) struct EventPage {
     pub(crate) end: Cursor,
 }
 
-/// Why a clerk has found nothing.
+/// Why a query server has found nothing.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Refusal {
     Expired,
     BadCursor,
-    /// Another clerk, or a later query, may succeed.
+    /// Another query server, or a later query, may succeed.
     Unavailable(String),
 }
 

@@ -36,7 +36,7 @@
 //!   its commits: if one fails, the term ends, and nothing that it has computed is used.
 //! - **A term has at most one commit under way.** One whose outcome is unknown ends the term, and the next claim fences it off.
 //! - **An entity with a job is not stopped** within its term, so a load never misses a change that is still to be committed.
-//! - **Nothing is committed of an entity whose change the store has refused.** It is spoiled, and starts again from the store.
+//! - **Nothing is committed of an entity whose change the store has refused.** It starts again from the store.
 
 mod commits;
 mod effects;
@@ -56,6 +56,6 @@ pub(crate) use ownership::balancer::start;
 pub(crate) use ownership::start::enable_outbox;
 pub(crate) use peers::cycles;
 pub(crate) use peers::reach::wait_for_store;
-pub(crate) use queries::query_server::Clerk;
+pub(crate) use queries::query_server::QueryServer;
 pub(crate) use shards::shard::Shard;
 pub(crate) use shared::settings::{OutboxSettings, Settings};

@@ -2,14 +2,14 @@
 //!
 //! | Name | Is |
 //! |---|---|
-//! | `entities/cart` | the local name of a node's keeper |
+//! | `entities/cart` | the local name of a node's balancer |
 //! | `entities/cart/17` | the confirmed name of a shard |
-//! | `entities/cart/hosts/256/<store id>` | the group of the keepers that are ready, with this number of shards and this store |
-//! | `entities/cart/stewards` | the group of the stewards, which answer the questions of other hosts |
-//! | `entities/cart/clerks` | the group of the clerks, which take hints and answer queries |
-//! | `entities/cart/readers` | the group of those clerks that read the feed |
+//! | `entities/cart/hosts/256/<store id>` | the group of the balancers that are ready, with this number of shards and this store |
+//! | `entities/cart/stewards` | the group of the peer servers, which answer the questions of other hosts |
+//! | `entities/cart/clerks` | the group of the query servers, which take hints and answer queries |
+//! | `entities/cart/readers` | the group of those query servers that read the feed |
 //! | `entities/cart/projections/orders/1` | the group of the hosts that have this version of a projection |
-//! | `entity-store/cart` | the local name of a node's clerk |
+//! | `entity-store/cart` | the local name of a node's query server |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
 
@@ -48,7 +48,7 @@ impl Layout {
         ))
     }
 
-    /// The kind and the layout of a group of keepers.
+    /// The kind and the layout of a group of balancers.
     pub(crate) fn of_group(group: &str) -> Option<(&str, Self)> {
         let (kind, layout) = group.strip_prefix("entities/")?.split_once("/hosts/")?;
         Some((kind, Self::parse(layout)?))
@@ -77,7 +77,7 @@ impl fmt::Display for Layout {
     }
 }
 
-pub(crate) fn keeper_name(kind: &str) -> String {
+pub(crate) fn balancer_name(kind: &str) -> String {
     format!("entities/{kind}")
 }
 
@@ -85,11 +85,11 @@ pub(crate) fn shard_name(kind: &str, shard: u32) -> String {
     format!("entities/{kind}/{shard}")
 }
 
-pub(crate) fn stewards_group(kind: &str) -> String {
+pub(crate) fn peer_servers_group(kind: &str) -> String {
     format!("entities/{kind}/stewards")
 }
 
-pub(crate) fn clerks_group(kind: &str) -> String {
+pub(crate) fn query_servers_group(kind: &str) -> String {
     format!("entities/{kind}/clerks")
 }
 

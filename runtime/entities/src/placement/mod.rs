@@ -12,7 +12,7 @@ mod plan;
 
 pub(crate) use hash::{bytes as bytes_hash, mix, shard_of};
 pub(crate) use layout::{
-    Layout, SHARDS_MAX, clerks_group, is_kind, keeper_name, projection_group, readers_group, shard_name,
-    stewards_group,
+    Layout, SHARDS_MAX, balancer_name, is_kind, peer_servers_group, projection_group, query_servers_group,
+    readers_group, shard_name,
 };
 pub(crate) use plan::{Candidate, Plan};

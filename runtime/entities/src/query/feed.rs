@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::{Stream, stream};
 use regatta::server::Codec;
 
-use super::clerks::{Clerks, wrong_answer};
+use super::client::{QueryClient, wrong_answer};
 use crate::caller::Entities;
 use crate::entity::Emits;
 use crate::error::QueryError;
@@ -39,7 +39,7 @@ use crate::protocol::{EventPage, Found, Query, is_key};
 /// }
 /// ```
 pub struct Feed<E> {
-    clerks: Clerks,
+    client: QueryClient,
     key: Option<String>,
     cursor: Cursor,
     /// The rest of the last page, and the cursor behind it.
@@ -94,7 +94,7 @@ impl<E: Emits> Entities<E> {
     /// # Errors
     /// [`QueryError`]: the cursor has expired or is of another feed, or no host has answered.
     pub async fn feed(&self, start: Start) -> Result<Feed<E>, QueryError> {
-        Feed::open(Clerks::of(self), None, start).await
+        Feed::open(QueryClient::of(self), None, start).await
     }
 
     /// Starts to read the events of one entity. A host finds them by reading all events of its shard.
@@ -105,7 +105,7 @@ impl<E: Emits> Entities<E> {
         if !is_key(key) {
             return Err(QueryError::BadKey(key.len()));
         }
-        Feed::open(Clerks::of(self), Some(key.to_owned()), start).await
+        Feed::open(QueryClient::of(self), Some(key.to_owned()), start).await
     }
 }
 
@@ -118,9 +118,9 @@ impl<E: Emits> Feed<E> {
     pub async fn next(&mut self) -> Result<FeedEvent<E::Event>, QueryError> {
         while self.events.is_empty() {
             self.cursor.clone_from(&self.end);
-            self.clerks.check_node().await?;
+            self.client.check_node().await?;
             let query = Query::Events { key: self.key.clone(), cursor: self.end.clone(), waits: true };
-            let page = page(&mut self.clerks, &query).await?;
+            let page = page(&mut self.client, &query).await?;
             self.events = page.events.into();
             self.end = page.end;
         }
@@ -160,16 +160,16 @@ impl<E: Emits> Feed<E> {
         }))
     }
 
-    async fn open(mut clerks: Clerks, key: Option<String>, start: Start) -> Result<Self, QueryError> {
+    async fn open(mut client: QueryClient, key: Option<String>, start: Start) -> Result<Self, QueryError> {
         let query = match start {
             Start::Now => Query::Now { key: key.clone() },
             Start::Oldest => Query::Oldest { key: key.clone() },
             Start::After(cursor) => Query::Events { key: key.clone(), cursor, waits: false },
         };
-        let EventPage { events, end } = page(&mut clerks, &query).await?;
+        let EventPage { events, end } = page(&mut client, &query).await?;
 
         let cursor = if let Query::Events { cursor, .. } = query { cursor } else { end.clone() };
-        Ok(Self { clerks, key, cursor, events: events.into(), end, entity: PhantomData })
+        Ok(Self { client, key, cursor, events: events.into(), end, entity: PhantomData })
     }
 }
 
@@ -187,8 +187,8 @@ impl FromStr for Cursor {
     }
 }
 
-async fn page(clerks: &mut Clerks, query: &Query) -> Result<EventPage, QueryError> {
-    match clerks.ask(query).await? {
+async fn page(client: &mut QueryClient, query: &Query) -> Result<EventPage, QueryError> {
+    match client.ask(query).await? {
         Found::Events(page) => Ok(page),
         Found::States(_) => Err(wrong_answer()),
     }

@@ -1,6 +1,6 @@
-//! Reading from the store on any node or client: `feed` has the events, and `scan` the states. Both ask through `clerks`.
+//! Reading from the store on any node or client: `feed` has the events, and `scan` the states. Both ask through `client`.
 
-mod clerks;
+mod client;
 mod feed;
 mod scan;
 

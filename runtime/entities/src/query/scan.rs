@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use super::clerks::{Clerks, wrong_answer};
+use super::client::{QueryClient, wrong_answer};
 use crate::caller::Entities;
 use crate::entity::{Entity, StoredState};
 use crate::error::{Cause, QueryError};
@@ -48,7 +48,7 @@ impl<E: Entity> Entities<E> {
             let state = state.map_err(|why| QueryError::Entity(about::<E>(&key, &why)));
             (key, state)
         };
-        let page = page(&mut Clerks::of(self), after, max).await?;
+        let page = page(&mut QueryClient::of(self), after, max).await?;
         Ok(ScanPage { entities: page.states.into_iter().map(read).collect(), next: page.next })
     }
 
@@ -60,14 +60,14 @@ impl<E: Entity> Entities<E> {
     /// # Errors
     /// [`QueryError::Entity`] counts the entities that cannot be migrated, and names the first. All others were migrated.
     pub async fn migrate_all(&self) -> Result<u64, QueryError> {
-        let mut clerks = Clerks::of(self);
+        let mut client = QueryClient::of(self);
         let mut migrated = 0;
         let mut failed = 0_u64;
         let mut first_reason = None;
 
         let mut next = Some(String::new());
         while let Some(after) = next {
-            let mut page = page(&mut clerks, &after, MIGRATIONS_MAX).await?;
+            let mut page = page(&mut client, &after, MIGRATIONS_MAX).await?;
             page.states.retain(|(_, state)| !state.as_ref().is_ok_and(|state| state.version >= E::VERSION));
             next = page.next;
 
@@ -93,11 +93,11 @@ impl<E: Entity> Entities<E> {
     }
 }
 
-async fn page(clerks: &mut Clerks, after: &str, max: u32) -> Result<StatePage, QueryError> {
+async fn page(client: &mut QueryClient, after: &str, max: u32) -> Result<StatePage, QueryError> {
     if after.len() > KEY_BYTES_MAX {
         return Err(QueryError::BadKey(after.len()));
     }
-    match clerks.ask(&Query::Scan { after: after.to_owned(), max }).await? {
+    match client.ask(&Query::Scan { after: after.to_owned(), max }).await? {
         Found::States(page) => Ok(page),
         Found::Events(_) => Err(wrong_answer()),
     }

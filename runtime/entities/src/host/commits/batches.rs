@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
 
-use crate::host::shared::job::{Outcome, Resident};
+use crate::host::shared::job::{ActiveEntity, Outcome};
 use crate::store::Change;
 
 #[derive(Default)]
-pub(crate) struct Backlog {
-    /// By the address of the resident, in the order of arrival.
+pub(crate) struct Batches {
+    /// By the address of the entity, in the order of arrival.
     groups: IndexMap<usize, Group>,
     resting: IndexMap<Arc<str>, Rest>,
     /// When a batch last had an ordinary key.
@@ -24,7 +24,7 @@ pub(crate) struct Backlog {
 
 /// The outcomes of one entity, in order.
 pub(crate) struct Group {
-    pub(crate) resident: Arc<Resident>,
+    pub(crate) entity: Arc<ActiveEntity>,
     pub(crate) outcomes: Vec<Outcome>,
     /// The last change. The outcomes have given up theirs.
     pub(crate) change: Option<Change>,
@@ -47,16 +47,12 @@ impl Group {
     }
 }
 
-impl Backlog {
+impl Batches {
     pub(crate) fn add(&mut self, mut outcome: Outcome) {
-        let resident = &outcome.ticket.resident;
-        let new = || Group {
-            resident: resident.clone(),
-            outcomes: Vec::with_capacity(1),
-            change: None,
-            changes: 0,
-        };
-        let group = self.groups.entry(Arc::as_ptr(resident).addr()).or_insert_with(new);
+        let entity = &outcome.ticket.entity;
+        let new =
+            || Group { entity: entity.clone(), outcomes: Vec::with_capacity(1), change: None, changes: 0 };
+        let group = self.groups.entry(Arc::as_ptr(entity).addr()).or_insert_with(new);
 
         if let Some(change) = outcome.change.take() {
             group.change = Some(change);
@@ -70,7 +66,7 @@ impl Backlog {
         let light_at = self.light_at;
         self.resting.retain(|_, rest| rest.end(light_at).is_some_and(|end| now < end));
 
-        if self.groups.values().all(|group| self.resting.contains_key(&group.resident.key)) {
+        if self.groups.values().all(|group| self.resting.contains_key(&group.entity.key)) {
             return Vec::new();
         }
 
@@ -79,7 +75,7 @@ impl Backlog {
         let is_next = |_: &usize, group: &mut Group| {
             let is_next = count < count_max
                 && bytes < BATCH_BYTES_MAX
-                && !self.resting.get(&group.resident.key).is_some_and(|rest| rest.is_large);
+                && !self.resting.get(&group.entity.key).is_some_and(|rest| rest.is_large);
             if is_next {
                 count += 1;
                 bytes += group.bytes();
@@ -115,7 +111,7 @@ impl Backlog {
                 2 * took
             };
             let rest = Rest { until: now + REST_MAX.min(time), lull: LULL_FACTOR * took, is_large };
-            self.resting.insert(group.resident.key.clone(), rest);
+            self.resting.insert(group.entity.key.clone(), rest);
         }
     }
 }

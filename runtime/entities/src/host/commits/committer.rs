@@ -8,7 +8,7 @@ use std::time::Duration;
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::batches::{Backlog, Group};
+use super::batches::{Batches, Group};
 use super::hints;
 use crate::entity::Event;
 use crate::host::shared::Host;
@@ -24,21 +24,21 @@ use crate::time::sleep;
 
 pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outcome>) {
     let Some(store) = host.store() else { return };
-    let mut backlog = Backlog::default();
+    let mut batches = Batches::default();
     let mut check_at = host.now() + CHECK_EVERY;
     loop {
         std::iter::from_fn(|| outcomes.try_recv().ok())
             .take(outcomes_max(&host))
-            .for_each(|outcome| backlog.add(outcome));
+            .for_each(|outcome| batches.add(outcome));
         let now = host.now();
-        let batch = backlog.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
+        let batch = batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
 
         if batch.is_empty() && now < check_at {
-            let until = backlog.next_at().map_or(check_at, |at| at.min(check_at));
+            let until = batches.next_at().map_or(check_at, |at| at.min(check_at));
             tokio::select! {
                 biased;
                 outcome = outcomes.recv() => match outcome {
-                    Some(outcome) => backlog.add(outcome),
+                    Some(outcome) => batches.add(outcome),
                     None => return,
                 },
                 () = sleep(&host.runtime, until.saturating_duration_since(now)) => {}
@@ -48,7 +48,7 @@ pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outc
 
         // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
         let checked = if now >= check_at { host.terms() } else { Vec::new() };
-        send(&host, store, &mut backlog, batch, checked).await;
+        send(&host, store, &mut batches, batch, checked).await;
         if now >= check_at {
             check_at = host.now() + CHECK_EVERY;
         }
@@ -63,15 +63,15 @@ fn outcomes_max(host: &Host) -> usize {
 async fn send(
     host: &Host,
     store: &dyn AnyStore,
-    backlog: &mut Backlog,
+    batches: &mut Batches,
     mut batch: Vec<Group>,
     mut checked: Vec<Arc<Term>>,
 ) {
     loop {
         // After the gathering: a term ends before the next one of its shard begins, so only one of them is left.
         checked.retain(|term| !term.is_over());
-        batch.retain(|group| !group.resident.term.is_over());
-        batch.extract_if(.., |group| group.resident.spoiled().is_some()).for_each(refuse);
+        batch.retain(|group| !group.entity.term.is_over());
+        batch.extract_if(.., |group| group.entity.refusal().is_some()).for_each(refuse);
         if batch.is_empty() && checked.is_empty() {
             return;
         }
@@ -87,7 +87,7 @@ async fn send(
             Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
             _ => store.commit(host.kind, commits).await,
         };
-        if result.as_ref().is_err_and(|error| spoil(host, &batch, error)) {
+        if result.as_ref().is_err_and(|error| refuse_changes(host, &batch, error)) {
             // They have had no effect, so their callers may be told so.
             batch
                 .iter_mut()
@@ -100,7 +100,7 @@ async fn send(
         let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
         let Ok(mut accepted) = host.noted(concern, result) else {
             // The callers of the outcomes, which are dropped, try again.
-            return batch.iter().for_each(|group| group.resident.term.end());
+            return batch.iter().for_each(|group| group.entity.term.end());
         };
 
         sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
@@ -109,36 +109,35 @@ async fn send(
         let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
         checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
 
-        hints::committed(host, batch.iter().filter(|group| is_accepted(&group.resident.term)));
+        hints::committed(host, batch.iter().filter(|group| is_accepted(&group.entity.term)));
 
         let now = host.now();
-        backlog.committed(&batch, now - begun, now);
-        return batch.into_iter().for_each(|group| settle(is_accepted(&group.resident.term), group));
+        batches.committed(&batch, now - begun, now);
+        return batch.into_iter().for_each(|group| settle(is_accepted(&group.entity.term), group));
     }
 }
 
 /// Spoils the entities that an error blames. Returns whether there are any.
-fn spoil(host: &Host, batch: &[Group], error: &StoreError) -> bool {
+fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
     let Scope::Keys(keys) = &error.scope else { return false };
 
     // A deletion also writes the shard's own record.
     let has_floor = keys.iter().any(|key| key.is_empty());
     let deletes = |group: &Group| group.change.as_ref().is_some_and(|change| change.record.is_none());
-    let blamed =
-        batch.iter().filter(|group| keys.contains(&group.resident.key) || has_floor && deletes(group));
-    let blamed: Vec<_> = blamed.map(|group| &group.resident).collect();
+    let blamed = batch.iter().filter(|group| keys.contains(&group.entity.key) || has_floor && deletes(group));
+    let blamed: Vec<_> = blamed.map(|group| &group.entity).collect();
 
-    for resident in &blamed {
-        let text = format!("{} cannot be committed: {error}", host.the(&resident.key));
+    for entity in &blamed {
+        let text = format!("{} cannot be committed: {error}", host.the(&entity.key));
         host.figures.store_errors.add(1);
         host.occurred(Concern::Locked, text.clone());
-        resident.spoil(text, host.now());
+        entity.refuse_changes(text, host.now());
     }
     !blamed.is_empty()
 }
 
 fn refuse(group: Group) {
-    let reason = group.resident.spoiled().map_or("", |spoiled| &spoiled.reason);
+    let reason = group.entity.refusal().map_or("", |refusal| &refusal.reason);
     group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Store(reason.to_owned())));
 }
 
@@ -151,9 +150,9 @@ pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec
 
         // Timers wait for their events, so a wake-up may have been refused since the commit.
         if ticket.is_wake {
-            let resident = ticket.resident.clone();
+            let entity = ticket.entity.clone();
             drop(ticket);
-            alarm::set(&resident, 0);
+            alarm::set(&entity, 0);
         }
     }
 }
@@ -164,7 +163,7 @@ fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
         checked.iter().map(|term| (term.shard, (term.epoch, BTreeMap::new()))).collect();
     for group in batch {
         group.outcomes.iter_mut().for_each(|outcome| outcome.responder.set_committing(true));
-        let term = &group.resident.term;
+        let term = &group.entity.term;
         let (_, changes) = shards.entry(term.shard).or_insert_with(|| (term.epoch, BTreeMap::new()));
         let Some(change) = group.change.clone() else { continue };
 
@@ -185,14 +184,14 @@ fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
 
 fn settle(is_accepted: bool, group: Group) {
     if !is_accepted {
-        group.resident.term.end();
+        group.entity.term.end();
         return group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Moving));
     }
 
-    group.resident.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
+    group.entity.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
     group.outcomes.into_iter().for_each(Outcome::release);
     if let Some(due_us) = group.change.and_then(|change| change.due_us) {
-        alarm::set(&group.resident, due_us);
+        alarm::set(&group.entity, due_us);
     }
 }
 

@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use regatta::{Pid, ServerRef, fault_point};
 
 use super::batches::Group;
-use crate::host::queries::query_server::Clerk;
+use crate::host::queries::query_server::QueryServer;
 use crate::host::shared::Host;
 use crate::host::shared::term::Term;
 use crate::outbox::{Pair, StoredEvent};
-use crate::placement::{clerks_group, readers_group, shard_name};
+use crate::placement::{query_servers_group, readers_group, shard_name};
 use crate::protocol::Hint;
 use crate::store::{Table, Write};
 
@@ -29,7 +29,7 @@ pub(crate) fn writes_of(batch: &[Group]) -> Vec<Write> {
     batch.iter().flat_map(writes).map(number).collect()
 }
 
-/// Tells couriers, effects and readers what the store has accepted. This never waits.
+/// Tells inboxes, effects and readers what the store has accepted. This never waits.
 pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
     let Some(outbox) = &host.outbox else { return };
     let mut heads = BTreeMap::new();
@@ -56,8 +56,8 @@ pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Grou
     }
     if !heads.is_empty() {
         let heads = Hint::Heads(heads.into_iter().collect());
-        for clerk in host.runtime.group_members(readers_group(host.kind)) {
-            hint(host, Some(clerk), heads.clone());
+        for query_server in host.runtime.group_members(readers_group(host.kind)) {
+            hint(host, Some(query_server), heads.clone());
         }
     }
 }
@@ -66,30 +66,32 @@ pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Grou
 type Receivers<'a> = BTreeMap<u32, BTreeSet<&'a str>>;
 
 fn hint_owners(host: &Host, kind: &str, receivers: Receivers<'_>) {
-    let clerks = host.runtime.group_members(clerks_group(kind));
-    let mut by_clerk: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let query_servers = host.runtime.group_members(query_servers_group(kind));
+    let mut by_server: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (shard, keys) in receivers {
         let owner = host.node.whereis_global_pid(&shard_name(kind, shard)).map(|pid| pid.incarnation());
-        let clerk = clerks.iter().copied().find(|clerk| Some(clerk.incarnation()) == owner);
-        by_clerk.entry(clerk).or_default().extend(keys);
+        let query_server =
+            query_servers.iter().copied().find(|query_server| Some(query_server.incarnation()) == owner);
+        by_server.entry(query_server).or_default().extend(keys);
     }
 
-    for (clerk, keys) in by_clerk {
+    for (query_server, keys) in by_server {
         for keys in keys.chunks(HINT_KEYS_MAX) {
-            hint(host, clerk, Hint::Messages(keys.iter().copied().map(str::to_owned).collect()));
+            hint(host, query_server, Hint::Messages(keys.iter().copied().map(str::to_owned).collect()));
         }
     }
 }
 
-fn hint(host: &Host, clerk: Option<Pid>, hint: Hint) {
-    let clerk = clerk.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<Clerk>::from_pid);
-    if clerk.is_none_or(|clerk| host.runtime.try_cast(&clerk, hint).is_err()) {
+fn hint(host: &Host, query_server: Option<Pid>, hint: Hint) {
+    let query_server =
+        query_server.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<QueryServer>::from_pid);
+    if query_server.is_none_or(|query_server| host.runtime.try_cast(&query_server, hint).is_err()) {
         host.outbox().figures.hints_lost.add(1);
     }
 }
 
 fn writes(group: &Group) -> impl Iterator<Item = (&Term, &Write)> {
-    group.outcomes.iter().flat_map(|outcome| &outcome.writes).map(|write| (&*group.resident.term, write))
+    group.outcomes.iter().flat_map(|outcome| &outcome.writes).map(|write| (&*group.entity.term, write))
 }
 
 fn is_new_event(write: &Write) -> bool {

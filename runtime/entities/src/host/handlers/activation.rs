@@ -13,7 +13,7 @@ use crate::entity::Entity;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::failure;
-use crate::host::shared::job::{Job, Outcome, Resident, Responder, Ticket, Work, bytes_of};
+use crate::host::shared::job::{ActiveEntity, Job, Outcome, Responder, Ticket, Work, bytes_of};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::usage::Usage;
 use crate::host::shared::waiters::ListedCall;
@@ -52,8 +52,8 @@ impl Server for Activation {
         let handled: BoxFuture<'_, ()> = match ctx.runtime().trace_context() {
             None => self.0.handle(job),
             Some(cause) => {
-                let resident = &job.ticket.resident;
-                let span = spans::of(&resident.term.host, &resident.key, Activity::Call, Some(&cause));
+                let entity = &job.ticket.entity;
+                let span = spans::of(&entity.term.host, &entity.key, Activity::Call, Some(&cause));
                 Box::pin(self.0.handle(job).instrument(span))
             }
         };
@@ -75,9 +75,9 @@ struct Activated<E> {
 impl<E: Entity> Handler for Activated<E> {
     fn handle(&mut self, Job { work, responder, listed, was_queued, ticket }: Job) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let resident = &ticket.resident;
-            let host = &resident.term.host;
-            if resident.term.is_over() || resident.spoiled().is_some() {
+            let entity = &ticket.entity;
+            let host = &entity.term.host;
+            if entity.term.is_over() || entity.refusal().is_some() {
                 return;
             }
             match listed
@@ -92,16 +92,16 @@ impl<E: Entity> Handler for Activated<E> {
             let begun = host.now();
             // The block keeps the step out of this future, which must stay small.
             let after_commit = {
-                let stepped = step(&mut self.live, resident, work).await;
-                host.busiest.note(resident, &mut self.usage, begun, host.now());
+                let stepped = step(&mut self.live, entity, work).await;
+                host.busiest.note(entity, &mut self.usage, begun, host.now());
 
                 // The writes of an entity are committed together, so they must not pile up.
                 let has_writes = stepped.as_ref().is_ok_and(|step| !step.writes.is_empty());
-                if !has_writes || resident.bytes() <= UNCOMMITTED_BYTES_MAX {
+                if !has_writes || entity.bytes() <= UNCOMMITTED_BYTES_MAX {
                     return conclude(stepped, ticket, responder, listed);
                 }
                 Box::pin(async move {
-                    ticket.resident.commit(Vec::new()).await;
+                    ticket.entity.commit(Vec::new()).await;
                     conclude(stepped, ticket, responder, listed);
                 })
             };
@@ -121,7 +121,7 @@ fn conclude(
     let responder = listed.map_or(responder, |listed| listed.end());
     match stepped {
         // Nothing is left to commit or to publish.
-        Ok(step) if ticket.resident.term.host.store().is_none() && step.events.is_empty() => {
+        Ok(step) if ticket.entity.term.host.store().is_none() && step.events.is_empty() => {
             responder.answer(Answer::Reply(step.reply));
         }
         Ok(Step { reply, change, events, writes }) => {
@@ -148,10 +148,10 @@ fn conclude(
 /// What is rare is boxed, which keeps the future of a call small enough for the allocator's fast path.
 async fn step<E: Entity>(
     live: &mut Option<Live<E>>,
-    resident: &Arc<Resident>,
+    entity: &Arc<ActiveEntity>,
     work: Work,
 ) -> Result<Step, Answer> {
-    let term = &resident.term;
+    let term = &entity.term;
     let host = &term.host;
     // Jobs that were small when the shard took them can have large outcomes.
     if host.figures.queued_bytes.value() / 2 > host.settings.queued_bytes_max {
@@ -161,60 +161,60 @@ async fn step<E: Entity>(
 
     let live = match live {
         Some(live) => live,
-        None => match Box::pin(load(resident)).await? {
+        None => match Box::pin(load(entity)).await? {
             None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
             Some(bytes) => match Record::decode(&bytes) {
                 Ok(record) => live.insert(Live::stored(record)),
                 Err(_) if matches!(work, Work::Delete) => {
                     live.insert(Live::new(host.runtime.clock().unix_us()))
                 }
-                Err(why) => return unreadable(resident, bytes, &why, !matches!(work, Work::Wake)),
+                Err(why) => return unreadable(entity, bytes, &why, !matches!(work, Work::Wake)),
             },
         },
     };
     match work {
-        Work::Call(ref attempt) => live.call(resident, attempt).await,
-        Work::Wake => Box::pin(wake(live, resident)).await.ok_or(Answer::Moving),
+        Work::Call(ref attempt) => live.call(entity, attempt).await,
+        Work::Wake => Box::pin(wake(live, entity)).await.ok_or(Answer::Moving),
         Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
-        Work::Delete => Ok(Step { change: Some(live.expire(resident)), ..Step::default() }),
-        Work::Once(once) => Box::pin(once.call(live, resident)).await,
-        Work::Deliver(delivery) => Box::pin(delivery.handle(live, resident)).await,
-        Work::Unpark(unpark) => Box::pin(unpark.run(resident)).await,
-        Work::Migrate(version) => Box::pin(live.migrate(resident, version)).await,
+        Work::Delete => Ok(Step { change: Some(live.expire(entity)), ..Step::default() }),
+        Work::Once(once) => Box::pin(once.call(live, entity)).await,
+        Work::Deliver(delivery) => Box::pin(delivery.handle(live, entity)).await,
+        Work::Unpark(unpark) => Box::pin(unpark.run(entity)).await,
+        Work::Migrate(version) => Box::pin(live.migrate(entity, version)).await,
     }
 }
 
 /// Handles the timers that are due. If none is yet, sets the alarm for the next.
-async fn wake<E: Entity>(live: &mut Live<E>, resident: &Arc<Resident>) -> Option<Step> {
+async fn wake<E: Entity>(live: &mut Live<E>, entity: &Arc<ActiveEntity>) -> Option<Step> {
     let due_us = live.due_us()?;
-    let now_us = resident.term.host.runtime.clock().unix_us();
+    let now_us = entity.term.host.runtime.clock().unix_us();
     if now_us < due_us {
         // The shard takes no further wake-up until this one has ended.
-        alarm::set(resident, due_us.max(now_us + 1_000));
+        alarm::set(entity, due_us.max(now_us + 1_000));
         return None;
     }
 
     // A timer may act on the world outside, so the store must first have all changes of the entity, and confirm the term.
-    if resident.commit(Vec::new()).await { Some(live.wake(resident).await) } else { None }
+    if entity.commit(Vec::new()).await { Some(live.wake(entity).await) } else { None }
 }
 
-async fn load(resident: &Resident) -> Result<Option<Vec<u8>>, Answer> {
-    let host = &resident.term.host;
+async fn load(entity: &ActiveEntity) -> Result<Option<Vec<u8>>, Answer> {
+    let host = &entity.term.host;
     let Some(store) = host.store() else { return Ok(None) };
-    let loaded = store.load(host.kind, resident.term.shard, &resident.key).await;
+    let loaded = store.load(host.kind, entity.term.shard, &entity.key).await;
     host.noted(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
 }
 
 /// Fails a call. Puts a timer off, with the record as it is, so that it does not stay ahead of all others.
-fn unreadable(resident: &Resident, record: Vec<u8>, why: &str, is_call: bool) -> Result<Step, Answer> {
-    let reason = failure(resident, &format!("cannot read its record: {why}"));
+fn unreadable(entity: &ActiveEntity, record: Vec<u8>, why: &str, is_call: bool) -> Result<Step, Answer> {
+    let reason = failure(entity, &format!("cannot read its record: {why}"));
     if is_call {
         return Err(Answer::Failed(reason));
     }
 
-    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
-    let due_us = Some(unix_us_in(&resident.term.host.runtime, TIMER_RETRY));
-    let change = Change { key: resident.key.clone(), record: Some(record.into()), due_us };
+    entity.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
+    let due_us = Some(unix_us_in(&entity.term.host.runtime, TIMER_RETRY));
+    let change = Change { key: entity.key.clone(), record: Some(record.into()), due_us };
     Ok(Step { change: Some(change), ..Step::default() })
 }
 
@@ -230,10 +230,10 @@ fn pass_on(mut outcome: Outcome) {
             + events.iter().map(|(_, event)| event.len()).sum::<usize>(),
     );
 
-    let resident = &ticket.resident;
-    let host = &resident.term.host;
+    let entity = &ticket.entity;
+    let host = &entity.term.host;
     let settings = &host.settings;
-    let uncommitted = resident.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
+    let uncommitted = entity.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
     let reads_on_lease = settings.reads_on_lease
         && change.is_none()
         && writes.is_empty()
@@ -245,7 +245,7 @@ fn pass_on(mut outcome: Outcome) {
 
     ticket.span = spans::commit(host);
     // Fails only when the host ends. The outcome is dropped then, which tells the caller.
-    let _ended = resident.term.outlets.committer.clone().send(outcome);
+    let _ended = entity.term.channels.committer.clone().send(outcome);
 }
 
 const UNCOMMITTED_BYTES_MAX: u64 = 8 << 20;

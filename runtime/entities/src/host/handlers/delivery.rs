@@ -12,7 +12,7 @@ use crate::entity::{Entity, StoredReply};
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{Undone, guarded};
-use crate::host::shared::job::{Delivery, Resident, bytes_of};
+use crate::host::shared::job::{ActiveEntity, Delivery, bytes_of};
 use crate::host::shared::outbox::{BACK_OFF_MAX, Page, READ_BYTES};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::term::Term;
@@ -63,9 +63,9 @@ impl Delivery {
     pub(crate) async fn handle<E: Entity>(
         self,
         live: &mut Live<E>,
-        resident: &Arc<Resident>,
+        entity: &Arc<ActiveEntity>,
     ) -> Result<Step, Answer> {
-        let term = &resident.term;
+        let term = &entity.term;
         let host = &term.host;
         if !Arc::ptr_eq(term, &self.term) {
             return Err(Answer::Moving);
@@ -83,9 +83,8 @@ impl Delivery {
             };
             let writes_before = step.writes.len();
 
-            let span = spans::of(host, &resident.key, Activity::Message, message.cause.as_ref());
-            match guarded(resident, handle(live, resident, pair.sender, &message.body)).instrument(span).await
-            {
+            let span = spans::of(host, &entity.key, Activity::Message, message.cause.as_ref());
+            match guarded(entity, handle(live, entity, pair.sender, &message.body)).instrument(span).await {
                 Ok(handled) => {
                     has_changed |= handled.has_changed;
                     step.add(handled);
@@ -112,23 +111,23 @@ impl Delivery {
         }
 
         step.reply = encode(&progress);
-        step.change = has_changed.then(|| live.change(resident));
+        step.change = has_changed.then(|| live.change(entity));
         Ok(step)
     }
 }
 
 async fn handle<E: Entity>(
     live: &mut Live<E>,
-    resident: &Arc<Resident>,
+    entity: &Arc<ActiveEntity>,
     sender: Address<'_>,
     body: &Body,
 ) -> Result<Handled, Undone> {
     match body {
         Body::Request { request, wants_reply } => {
-            live.request(resident, request, Origin::Message { sender, wants_reply: *wants_reply }).await
+            live.request(entity, request, Origin::Message { sender, wants_reply: *wants_reply }).await
         }
         Body::Reply { request, reply } => {
-            live.reply(resident, sender, StoredReply::new(sender.kind, request.clone(), reply.clone())).await
+            live.reply(entity, sender, StoredReply::new(sender.kind, request.clone(), reply.clone())).await
         }
     }
 }

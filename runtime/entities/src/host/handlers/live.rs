@@ -11,7 +11,7 @@ use super::outputs::{check_room, check_timer_data, stage};
 use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{Undone, guarded};
-use crate::host::shared::job::Resident;
+use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::stuck::watched;
 use crate::outbox::{Address, Body};
@@ -79,8 +79,12 @@ impl<E: Entity> Live<E> {
     }
 
     /// Handles a request, unless it has been handled.
-    pub(crate) async fn call(&mut self, resident: &Arc<Resident>, attempt: &Attempt) -> Result<Step, Answer> {
-        let host = &resident.term.host;
+    pub(crate) async fn call(
+        &mut self,
+        entity: &Arc<ActiveEntity>,
+        attempt: &Attempt,
+    ) -> Result<Step, Answer> {
+        let host = &entity.term.host;
         let recall = self.record.requests.recall(attempt.id, attempt.is_retry);
         sometimes!(matches!(recall, Recall::Replied(_)), "a retry gets the reply that was stored");
         match recall {
@@ -93,14 +97,14 @@ impl<E: Entity> Live<E> {
         }
 
         let Handled { reply, has_changed, events, writes } =
-            guarded(resident, self.request(resident, &attempt.body, Origin::Caller)).await?;
+            guarded(entity, self.request(entity, &attempt.body, Origin::Caller)).await?;
 
         // A retry is stored even if it has changed nothing, because the attempt before it may still arrive, and would.
         let is_stored = host.store().is_some()
             && (has_changed || attempt.is_retry || !events.is_empty() || !writes.is_empty());
         let change = is_stored.then(|| {
             self.record.requests.remember(attempt.id, attempt.is_retry, &reply);
-            self.change(resident)
+            self.change(entity)
         });
         Ok(Step { reply, change, events, writes })
     }
@@ -108,32 +112,32 @@ impl<E: Entity> Live<E> {
     /// Runs [`Entity::call`].
     pub(crate) async fn request(
         &mut self,
-        resident: &Arc<Resident>,
+        entity: &Arc<ActiveEntity>,
         body: &[u8],
         origin: Origin<'_>,
     ) -> Result<Handled, Undone> {
-        let host = &resident.term.host;
+        let host = &entity.term.host;
         let request = Codec::Cbor
             .decode(body)
             .inspect_err(|error| host.runtime.note_refusal("call", host.kind, error))
             .map_err(|error| format!("cannot read the request: {error}"))?;
-        let mut state = self.take_state(resident)?;
-        let mut ctx = context(resident, &self.record);
+        let mut state = self.take_state(entity)?;
+        let mut ctx = context(entity, &self.record);
         if let Origin::Message { sender, .. } = origin {
             ctx.sender = Some(sender);
         }
 
-        let reply = watched(resident, state.call(request, &mut ctx)).await?;
+        let reply = watched(entity, state.call(request, &mut ctx)).await?;
         let reply = match origin {
             Origin::Message { wants_reply: false, .. } => Ok(Vec::new()),
-            _ => encode_within(resident, "reply", &reply),
+            _ => encode_within(entity, "reply", &reply),
         };
         let reply = match reply {
             Ok(reply) => reply,
             Err(reason) => {
                 // Without a store there is no earlier state to return to, so this one stays.
                 if host.store().is_none() {
-                    self.adopt(resident, state, &mut ctx)?;
+                    self.adopt(entity, state, &mut ctx)?;
                 }
                 return Err(reason.into());
             }
@@ -151,27 +155,27 @@ impl<E: Entity> Live<E> {
             }
             Origin::Message { .. } => {}
         }
-        Ok(Handled { reply, ..self.finish(resident, state, &mut ctx).await? })
+        Ok(Handled { reply, ..self.finish(entity, state, &mut ctx).await? })
     }
 
     /// Runs [`Entity::reply`].
     pub(crate) async fn reply(
         &mut self,
-        resident: &Arc<Resident>,
+        entity: &Arc<ActiveEntity>,
         sender: Address<'_>,
         reply: StoredReply,
     ) -> Result<Handled, Undone> {
-        let mut state = self.take_state(resident)?;
-        let mut ctx = context(resident, &self.record);
+        let mut state = self.take_state(entity)?;
+        let mut ctx = context(entity, &self.record);
         ctx.sender = reply.effect().is_none().then_some(sender);
-        watched(resident, state.reply(&reply, &mut ctx)).await?;
+        watched(entity, state.reply(&reply, &mut ctx)).await?;
 
         reply.check_read()?;
-        self.finish(resident, state, &mut ctx).await
+        self.finish(entity, state, &mut ctx).await
     }
 
     /// Has the state stored in the version of this build, which must be at least the given one.
-    pub(crate) async fn migrate(&mut self, resident: &Resident, version: u32) -> Result<Step, Answer> {
+    pub(crate) async fn migrate(&mut self, entity: &ActiveEntity, version: u32) -> Result<Step, Answer> {
         let read = async {
             if E::VERSION < version {
                 return Err(format!(
@@ -180,10 +184,10 @@ impl<E: Entity> Live<E> {
                 )
                 .into());
             }
-            Ok(self.take_state(resident)?)
+            Ok(self.take_state(entity)?)
         };
-        self.state = Some(guarded(resident, read).await?);
-        Ok(Step { change: Some(self.change(resident)), ..Step::default() })
+        self.state = Some(guarded(entity, read).await?);
+        Ok(Step { change: Some(self.change(entity)), ..Step::default() })
     }
 
     pub(crate) fn due_us(&self) -> Option<u64> {
@@ -191,11 +195,11 @@ impl<E: Entity> Live<E> {
     }
 
     /// Handles the timers that are due, or has the record deleted if it has expired.
-    pub(crate) async fn wake(&mut self, resident: &Arc<Resident>) -> Step {
-        let runtime = &resident.term.host.runtime;
+    pub(crate) async fn wake(&mut self, entity: &Arc<ActiveEntity>) -> Step {
+        let runtime = &entity.term.host.runtime;
         let now_us = runtime.clock().unix_us();
         if self.record.expires_us.is_some_and(|at| at <= now_us) {
-            return Step { change: Some(self.expire(resident)), ..Step::default() };
+            return Step { change: Some(self.expire(entity)), ..Step::default() };
         }
 
         let mut due: Vec<(u64, String)> =
@@ -211,51 +215,51 @@ impl<E: Entity> Live<E> {
             }
 
             let cause = self.record.timer_causes.get(name);
-            let span = spans::of(&resident.term.host, &resident.key, Activity::Timer(name), cause);
-            match guarded(resident, self.timer(resident, name)).instrument(span).await {
+            let span = spans::of(&entity.term.host, &entity.key, Activity::Timer(name), cause);
+            match guarded(entity, self.timer(entity, name)).instrument(span).await {
                 Ok(handled) => step.add(handled),
                 Err(Undone::Store(_) | Undone::Backlog) => {
                     self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_WAIT));
                 }
                 Err(Undone::Failed(reason)) => {
-                    resident.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
+                    entity.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
                     self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_RETRY));
                 }
             }
         }
-        step.change = (!due.is_empty()).then(|| self.change(resident));
+        step.change = (!due.is_empty()).then(|| self.change(entity));
         step
     }
 
-    async fn timer(&mut self, resident: &Arc<Resident>, name: &str) -> Result<Handled, Undone> {
-        let mut state = self.take_state(resident)?;
-        let mut ctx = context(resident, &self.record);
+    async fn timer(&mut self, entity: &Arc<ActiveEntity>, name: &str) -> Result<Handled, Undone> {
+        let mut state = self.take_state(entity)?;
+        let mut ctx = context(entity, &self.record);
         ctx.due_data = ctx.timer_data.remove(name);
         ctx.cancel_timer(name);
-        watched(resident, state.timer(name, &mut ctx)).await?;
+        watched(entity, state.timer(name, &mut ctx)).await?;
 
-        check_room(&resident.term.host, &ctx.outputs)?;
-        self.finish(resident, state, &mut ctx).await
+        check_room(&entity.term.host, &ctx.outputs)?;
+        self.finish(entity, state, &mut ctx).await
     }
 
     /// Keeps all that a handler has done, or nothing of it.
     async fn finish(
         &mut self,
-        resident: &Resident,
+        entity: &ActiveEntity,
         state: E,
         ctx: &mut EntityContext<'_>,
     ) -> Result<Handled, Undone> {
         let mut writes = Vec::new();
         if !ctx.outputs.is_empty() {
-            writes = Box::pin(stage(resident, std::mem::take(&mut ctx.outputs))).await?;
+            writes = Box::pin(stage(entity, std::mem::take(&mut ctx.outputs))).await?;
         }
 
-        let has_changed = self.adopt(resident, state, ctx)?;
+        let has_changed = self.adopt(entity, state, ctx)?;
         Ok(Handled { reply: Vec::new(), has_changed, events: std::mem::take(&mut ctx.events), writes })
     }
 
-    fn take_state(&mut self, resident: &Resident) -> Result<E, String> {
-        let host = &resident.term.host;
+    fn take_state(&mut self, entity: &ActiveEntity) -> Result<E, String> {
+        let host = &entity.term.host;
         let note =
             |why: &String| host.runtime.note_refusal("record", host.kind, &format_args!("an entity {why}"));
         self.state.take().map_or_else(|| self.read_state().inspect_err(note), Ok)
@@ -281,7 +285,7 @@ impl<E: Entity> Live<E> {
     /// Keeps what a handler has left. Returns whether that differs from the record.
     fn adopt(
         &mut self,
-        resident: &Resident,
+        entity: &ActiveEntity,
         mut state: E,
         ctx: &mut EntityContext<'_>,
     ) -> Result<bool, String> {
@@ -291,12 +295,12 @@ impl<E: Entity> Live<E> {
             ctx.timer_data.clear();
         }
         if ctx.timer_data.iter().any(|(name, data)| self.record.timer_data.get(name) != Some(data)) {
-            check_timer_data(&resident.term.host, &ctx.timer_data)?;
+            check_timer_data(&entity.term.host, &ctx.timer_data)?;
         }
 
         let mut has_changed = false;
         if let Some(timers) = ctx.timers.take() {
-            let mut encoded = encode_within(resident, "state", &state)?;
+            let mut encoded = encode_within(entity, "state", &state)?;
             if ctx.is_deleted
                 || self.record.state != encoded
                     && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
@@ -315,7 +319,7 @@ impl<E: Entity> Live<E> {
                 encoded.shrink_to_fit();
                 self.record.state = encoded;
                 self.record.version = E::VERSION;
-                self.record.set_timers(timers, || resident.term.host.runtime.trace_context());
+                self.record.set_timers(timers, || entity.term.host.runtime.trace_context());
                 self.record.timer_data = std::mem::take(&mut ctx.timer_data);
             }
         }
@@ -323,11 +327,11 @@ impl<E: Entity> Live<E> {
         Ok(has_changed)
     }
 
-    pub(crate) fn change(&mut self, resident: &Resident) -> Change {
+    pub(crate) fn change(&mut self, entity: &ActiveEntity) -> Change {
         let is_blank = self.record.state.is_empty() && self.record.timers.is_empty();
-        self.record.expires_us = is_blank.then(|| unix_us_in(&resident.term.host.runtime, BLANK_KEPT));
+        self.record.expires_us = is_blank.then(|| unix_us_in(&entity.term.host.runtime, BLANK_KEPT));
         Change {
-            key: resident.key.clone(),
+            key: entity.key.clone(),
             record: Some(self.record.encode().into()),
             due_us: self.record.due_us(),
         }
@@ -341,18 +345,18 @@ impl<E: Entity> Live<E> {
         Ok(Record { state, ..Self::new(0).record }.encode())
     }
 
-    pub(crate) fn expire(&mut self, resident: &Resident) -> Change {
+    pub(crate) fn expire(&mut self, entity: &ActiveEntity) -> Change {
         let latest_us = self.record.requests.latest_us();
-        resident.term.floor_us.fetch_max(latest_us, atomic::Ordering::SeqCst);
+        entity.term.floor_us.fetch_max(latest_us, atomic::Ordering::SeqCst);
         *self = Self::new(latest_us);
-        Change { key: resident.key.clone(), record: None, due_us: None }
+        Change { key: entity.key.clone(), record: None, due_us: None }
     }
 }
 
-fn context<'a>(resident: &'a Resident, record: &Record) -> EntityContext<'a> {
-    let host = &resident.term.host;
+fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityContext<'a> {
+    let host = &entity.term.host;
     EntityContext {
-        key: &resident.key,
+        key: &entity.key,
         runtime: &host.runtime,
         extensions: &host.settings.extensions,
         timers: host.store().map(|_| record.timers.clone()),
@@ -365,8 +369,12 @@ fn context<'a>(resident: &'a Resident, record: &Record) -> EntityContext<'a> {
     }
 }
 
-fn encode_within(resident: &Resident, what: &str, value: &impl serde::Serialize) -> Result<Vec<u8>, String> {
-    let max = resident.term.host.settings.state_bytes_max;
+fn encode_within(
+    entity: &ActiveEntity,
+    what: &str,
+    value: &impl serde::Serialize,
+) -> Result<Vec<u8>, String> {
+    let max = entity.term.host.settings.state_bytes_max;
     match Codec::Cbor.encode(value) {
         Ok(bytes) if bytes.len() <= max => Ok(bytes),
         Ok(bytes) => Err(format!("has a {what} of {} bytes, and `state_bytes_max` is {max}", bytes.len())),

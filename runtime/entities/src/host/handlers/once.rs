@@ -8,7 +8,7 @@ use crate::entity::Entity;
 use crate::error::Cause;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{failure, guarded};
-use crate::host::shared::job::{Once, Resident};
+use crate::host::shared::job::{ActiveEntity, Once};
 use crate::outbox::{StoredRequest, keys_under};
 use crate::placement::bytes_hash;
 use crate::protocol::{Answer, is_key};
@@ -19,17 +19,17 @@ impl Once {
     pub(crate) async fn call<E: Entity>(
         self,
         live: &mut Live<E>,
-        resident: &Arc<Resident>,
+        entity: &Arc<ActiveEntity>,
     ) -> Result<Step, Answer> {
-        let host = &resident.term.host;
-        host.check_outbox("calls with an id").map_err(|why| Answer::Failed(failure(resident, &why)))?;
+        let host = &entity.term.host;
+        host.check_outbox("calls with an id").map_err(|why| Answer::Failed(failure(entity, &why)))?;
         if !is_key(&self.id) {
             return Err(Answer::Failed(Cause::BadId(self.id.len()).to_string()));
         }
 
         let today = StoredRequest::day(host.runtime.clock().unix_us());
         let digest = bytes_hash(&self.body);
-        match self.recall(resident, today).await? {
+        match self.recall(entity, today).await? {
             Some(first) if first.digest == digest => {
                 return Ok(Step { reply: first.reply, ..Step::default() });
             }
@@ -40,27 +40,27 @@ impl Once {
             None => {}
         }
 
-        let mut handled = guarded(resident, live.request(resident, &self.body, Origin::Caller)).await?;
+        let mut handled = guarded(entity, live.request(entity, &self.body, Origin::Caller)).await?;
         let stored = StoredRequest { digest, reply: std::mem::take(&mut handled.reply) };
-        let key = StoredRequest::key(today, &resident.key, &self.id);
-        let writes = vec![resident.term.write(Table::Requests, key, Some(encode(&stored)))];
+        let key = StoredRequest::key(today, &entity.key, &self.id);
+        let writes = vec![entity.term.write(Table::Requests, key, Some(encode(&stored)))];
 
         // Always with a change, so that the next such call waits for this commit.
         let mut step =
-            Step { reply: stored.reply, change: Some(live.change(resident)), writes, ..Step::default() };
+            Step { reply: stored.reply, change: Some(live.change(entity)), writes, ..Step::default() };
         step.add(handled);
         Ok(step)
     }
 
-    async fn recall(&self, resident: &Arc<Resident>, today: u32) -> Result<Option<StoredRequest>, Answer> {
-        let term = &resident.term;
-        if resident.uncommitted.load(Ordering::SeqCst) > 0 && !resident.commit(Vec::new()).await {
+    async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {
+        let term = &entity.term;
+        if entity.uncommitted.load(Ordering::SeqCst) > 0 && !entity.commit(Vec::new()).await {
             return Err(Answer::Moving);
         }
 
         // Tomorrow too, because the previous owner's clock may have been ahead.
         let keys =
-            (today.saturating_sub(1)..=today + 1).map(|day| StoredRequest::key(day, &resident.key, &self.id));
+            (today.saturating_sub(1)..=today + 1).map(|day| StoredRequest::key(day, &entity.key, &self.id));
         let spans = keys.map(|key| Span::new(Table::Requests, term.shard, keys_under(&key), 1));
         let pages = term.host.noted(Concern::Reads, term.host.read(spans.collect(), 1).await);
         let row = pages
@@ -69,9 +69,8 @@ impl Once {
             .flat_map(|page| page.rows)
             .next();
 
-        let unreadable = |why| {
-            Answer::Failed(failure(resident, &format!("cannot read its first reply to this id: {why}")))
-        };
+        let unreadable =
+            |why| Answer::Failed(failure(entity, &format!("cannot read its first reply to this id: {why}")));
         row.map(|row| decode(&row.value).map_err(unreadable)).transpose()
     }
 }

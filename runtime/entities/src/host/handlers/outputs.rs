@@ -8,15 +8,15 @@ use crate::entity::Output;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::Undone;
-use crate::host::shared::job::{Resident, bytes_of};
+use crate::host::shared::job::{ActiveEntity, bytes_of};
 use crate::outbox::{Address, Body, Pair, StoredEffect, StoredEvent};
 use crate::placement::{Layout, shard_of};
 use crate::protocol::{KEY_BYTES_MAX, is_key};
 use crate::record::{TimerData, causes, encode};
 use crate::store::{Table, Write};
 
-pub(crate) async fn stage(resident: &Resident, outputs: Vec<Output>) -> Result<Vec<Write>, Undone> {
-    let host = &resident.term.host;
+pub(crate) async fn stage(entity: &ActiveEntity, outputs: Vec<Output>) -> Result<Vec<Write>, Undone> {
+    let host = &entity.term.host;
     host.check_outbox("messages, effects and events")?;
     let max = host.settings.state_bytes_max;
     let waiting = outputs.iter().filter(|output| waits(output)).count();
@@ -32,11 +32,9 @@ pub(crate) async fn stage(resident: &Resident, outputs: Vec<Output>) -> Result<V
         let is_checked = matches!(output, Output::Message { body: Body::Reply { .. }, .. });
         let uncounted = if waits(&output) { cause_bytes } else { 0 };
         let write = match output {
-            Output::Message { kind, key, body } => {
-                message(resident, &kind, &key, body, cause.clone()).await?
-            }
-            Output::Effect { name, request } => effect(resident, name, request, cause.clone())?,
-            Output::Event { kind, body } => event(resident, kind, body)?,
+            Output::Message { kind, key, body } => message(entity, &kind, &key, body, cause.clone()).await?,
+            Output::Effect { name, request } => effect(entity, name, request, cause.clone())?,
+            Output::Event { kind, body } => event(entity, kind, body)?,
         };
 
         if !is_checked {
@@ -84,13 +82,13 @@ const fn waits(output: &Output) -> bool {
 }
 
 async fn message(
-    resident: &Resident,
+    entity: &ActiveEntity,
     kind: &str,
     key: &str,
     body: Body,
     cause: Option<TraceContext>,
 ) -> Result<Write, Undone> {
-    let term = &resident.term;
+    let term = &entity.term;
     if !is_key(key) {
         return Err(
             format!("sends to a {kind} whose key has {} bytes; use 1 to {KEY_BYTES_MAX}", key.len()).into()
@@ -98,7 +96,7 @@ async fn message(
     }
 
     let (kind, shards) = receiver(&term.host, kind).await?;
-    let pair = Pair { receiver: key, sender: Address { kind: term.host.kind, key: &resident.key } };
+    let pair = Pair { receiver: key, sender: Address { kind: term.host.kind, key: &entity.key } };
     Ok(Write { kind, shard: shard_of(key, shards), ..term.message(pair, body, cause) })
 }
 
@@ -131,12 +129,12 @@ async fn receiver(host: &Host, kind: &str) -> Result<(Arc<str>, u32), Undone> {
 }
 
 fn effect(
-    resident: &Resident,
+    entity: &ActiveEntity,
     name: &str,
     request: Vec<u8>,
     cause: Option<TraceContext>,
 ) -> Result<Write, String> {
-    let host = &resident.term.host;
+    let host = &entity.term.host;
     if host.settings.outbox.effects.iter().all(|effect| effect.name != name) {
         return Err(format!(
             "requests the effect `{name}`, which has no function; call `effect` on its builder"
@@ -146,17 +144,17 @@ fn effect(
     let runtime = &host.runtime;
     let effect = StoredEffect {
         id: u128::from(runtime.incarnation().raw()) << 64 | u128::from(runtime.new_reference().raw()),
-        entity: resident.key.to_string(),
+        entity: entity.key.to_string(),
         request,
         requested_us: runtime.clock().unix_us(),
         attempts: 0,
         cause,
     };
-    Ok(resident.term.write(Table::Effects, effect.key(name, effect.requested_us), Some(effect.encode())))
+    Ok(entity.term.write(Table::Effects, effect.key(name, effect.requested_us), Some(effect.encode())))
 }
 
-fn event(resident: &Resident, kind: &str, body: Vec<u8>) -> Result<Write, String> {
-    let host = &resident.term.host;
+fn event(entity: &ActiveEntity, kind: &str, body: Vec<u8>) -> Result<Write, String> {
+    let host = &entity.term.host;
     if kind != host.kind {
         return Err(format!("emits an event of `{kind}`; write `emit::<Self>`"));
     }
@@ -164,8 +162,8 @@ fn event(resident: &Resident, kind: &str, body: Vec<u8>) -> Result<Write, String
         return Err(format!("emits an event of {} bytes, and the limit is {EVENT_BYTES_MAX}", body.len()));
     }
 
-    let event = StoredEvent { at_us: host.runtime.clock().unix_us(), entity: resident.key.to_string(), body };
-    Ok(resident.term.write(Table::Events, Vec::new(), Some(encode(&event))))
+    let event = StoredEvent { at_us: host.runtime.clock().unix_us(), entity: entity.key.to_string(), body };
+    Ok(entity.term.write(Table::Events, Vec::new(), Some(encode(&event))))
 }
 
 /// A page of the feed must fit into a message between nodes.

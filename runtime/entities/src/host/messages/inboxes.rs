@@ -13,9 +13,9 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::unconstrained;
 
-use super::position::Visit;
+use super::position::Position;
 use crate::host::handlers::delivery::Progress;
-use crate::host::shards::shard::{Errand, Shard};
+use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{Delivery, Responder, Work};
@@ -28,23 +28,23 @@ use crate::store::{Span, Table};
 use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
-    let mut courier = Courier::new(host.clone());
+    let mut inboxes = Inboxes::new(host.clone());
     let hinted = &host.outbox().hinted;
     loop {
-        while let Some(Some(done)) = unconstrained(courier.deliveries.next()).now_or_never() {
-            courier.finish(done);
+        while let Some(Some(done)) = unconstrained(inboxes.deliveries.next()).now_or_never() {
+            inboxes.finish(done);
         }
 
-        let has_room = courier.has_room();
-        if has_room && (hinted.len() > 0 || !swept.is_empty() || !courier.waiting.is_empty()) {
-            let round = courier.gather(&mut swept);
-            courier.deliver(round).await;
+        let has_room = inboxes.has_room();
+        if has_room && (hinted.len() > 0 || !swept.is_empty() || !inboxes.waiting.is_empty()) {
+            let round = inboxes.gather(&mut swept);
+            inboxes.deliver(round).await;
             continue;
         }
 
         tokio::select! {
             biased;
-            Some(done) = courier.deliveries.next() => courier.finish(done),
+            Some(done) = inboxes.deliveries.next() => inboxes.finish(done),
             () = hinted.added.notified(), if has_room => {}
             Some(key) = swept.recv(), if has_room => hinted.add([key]),
             () = async { sleep(&host.runtime, WINDOW_TIME).await }, if !has_room => {}
@@ -52,11 +52,11 @@ pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
     }
 }
 
-struct Courier {
+struct Inboxes {
     host: Arc<Host>,
     /// The keys of the inboxes that wait, are being read, or have a delivery.
     open: BTreeSet<String>,
-    /// Those of them that were named again since their visit began.
+    /// Those of them that were named again since their pass began.
     named_again: BTreeSet<String>,
     waiting: VecDeque<Inbox>,
     deliveries: FuturesUnordered<BoxFuture<'static, Done>>,
@@ -71,7 +71,7 @@ struct Courier {
 struct Inbox {
     term: Arc<Term>,
     key: String,
-    visit: Visit,
+    position: Position,
     /// How many rows to read. A slow entity gets few, and so takes little of the window.
     rows_max: usize,
 }
@@ -87,7 +87,7 @@ struct Done {
     answer: Option<Answer>,
 }
 
-impl Courier {
+impl Inboxes {
     fn new(host: Arc<Host>) -> Self {
         Self {
             window_at: host.now(),
@@ -125,7 +125,7 @@ impl Courier {
                 self.named_again.insert(key);
             } else if let Some(term) = self.host.term(shard_of(&key, self.host.layout.shards)) {
                 self.open.insert(key.clone());
-                round.push(Inbox { term, visit: Visit::new(&key), key, rows_max: DELIVERY_FIRST });
+                round.push(Inbox { term, position: Position::new(&key), key, rows_max: DELIVERY_FIRST });
             }
         }
         round
@@ -138,7 +138,7 @@ impl Courier {
             Span::new(
                 Table::Messages,
                 inbox.term.shard,
-                inbox.visit.keys(),
+                inbox.position.keys(),
                 share.min(inbox.rows_max).max(2) as u32,
             )
         };
@@ -175,8 +175,8 @@ impl Courier {
         let (delivery, rest) = Delivery::of(&inbox.term, page, self.bytes_max() / ENTITY_SHARE);
         let messages = delivery.len();
         if messages == 0 {
-            let Some(rest) = rest else { return self.end_visit(inbox) };
-            inbox.visit.skip_to(rest);
+            let Some(rest) = rest else { return self.end_pass(inbox) };
+            inbox.position.skip_to(rest);
             inbox.rows_max = DELIVERY_MAX;
             return self.wait(inbox);
         }
@@ -188,7 +188,8 @@ impl Courier {
 
         // If the shard is gone, the responder says so.
         let (responder, answer) = Responder::channel();
-        Shard::send(&self.host, Errand::Work(inbox.key.clone(), Work::Deliver(delivery), responder)).await;
+        Shard::send(&self.host, KeyRequest::Work(inbox.key.clone(), Work::Deliver(delivery), responder))
+            .await;
         let runtime = self.host.runtime.clone();
         self.deliveries.push(Box::pin(async move {
             let answer = answer.await.ok();
@@ -218,20 +219,20 @@ impl Courier {
         inbox.rows_max = DELIVERY_MAX.min(4 * passed);
 
         match rest {
-            _ if passed < messages => inbox.visit.delivered_to(next),
+            _ if passed < messages => inbox.position.delivered_to(next),
             // The entity is further if the last pair has failed, and the page is further if it ends with pairs that wait.
-            Some(rest) => inbox.visit.delivered_to(rest.max(next)),
-            None => return self.end_visit(inbox),
+            Some(rest) => inbox.position.delivered_to(rest.max(next)),
+            None => return self.end_pass(inbox),
         }
         self.wait(inbox);
     }
 
-    fn end_visit(&mut self, mut inbox: Inbox) {
+    fn end_pass(&mut self, mut inbox: Inbox) {
         let was_named_again = self.named_again.remove(&inbox.key);
-        if !was_named_again && !inbox.visit.has_left_some() {
+        if !was_named_again && !inbox.position.has_left_some() {
             return self.close(&inbox);
         }
-        inbox.visit = Visit::new(&inbox.key);
+        inbox.position = Position::new(&inbox.key);
         self.wait(inbox);
     }
 
@@ -256,7 +257,7 @@ const WAITING_MAX: usize = 16_384;
 /// Messages in the first delivery to an entity, and in any.
 const DELIVERY_FIRST: usize = 16;
 const DELIVERY_MAX: usize = 256;
-/// One entity that is stuck may hold one of so many parts of the courier's bytes, and one message more.
+/// One entity that is stuck may hold one of so many parts of the reader's bytes, and one message more.
 const ENTITY_SHARE: usize = 64;
 const REST_FACTOR: u32 = 4;
 const WINDOW_TIME: Duration = Duration::from_millis(500);

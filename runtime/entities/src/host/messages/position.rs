@@ -1,13 +1,13 @@
-//! The courier's way through the messages of one entity, which gives each sender its turn.
+//! The reader's way through the messages of one entity, which gives each sender its turn.
 //!
-//! A visit goes from pair to pair in the order of their keys, and leaves a pair with a flood after one turn. New senders can
-//! keep it from ever reaching the end, as numbered orders do. So a long visit gives every other turn to the pairs behind it.
+//! A pass goes from pair to pair in the order of their keys, and leaves a pair with a flood after one turn. New senders can
+//! keep it from ever reaching the end, as numbered orders do. So a long pass gives every other turn to the pairs behind it.
 
 use std::ops::Range;
 
 use crate::outbox::Pair;
 
-pub(crate) struct Visit {
+pub(crate) struct Position {
     inbox: Range<Vec<u8>>,
     /// Where the next read begins.
     next: Vec<u8>,
@@ -21,7 +21,7 @@ enum Turn {
     Behind { forward: Vec<u8> },
 }
 
-impl Visit {
+impl Position {
     pub(crate) fn new(receiver: &str) -> Self {
         let inbox = Pair::inbox(receiver);
         Self {
@@ -37,7 +37,7 @@ impl Visit {
         self.next.clone()..self.inbox.end.clone()
     }
 
-    /// Whether it may have left messages that are due, so that another visit must follow.
+    /// Whether it may have left messages that are due, so that another pass must follow.
     pub(crate) const fn has_left_some(&self) -> bool {
         self.deliveries >= TURN_DELIVERIES
     }

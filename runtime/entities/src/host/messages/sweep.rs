@@ -26,7 +26,7 @@ pub(crate) async fn run(host: Arc<Host>, found: Sender<String>) {
     }
 }
 
-/// Goes through all open shards side by side, as fast as the courier takes their keys. Returns the time of its reads.
+/// Goes through all open shards side by side, as fast as the reader of inboxes takes their keys. Returns the time of its reads.
 async fn pass(host: &Host, found: &Sender<String>) -> Duration {
     let mut places: Vec<(u32, Vec<u8>)> = host.terms().iter().map(|term| (term.shard, Vec::new())).collect();
     let mut reading = Duration::ZERO;

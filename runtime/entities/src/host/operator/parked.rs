@@ -11,7 +11,7 @@ use crate::error::Cause;
 use crate::host::handlers::delivery::read_message;
 use crate::host::handlers::live::Step;
 use crate::host::shared::Host;
-use crate::host::shared::job::Resident;
+use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::outbox::{READ_BYTES, READ_ROWS};
 use crate::outbox::{Address, Pair, StoredMessage, key_after, keys_under};
 use crate::placement::shard_of;
@@ -34,23 +34,23 @@ pub(crate) enum Decision {
 }
 
 impl Unpark {
-    pub(crate) async fn run(self, resident: &Arc<Resident>) -> Result<Step, Answer> {
-        let term = &resident.term;
+    pub(crate) async fn run(self, entity: &Arc<ActiveEntity>) -> Result<Step, Answer> {
+        let term = &entity.term;
         let host = &term.host;
         let about = format!(
             "message from {:.600} to {}",
             self.sender.escape_debug().to_string(),
-            host.the(&resident.key)
+            host.the(&entity.key)
         );
         let missing = || Answer::Failed(format!("no {about} is parked"));
 
         let sender = self.sender.split_once('/').filter(|(kind, key)| is_key(kind) && is_key(key));
         let (kind, key) = sender.filter(|_| host.outbox.is_some()).ok_or_else(missing)?;
-        if !resident.commit(Vec::new()).await {
+        if !entity.commit(Vec::new()).await {
             return Err(Answer::Moving);
         }
 
-        let pair = Pair { receiver: &resident.key, sender: Address { kind, key } };
+        let pair = Pair { receiver: &entity.key, sender: Address { kind, key } };
         let pages = host.read(vec![Span::new(Table::Messages, term.shard, pair.keys(), 1)], READ_BYTES).await;
         let first = pages.map_err(|error| Answer::Store(error.to_string()))?[0].rows.pop();
         let row = first.filter(|row| read_message(row).is_err()).ok_or_else(missing)?;
@@ -58,7 +58,7 @@ impl Unpark {
         let value = if self.decision != Decision::Retry {
             let mut later = 0;
             if self.decision == Decision::DropAll {
-                later = drop_all(resident, key_after(&row.key)..pair.keys().end).await?;
+                later = drop_all(entity, key_after(&row.key)..pair.keys().end).await?;
             }
             tracing::warn!(kind = host.kind, later, "an operator drops the parked {about}");
             None
@@ -72,8 +72,8 @@ impl Unpark {
 }
 
 /// Deletes messages that a parked one holds back, and returns their number.
-async fn drop_all(resident: &Arc<Resident>, mut keys: Range<Vec<u8>>) -> Result<usize, Answer> {
-    let term = &resident.term;
+async fn drop_all(entity: &Arc<ActiveEntity>, mut keys: Range<Vec<u8>>) -> Result<usize, Answer> {
+    let term = &entity.term;
     let mut count = 0;
     loop {
         let span = Span::new(Table::Messages, term.shard, keys.clone(), READ_ROWS as u32);
@@ -87,7 +87,7 @@ async fn drop_all(resident: &Arc<Resident>, mut keys: Range<Vec<u8>>) -> Result<
         count += page.rows.len();
 
         let writes = page.rows.into_iter().map(|row| term.write(Table::Messages, row.key, None));
-        if !resident.commit(writes.collect()).await {
+        if !entity.commit(writes.collect()).await {
             return Err(Answer::Moving);
         }
         if page.is_whole {

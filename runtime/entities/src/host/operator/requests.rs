@@ -11,11 +11,11 @@ use tokio::sync::oneshot;
 
 use super::parked::{Decision, Unpark, list_parked};
 use crate::error::Cause;
-use crate::host::shards::shard::{Errand, Shard};
+use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
 use crate::host::shared::concerns::Concern;
-use crate::host::shared::job::{Resident, Responder, Work};
+use crate::host::shared::job::{ActiveEntity, Responder, Work};
 use crate::host::shared::usage::{KEYS_MAX, row_of};
 use crate::placement::{bytes_hash, shard_name, shard_of};
 use crate::protocol::{Answer, is_key};
@@ -104,10 +104,10 @@ impl Host {
         let found = self.find(key).await.ok().flatten();
         report.handler_ns = self.waiting.of(key, self.now()).map(|waited| waited.as_nanos() as u64);
         report.trouble = Blockers::refusal(self, key);
-        if let Some((pid, resident)) = &found {
+        if let Some((pid, entity)) = &found {
             report.process = Some((*pid).into());
-            report.queue = resident.jobs().into();
-            report.trouble = resident.spoiled().map(|spoiled| spoiled.reason.clone()).or(report.trouble);
+            report.queue = entity.jobs().into();
+            report.trouble = entity.refusal().map(|refusal| refusal.reason.clone()).or(report.trouble);
         }
 
         let record = match self.store() {
@@ -160,9 +160,9 @@ impl Host {
         Ok(report)
     }
 
-    async fn find(&self, key: &str) -> Result<Option<(Pid, Arc<Resident>)>, String> {
+    async fn find(&self, key: &str) -> Result<Option<(Pid, Arc<ActiveEntity>)>, String> {
         let (found, finding) = oneshot::channel();
-        self.send(Errand::Find(key.to_owned(), found)).await?;
+        self.send(KeyRequest::Find(key.to_owned(), found)).await?;
         finding.await.map_err(|_| MOVING.to_owned())
     }
 
@@ -174,7 +174,7 @@ impl Host {
     async fn work(&self, key: &str, work: Work) -> Result<Vec<u8>, String> {
         let has_many_commits = matches!(&work, Work::Unpark(unpark) if unpark.decision == Decision::DropAll);
         let (responder, answer) = Responder::channel();
-        self.send(Errand::Work(key.to_owned(), work, responder)).await?;
+        self.send(KeyRequest::Work(key.to_owned(), work, responder)).await?;
         match answer.await {
             Ok(Answer::Reply(reply)) => Ok(reply),
             Ok(Answer::Store(_) | Answer::Moving) if has_many_commits => {
@@ -192,8 +192,8 @@ impl Host {
         }
     }
 
-    async fn send(&self, errand: Errand) -> Result<(), String> {
-        if Shard::send(self, errand).await { Ok(()) } else { Err(MOVING.to_owned()) }
+    async fn send(&self, request: KeyRequest) -> Result<(), String> {
+        if Shard::send(self, request).await { Ok(()) } else { Err(MOVING.to_owned()) }
     }
 
     fn shard_name_of(&self, key: &str) -> String {

@@ -16,20 +16,20 @@ use super::start::spawn_helpers;
 use crate::error::HostError;
 use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
-use crate::host::peers::peer_server::Steward;
+use crate::host::peers::peer_server::PeerServer;
 use crate::host::peers::reach::{self, BackOff};
-use crate::host::queries::query_server::Clerk;
+use crate::host::queries::query_server::QueryServer;
 use crate::host::shards::opener::Opener;
 use crate::host::shards::shard::{Notice, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::settings::Settings;
-use crate::host::shared::term::Outlets;
-use crate::placement::{Candidate, Layout, Plan, keeper_name, mix, shard_name};
+use crate::host::shared::term::Channels;
+use crate::placement::{Candidate, Layout, Plan, balancer_name, mix, shard_name};
 use crate::time::sleep;
 
-/// Starts the keeper of a kind on this node.
+/// Starts the balancer of a kind on this node.
 pub(crate) fn start(
     node: &ClusterNode,
     kind: &'static str,
@@ -41,24 +41,24 @@ pub(crate) fn start(
     let host = Arc::new(Host::new(kind, layout, settings, node));
     let options =
         SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
-    let keeper = runtime.spawn_with(options, |ctx| Keeper::run(ctx, host, activate));
+    let balancer = runtime.spawn_with(options, |ctx| Balancer::run(ctx, host, activate));
 
-    let registered = runtime.register(keeper_name(kind), keeper.pid());
+    let registered = runtime.register(balancer_name(kind), balancer.pid());
     if registered.is_err() {
-        runtime.exit(keeper.pid(), ExitReason::Shutdown);
+        runtime.exit(balancer.pid(), ExitReason::Shutdown);
     }
-    runtime.release(keeper.pid());
+    runtime.release(balancer.pid());
     registered.map_err(|_| HostError::AlreadyHosted(kind))
 }
 
-struct Keeper {
+struct Balancer {
     ctx: Context,
     host: Arc<Host>,
-    outlets: Outlets,
+    channels: Channels,
     activate: Activate,
     group: String,
     shards: Vec<Watched>,
-    /// Since when the keeper is in the group.
+    /// Since when the balancer is in the group.
     joined_at: Option<Instant>,
     shedding: Shedding,
     /// It takes no shards before this, because its workers were blocked.
@@ -66,7 +66,7 @@ struct Keeper {
     back_off: BackOff,
 }
 
-/// One shard, as the keeper knows it.
+/// One shard, as the balancer knows it.
 struct Watched {
     name: String,
     /// The process that holds it here, or asks for it.
@@ -77,35 +77,35 @@ struct Watched {
     not_before: Instant,
 }
 
-impl Keeper {
+impl Balancer {
     async fn run(ctx: Context, host: Arc<Host>, activate: Activate) -> ExitReason {
         ctx.trap_exit(true);
         host.node.add_reporter(&host);
         host.node.add_entity_desk(&host);
-        let mut keeper = Self::new(ctx, host, activate);
-        keeper.ctx.monitor_group(&keeper.group);
+        let mut balancer = Self::new(ctx, host, activate);
+        balancer.ctx.monitor_group(&balancer.group);
 
-        let mut changes = keeper.host.node.changes();
-        let mut ended = std::pin::pin!(keeper.host.node.ended());
+        let mut changes = balancer.host.node.changes();
+        let mut ended = std::pin::pin!(balancer.host.node.ended());
         loop {
-            let is_settled = keeper.look().await;
+            let is_settled = balancer.look().await;
             let mut received = tokio::select! {
                 biased;
                 () = &mut ended => return ExitReason::Shutdown,
-                received = keeper.ctx.recv_timeout(if is_settled { LOOK_EVERY } else { LOOK_SOON }) => received,
+                received = balancer.ctx.recv_timeout(if is_settled { LOOK_EVERY } else { LOOK_SOON }) => received,
                 _ = changes.changed() => None,
             };
 
             // Changes come in bursts.
-            sleep(&keeper.host.runtime, GATHER).await;
+            sleep(&balancer.host.runtime, GATHER).await;
             changes.mark_unchanged();
             loop {
                 if let Some(Received::Exit { from, reason }) = received
-                    && let Err(reason) = keeper.exited(from, reason)
+                    && let Err(reason) = balancer.exited(from, reason)
                 {
                     return reason;
                 }
-                received = keeper.ctx.recv_timeout(Duration::ZERO).await;
+                received = balancer.ctx.recv_timeout(Duration::ZERO).await;
                 if received.is_none() {
                     break;
                 }
@@ -129,12 +129,12 @@ impl Keeper {
 
         let options =
             ServerOptions { label: Some(format!("steward of {}", host.kind)), ..ServerOptions::default() };
-        let steward = runtime.spawn_server::<Steward>(options, host.clone()).pid();
-        ctx.link(steward);
-        host.steward.get_or_init(|| steward);
+        let peer_server = runtime.spawn_server::<PeerServer>(options, host.clone()).pid();
+        ctx.link(peer_server);
+        host.peer_server.get_or_init(|| peer_server);
 
         if host.store().is_some() {
-            ctx.link(Clerk::spawn(&host));
+            ctx.link(QueryServer::spawn(&host));
         }
         spawn_helpers(&ctx, &host);
 
@@ -149,7 +149,7 @@ impl Keeper {
         Self {
             shards: (0..host.layout.shards).map(watch).collect(),
             group: host.layout.group(host.kind),
-            outlets: Outlets { committer, announcer },
+            channels: Channels { committer, announcer },
             joined_at: None,
             shedding: Shedding::new(now),
             ctx,
@@ -160,7 +160,7 @@ impl Keeper {
         }
     }
 
-    /// Notes the end of a shard. Any other exit signal ends the keeper, and all that is linked to it.
+    /// Notes the end of a shard. Any other exit signal ends the balancer, and all that is linked to it.
     fn exited(&mut self, from: Pid, reason: ExitReason) -> Result<(), ExitReason> {
         let now = self.host.runtime.clock().now();
         if let Some(shard) = self.shards.iter_mut().find(|shard| shard.process == Some(from)) {
@@ -229,11 +229,11 @@ impl Keeper {
     /// Asks for the free shards whose turn has come, or gives up some. Returns whether all are where they should be.
     fn follow_plan(&mut self) -> bool {
         let now = self.host.runtime.clock().now();
-        let (keepers, candidates) = self.hosts();
-        let owners = self.owners(&keepers, now);
+        let (balancers, candidates) = self.hosts();
+        let owners = self.owners(&balancers, now);
         self.report_free(now);
 
-        let own = keepers.iter().position(|keeper| *keeper == self.ctx.pid());
+        let own = balancers.iter().position(|balancer| *balancer == self.ctx.pid());
         let Some((own, joined_at)) = own.zip(self.joined_at) else { return true };
         // Nodes that start together first see each other.
         if now < joined_at + LOOK_SOON {
@@ -242,7 +242,7 @@ impl Keeper {
 
         let plan = Plan::new(&candidates, &owners);
         if owners.iter().all(Option::is_some) {
-            return self.shed(plan, keepers, own, now);
+            return self.shed(plan, balancers, own, now);
         }
         for number in 0..self.shards.len() {
             let shard = &self.shards[number];
@@ -257,19 +257,19 @@ impl Keeper {
     /// The ready hosts that this node reaches, in the same order on all nodes.
     fn hosts(&self) -> (Vec<Pid>, Vec<Candidate>) {
         let runtime = &self.host.runtime;
-        let mut keepers = runtime.group_members(&self.group);
-        keepers.sort_unstable();
+        let mut balancers = runtime.group_members(&self.group);
+        balancers.sort_unstable();
 
-        let candidate = |keeper| {
-            let name = runtime.node_of(keeper)?;
+        let candidate = |balancer| {
+            let name = runtime.node_of(balancer)?;
             let version = self.host.node.version_of(name.as_str()).unwrap_or_default();
-            Some((keeper, Candidate::new(name.as_str(), &version)))
+            Some((balancer, Candidate::new(name.as_str(), &version)))
         };
-        keepers.into_iter().filter_map(candidate).unzip()
+        balancers.into_iter().filter_map(candidate).unzip()
     }
 
     /// For each shard, the index of the host that owns it. Notes since when it is free.
-    fn owners(&mut self, keepers: &[Pid], now: Instant) -> Vec<Option<usize>> {
+    fn owners(&mut self, balancers: &[Pid], now: Instant) -> Vec<Option<usize>> {
         let owner = |shard: &mut Watched| {
             // Whether a node that this one does not reach still has its lease, only the voters know.
             let holder = self
@@ -279,7 +279,7 @@ impl Keeper {
                 .filter(|pid| self.host.runtime.node_of(*pid).is_some());
             shard.free_since = holder.is_none().then(|| shard.free_since.unwrap_or(now));
             let holder = holder.filter(|_| !shard.is_closing)?;
-            keepers.iter().position(|keeper| keeper.incarnation() == holder.incarnation())
+            balancers.iter().position(|balancer| balancer.incarnation() == holder.incarnation())
         };
         self.shards.iter_mut().map(owner).collect()
     }
@@ -295,7 +295,7 @@ impl Keeper {
     }
 
     fn ask_for(&self, shard: u32) -> Pid {
-        let opener = Opener { host: self.host.clone(), outlets: self.outlets.clone(), shard };
+        let opener = Opener { host: self.host.clone(), channels: self.channels.clone(), shard };
         let label = Some(format!("shard {shard} of {}", self.host.kind));
         let options = ServerOptions { label, ..ServerOptions::default() };
         let pid = self.host.runtime.spawn_server::<Shard>(options, (opener, self.activate)).pid();
@@ -304,14 +304,14 @@ impl Keeper {
     }
 
     /// Returns whether there was nothing to give up.
-    fn shed(&mut self, plan: Plan<'_>, keepers: Vec<Pid>, own: usize, now: Instant) -> bool {
+    fn shed(&mut self, plan: Plan<'_>, balancers: Vec<Pid>, own: usize, now: Instant) -> bool {
         if plan.is_within_bounds() {
             self.shedding.settled();
         }
 
         let unevenness = plan.unevenness();
         let surplus = plan.surplus(own, SHED_MAX);
-        if !surplus.is_empty() && self.shedding.allows(keepers, unevenness, now) {
+        if !surplus.is_empty() && self.shedding.allows(balancers, unevenness, now) {
             for number in &surplus {
                 let shard = &mut self.shards[*number];
                 shard.is_closing = shard.process.is_some();

@@ -16,7 +16,7 @@ use crate::host::shared::Host;
 use crate::host::shared::outbox::POLL_EVERY;
 use crate::host::shared::settings::Settings;
 use crate::host::upkeep::expiry;
-use crate::placement::{Layout, clerks_group, projection_group};
+use crate::placement::{Layout, projection_group, query_servers_group};
 use crate::time::sleep;
 
 /// Does nothing without an outbox. The node must be ready, so that it knows the other hosts.
@@ -42,25 +42,27 @@ fn refuse_older_hosts(runtime: &Runtime, own: Layout) -> Result<(), HostError> {
         let found = Layout::of_group(group.as_str()).filter(|(_, layout)| layout.store == own.store);
         let Some((kind, _)) = found else { continue };
 
-        let mut keepers = runtime.group_members(&group);
-        let clerks = runtime.group_members(clerks_group(kind));
-        keepers.retain(|keeper| clerks.iter().all(|clerk| clerk.incarnation() != keeper.incarnation()));
-        if let Some(node) = keepers.into_iter().find_map(|keeper| runtime.node_of(keeper)) {
+        let mut balancers = runtime.group_members(&group);
+        let query_servers = runtime.group_members(query_servers_group(kind));
+        balancers.retain(|balancer| {
+            query_servers.iter().all(|query_server| query_server.incarnation() != balancer.incarnation())
+        });
+        if let Some(node) = balancers.into_iter().find_map(|balancer| runtime.node_of(balancer)) {
             return Err(HostError::OlderHost { node: node.to_string(), kind: kind.to_owned() });
         }
     }
     Ok(())
 }
 
-/// They are linked to the keeper.
-pub(crate) fn spawn_helpers(keeper: &Context, host: &Arc<Host>) {
+/// They are linked to the balancer.
+pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
     if host.outbox.is_none() {
         return;
     }
     let runtime = &host.runtime;
     let helper = |role: &str| SpawnOptions {
         label: Some(format!("{role} of {}", host.kind)),
-        link: Some(keeper.pid()),
+        link: Some(balancer.pid()),
         ..SpawnOptions::default()
     };
 

@@ -6,16 +6,16 @@ use futures_util::FutureExt;
 use regatta::cluster::Blocked;
 use regatta::{Pid, ServerRef};
 
-use super::peer_server::{self, Question, Steward};
+use super::peer_server::{self, PeerServer, Question};
 use crate::host::shared::Host;
-use crate::placement::{keeper_name, shard_name};
+use crate::placement::{balancer_name, shard_name};
 
 /// Runs on the node's fallback thread, each second. No process runs, so this does their part.
 pub(crate) fn give_up(host: &Host, blocked: &Blocked) {
     // The only host keeps its shards, and refuses no key.
     let runtime = &host.runtime;
-    let stewards = peer_server::of_other_hosts(host);
-    if blocked.time < host.settings.blocked_timeout || stewards.is_empty() {
+    let peer_servers = peer_server::of_other_hosts(host);
+    if blocked.time < host.settings.blocked_timeout || peer_servers.is_empty() {
         return;
     }
 
@@ -28,17 +28,18 @@ pub(crate) fn give_up(host: &Host, blocked: &Blocked) {
         .map(|(label, pid)| (label.to_owned(), pid))
         .collect();
     host.blockers.note(culprits.clone(), host.now());
-    for steward in stewards.iter().filter(|_| !culprits.is_empty()) {
+    for peer_server in peer_servers.iter().filter(|_| !culprits.is_empty()) {
         let told = Question::Blocked(culprits.clone());
-        let _again_in_a_second = runtime.cast(&ServerRef::<Steward>::from_pid(*steward), told).now_or_never();
+        let _again_in_a_second =
+            runtime.cast(&ServerRef::<PeerServer>::from_pid(*peer_server), told).now_or_never();
     }
 
     if host.blockers.has_given_up.swap(true, Ordering::SeqCst) {
         return;
     }
     tracing::warn!(kind = host.kind, "every worker is blocked, so the node gives its shards to other hosts");
-    if let Some(keeper) = runtime.whereis(keeper_name(host.kind)) {
-        runtime.leave_group(host.layout.group(host.kind), keeper);
+    if let Some(balancer) = runtime.whereis(balancer_name(host.kind)) {
+        runtime.leave_group(host.layout.group(host.kind), balancer);
     }
     host.terms().iter().for_each(|term| term.end());
     host.open.lock().clear();

@@ -14,31 +14,32 @@ use regatta::{CallError, Pid, Runtime, ServerRef};
 use super::peer_server::{self, Question, Reply};
 use crate::host::shards::shard::Shard;
 use crate::host::shared::Host;
-use crate::host::shared::job::Resident;
+use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::waiters::{ENTITIES_MAX, HANDLING, Waiter};
-use crate::placement::stewards_group;
+use crate::placement::peer_servers_group;
 use crate::protocol::{Answer, Ask, Attempt, Place, RequestId};
 use crate::time::sleep;
 
 /// A call that a handler is about to make.
 pub(crate) struct Nesting {
-    caller: Arc<Resident>,
+    caller: Arc<ActiveEntity>,
     kind: &'static str,
     shard: Pid,
     /// That of the shard's host.
-    steward: Pid,
+    peer_server: Pid,
 }
 
 impl Nesting {
-    /// `None` outside of a handler, and if the owner of the shard is unknown or of a release without stewards.
+    /// `None` outside of a handler, and if the owner of the shard is unknown or of a release without peer servers.
     pub(crate) fn current(runtime: &Runtime, kind: &'static str, shard: impl Fn() -> String) -> Option<Self> {
         let caller = HANDLING.try_with(Arc::clone).ok()?;
         let host =
             Some(&caller.term.host).filter(|host| host.runtime.incarnation() == runtime.incarnation())?;
         let shard = host.node.whereis_global_pid(&shard())?;
-        let mut stewards = runtime.group_members(stewards_group(kind)).into_iter();
-        let steward = stewards.find(|steward| steward.incarnation() == shard.incarnation())?;
-        Some(Self { caller, kind, shard, steward })
+        let mut peer_servers = runtime.group_members(peer_servers_group(kind)).into_iter();
+        let peer_server =
+            peer_servers.find(|peer_server| peer_server.incarnation() == shard.incarnation())?;
+        Some(Self { caller, kind, shard, peer_server })
     }
 
     pub(crate) async fn call(
@@ -48,9 +49,9 @@ impl Nesting {
         timeout: Duration,
     ) -> Result<Answer, CallError> {
         let host = &self.caller.term.host;
-        let steward = *host.steward.get().expect("it starts before any shard");
-        let from = Place { steward, kind: host.kind.to_owned(), key: self.caller.key.to_string() };
-        let to = Place { steward: self.steward, kind: self.kind.to_owned(), key: key.to_owned() };
+        let peer_server = *host.peer_server.get().expect("it starts before any shard");
+        let from = Place { peer_server, kind: host.kind.to_owned(), key: self.caller.key.to_string() };
+        let to = Place { peer_server: self.peer_server, kind: self.kind.to_owned(), key: key.to_owned() };
 
         let id = attempt.id;
         let ask = Ask::Nested { key: key.to_owned(), attempt, from: Box::new(from.clone()) };
@@ -71,7 +72,8 @@ async fn watch(host: &Host, from: &Place, to: &Place, id: RequestId) -> Infallib
         pause = LOOK_EVERY.min(2 * pause);
 
         if let Some(path) = find(host, from, to, id).await {
-            peer_server::ask(host, to.steward, Question::Withdraw { key: to.key.clone(), id, path }).await;
+            peer_server::ask(host, to.peer_server, Question::Withdraw { key: to.key.clone(), id, path })
+                .await;
         }
     }
 }
@@ -98,12 +100,12 @@ async fn find(host: &Host, from: &Place, to: &Place, id: RequestId) -> Option<St
 }
 
 async fn waiters_of(host: &Host, place: &Place, to: &Place, id: RequestId) -> Vec<Waiter> {
-    if host.steward.get() == Some(&place.steward) {
+    if host.peer_server.get() == Some(&place.peer_server) {
         return host.waiters.of(&place.key, to, id);
     }
     match peer_server::ask(
         host,
-        place.steward,
+        place.peer_server,
         Question::Waiters { key: place.key.clone(), to: to.clone(), id },
     )
     .await

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::reach;
 use crate::host::shared::Host;
 use crate::host::shared::waiters::{self, Waiter};
-use crate::placement::stewards_group;
+use crate::placement::peer_servers_group;
 use crate::protocol::{Place, RequestId};
 
-pub(crate) struct Steward {
+pub(crate) struct PeerServer {
     host: Arc<Host>,
     /// The probe of the store that is under way. There is at most one.
     probe: Option<Pid>,
@@ -37,23 +37,26 @@ pub(crate) enum Reply {
     Reaches(bool),
 }
 
-/// `None` if the steward does not answer.
-pub(crate) async fn ask(host: &Host, steward: Pid, question: Question) -> Option<Reply> {
-    host.runtime.call_timeout(&ServerRef::<Steward>::from_pid(steward), question, ANSWER_WITHIN).await.ok()
+/// `None` if the peer server does not answer.
+pub(crate) async fn ask(host: &Host, peer_server: Pid, question: Question) -> Option<Reply> {
+    host.runtime
+        .call_timeout(&ServerRef::<PeerServer>::from_pid(peer_server), question, ANSWER_WITHIN)
+        .await
+        .ok()
 }
 
-/// The stewards of the other nodes that take shards.
+/// The peer servers of the other nodes that take shards.
 pub(crate) fn of_other_hosts(host: &Host) -> Vec<Pid> {
-    let keepers = host.runtime.group_members(host.layout.group(host.kind));
-    let mut stewards = host.runtime.group_members(stewards_group(host.kind));
-    stewards.retain(|steward| {
-        let node = steward.incarnation();
-        node != host.runtime.incarnation() && keepers.iter().any(|keeper| keeper.incarnation() == node)
+    let balancers = host.runtime.group_members(host.layout.group(host.kind));
+    let mut peer_servers = host.runtime.group_members(peer_servers_group(host.kind));
+    peer_servers.retain(|peer_server| {
+        let node = peer_server.incarnation();
+        node != host.runtime.incarnation() && balancers.iter().any(|balancer| balancer.incarnation() == node)
     });
-    stewards
+    peer_servers
 }
 
-impl Server for Steward {
+impl Server for PeerServer {
     type Args = Arc<Host>;
     type Call = Question;
     type Reply = Reply;
@@ -65,7 +68,7 @@ impl Server for Steward {
     async fn init(host: Arc<Host>, ctx: &mut Context) -> Result<Self, ExitReason> {
         // The name is for access control lists, which grant by name.
         let _taken = ctx.register(format!("entities/{}/steward", host.kind));
-        if let Err(error) = ctx.join_group(stewards_group(host.kind)) {
+        if let Err(error) = ctx.join_group(peer_servers_group(host.kind)) {
             tracing::warn!(kind = host.kind, %error, "other hosts and operators cannot ask this one");
         }
         Ok(Self { host, probe: None })
@@ -90,7 +93,7 @@ impl Server for Steward {
     }
 }
 
-impl Steward {
+impl PeerServer {
     fn answer(&self, question: Question) -> Reply {
         let host = &self.host;
         match question {

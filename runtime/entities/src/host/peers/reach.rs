@@ -67,7 +67,7 @@ pub(crate) async fn probe(host: &Host) -> Result<(), StoreError> {
     store.due(host.kind, vec![0], 0, 1).await.map(drop)
 }
 
-/// Raises [`Concern::Cut`] for as long as the node should have no shards. The keeper acts on it.
+/// Raises [`Concern::Cut`] for as long as the node should have no shards. The balancer acts on it.
 pub(crate) async fn watch(host: Arc<Host>) {
     let mut back_off = BackOff::default();
     while host.store().is_some() {
@@ -101,7 +101,8 @@ async fn is_cut_alone(host: &Host) -> bool {
         return false;
     }
     let others = peer_server::of_other_hosts(host).into_iter().take(WITNESSES_MAX);
-    let replies = join_all(others.map(|steward| peer_server::ask(host, steward, Question::Probe))).await;
+    let replies =
+        join_all(others.map(|peer_server| peer_server::ask(host, peer_server, Question::Probe))).await;
     if !replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true)))) {
         return false;
     }

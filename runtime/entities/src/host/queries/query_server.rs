@@ -10,33 +10,33 @@ use super::feed;
 use super::scan::scan;
 use crate::host::shared::Host;
 use crate::outbox::Cursor;
-use crate::placement::clerks_group;
+use crate::placement::query_servers_group;
 use crate::protocol::{EventPage, Found, Hint, Query, Refusal};
 
-pub(crate) struct Clerk {
+pub(crate) struct QueryServer {
     host: Arc<Host>,
     queries: Arc<Semaphore>,
     scans: Arc<Semaphore>,
 }
 
-impl Clerk {
-    /// It is in its group when this returns, and so before the keeper is in that of the hosts.
+impl QueryServer {
+    /// It is in its group when this returns, and so before the balancer is in that of the hosts.
     pub(crate) fn spawn(host: &Arc<Host>) -> Pid {
         let options =
             ServerOptions { label: Some(format!("clerk of {}", host.kind)), ..ServerOptions::default() };
-        let clerk = host.runtime.spawn_server::<Self>(options, host.clone()).pid();
-        host.clerk.get_or_init(|| clerk);
+        let query_server = host.runtime.spawn_server::<Self>(options, host.clone()).pid();
+        host.query_server.get_or_init(|| query_server);
 
         // The name is for access control lists, which grant by name. The right to call entities must not include their store.
-        let _taken = host.runtime.register(format!("entity-store/{}", host.kind), clerk);
-        if let Err(error) = host.runtime.join_group(clerks_group(host.kind), clerk) {
+        let _taken = host.runtime.register(format!("entity-store/{}", host.kind), query_server);
+        if let Err(error) = host.runtime.join_group(query_servers_group(host.kind), query_server) {
             tracing::warn!(kind = host.kind, %error, "this host gets no hints and no queries");
         }
-        clerk
+        query_server
     }
 }
 
-impl Server for Clerk {
+impl Server for QueryServer {
     type Args = Arc<Host>;
     type Call = Query;
     type Reply = Result<Found, Refusal>;

@@ -8,7 +8,7 @@ use regatta::cluster::ConfirmName;
 
 use crate::host::shared::Host;
 use crate::host::shared::concerns::{Concern, LASTS};
-use crate::host::shared::term::{Claimed, Outlets, Term};
+use crate::host::shared::term::{Channels, Claimed, Term};
 use crate::placement::{mix, shard_name};
 use crate::record::decode_floor;
 use crate::store::{Epoch, StoreError};
@@ -17,7 +17,7 @@ use crate::time::sleep;
 #[derive(Clone)]
 pub(crate) struct Opener {
     pub(crate) host: Arc<Host>,
-    pub(crate) outlets: Outlets,
+    pub(crate) channels: Channels,
     pub(crate) shard: u32,
 }
 
@@ -46,7 +46,7 @@ impl Opener {
             if let Ok(claimed) = self.host.noted(Concern::Writes, self.try_claim().await) {
                 self.host.figures.claims.add(1);
                 self.look_for_rival(claims, claimed.epoch);
-                return Arc::new(Term::new(self.host.clone(), self.outlets.clone(), self.shard, claimed));
+                return Arc::new(Term::new(self.host.clone(), self.channels.clone(), self.shard, claimed));
             }
             self.pause(pause).await;
             pause = PAUSE_MAX.min(2 * pause);

@@ -16,7 +16,7 @@ use crate::host::handlers::activation::{Activate, Activation};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
 use crate::host::shared::concerns::Concern;
-use crate::host::shared::job::{Job, Once, Resident, Responder, Ticket, Work};
+use crate::host::shared::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
 use crate::host::shared::term::Term;
 use crate::host::shared::waiters::ListedCall;
 use crate::placement::{shard_name, shard_of};
@@ -37,7 +37,7 @@ pub(crate) struct Shard {
 }
 
 struct Slot {
-    resident: Arc<Resident>,
+    entity: Arc<ActiveEntity>,
     pid: Pid,
     /// The sweeps since it had a job.
     idle_sweeps: u8,
@@ -51,16 +51,16 @@ pub(crate) enum Notice {
     /// A timer of this key is due.
     Wake(String),
     /// Behind a lock, because notices are cloned.
-    Errand(Arc<Mutex<Option<Errand>>>),
+    KeyRequest(Arc<Mutex<Option<KeyRequest>>>),
     Sweep,
     /// Take no more calls, finish the others, and end.
     Close,
 }
 
-/// What an operator or the courier wants of a key.
-pub(crate) enum Errand {
+/// What an operator or the reader of inboxes wants of a key.
+pub(crate) enum KeyRequest {
     /// Its process, if it is in memory.
-    Find(String, oneshot::Sender<Option<(Pid, Arc<Resident>)>>),
+    Find(String, oneshot::Sender<Option<(Pid, Arc<ActiveEntity>)>>),
     Work(String, Work, Responder),
 }
 
@@ -117,9 +117,9 @@ impl Server for Shard {
             }
             Notice::Ended => self.end_term(),
             Notice::Wake(key) => self.dispatch(&key, Work::Wake, None, Responder::none(), ctx).await,
-            Notice::Errand(errand) => {
-                let errand = errand.lock().take();
-                self.run(errand, ctx).await;
+            Notice::KeyRequest(request) => {
+                let request = request.lock().take();
+                self.run(request, ctx).await;
             }
             Notice::Sweep => self.sweep(),
             Notice::Close => return self.close(ctx),
@@ -141,22 +141,24 @@ impl Shard {
         ServerRef::named(shard_name(host.kind, number)).expect("a kind and a number make a name")
     }
 
-    /// Returns whether this node has the shard of the errand's key.
-    pub(crate) async fn send(host: &Host, errand: Errand) -> bool {
-        let (Errand::Find(key, _) | Errand::Work(key, ..)) = &errand;
+    /// Returns whether this node has the shard of the request's key.
+    pub(crate) async fn send(host: &Host, request: KeyRequest) -> bool {
+        let (KeyRequest::Find(key, _) | KeyRequest::Work(key, ..)) = &request;
         let shard = Self::named(host, shard_of(key, host.layout.shards));
-        let notice = Notice::Errand(Arc::new(Mutex::new(Some(errand))));
+        let notice = Notice::KeyRequest(Arc::new(Mutex::new(Some(request))));
         host.runtime.cast(&shard, LocalOnly(notice)).await.is_ok()
     }
 
-    async fn run(&mut self, errand: Option<Errand>, ctx: &mut Context) {
-        match errand {
-            Some(Errand::Find(key, found)) => {
+    async fn run(&mut self, request: Option<KeyRequest>, ctx: &mut Context) {
+        match request {
+            Some(KeyRequest::Find(key, found)) => {
                 // The slot of a killed process stays until the next call or sweep.
                 let slot = self.entities.get(&*key).filter(|slot| self.host.runtime.is_alive(slot.pid));
-                let _gone = found.send(slot.map(|slot| (slot.pid, slot.resident.clone())));
+                let _gone = found.send(slot.map(|slot| (slot.pid, slot.entity.clone())));
             }
-            Some(Errand::Work(key, work, responder)) => self.dispatch(&key, work, None, responder, ctx).await,
+            Some(KeyRequest::Work(key, work, responder)) => {
+                self.dispatch(&key, work, None, responder, ctx).await
+            }
             None => {}
         }
     }
@@ -182,28 +184,28 @@ impl Shard {
 
         let slot = &mut self.entities[index];
         slot.idle_sweeps = 0;
-        let was_queued = slot.resident.jobs() > 0;
+        let was_queued = slot.entity.jobs() > 0;
         let ticket = match &work {
             Work::Call(_) | Work::Once(_)
-                if slot.resident.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE =>
+                if slot.entity.bytes() >= self.host.settings.queued_bytes_max / ENTITY_SHARE =>
             {
                 let text = format!(
                     "{} has {} calls under way, and takes no more",
                     self.host.the(key),
-                    slot.resident.jobs()
+                    slot.entity.jobs()
                 );
                 self.host.occurred(Concern::Flooded, text);
                 return responder.answer(self.overloaded());
             }
             Work::Call(attempt) => {
                 let from_bytes = from.as_ref().map_or(0, |from| from.kind.len() + from.key.len());
-                Some(Ticket::new(&slot.resident, attempt.body.len() + from_bytes))
+                Some(Ticket::new(&slot.entity, attempt.body.len() + from_bytes))
             }
-            Work::Wake => Ticket::of_wake(&slot.resident),
-            Work::Once(once) => Some(Ticket::new(&slot.resident, once.id.len() + once.body.len())),
-            Work::Deliver(delivery) => Some(Ticket::new(&slot.resident, delivery.bytes)),
+            Work::Wake => Ticket::of_wake(&slot.entity),
+            Work::Once(once) => Some(Ticket::new(&slot.entity, once.id.len() + once.body.len())),
+            Work::Deliver(delivery) => Some(Ticket::new(&slot.entity, delivery.bytes)),
             Work::Show | Work::Delete | Work::Unpark(_) | Work::Migrate(_) => {
-                Some(Ticket::new(&slot.resident, 0))
+                Some(Ticket::new(&slot.entity, 0))
             }
         };
         let Some(ticket) = ticket else { return };
@@ -211,7 +213,7 @@ impl Shard {
         let (responder, listed) = match (&work, from) {
             (Work::Call(attempt), Some(from)) => (
                 Responder::none(),
-                Some(Box::new(ListedCall::new(&slot.resident, *from, attempt.id, responder))),
+                Some(Box::new(ListedCall::new(&slot.entity, *from, attempt.id, responder))),
             ),
             _ => (responder, None),
         };
@@ -219,7 +221,7 @@ impl Shard {
 
         // An operator may have killed the process. The job has told its caller to try again.
         let sent = ctx.cast(&ServerRef::<Activation>::from_pid(slot.pid), job).await;
-        if sent.is_err() && slot.resident.jobs() == 0 {
+        if sent.is_err() && slot.entity.jobs() == 0 {
             self.stop(index);
         }
     }
@@ -230,15 +232,15 @@ impl Shard {
         if !is_open {
             return Err(self.host.concerns.text(Concern::Writes).map_or(Answer::Moving, Answer::Store));
         }
-        // The courier has a separate bound, so a flood of calls does not keep messages out.
+        // The reader of inboxes has a separate bound, so a flood of calls does not keep messages out.
         let is_full = self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max;
         if is_full && !matches!(work, Work::Deliver(_)) {
             return Err(self.overloaded());
         }
         if let Some((index, _, slot)) = self.entities.get_full(key) {
-            let Some(spoiled) = slot.resident.spoiled() else { return Ok(index) };
-            if slot.resident.jobs() > 0 || self.host.now() < spoiled.at + SPOILED_PAUSE {
-                return Err(Answer::Store(spoiled.reason.clone()));
+            let Some(refusal) = slot.entity.refusal() else { return Ok(index) };
+            if slot.entity.jobs() > 0 || self.host.now() < refusal.at + REFUSED_PAUSE {
+                return Err(Answer::Store(refusal.reason.clone()));
             }
             self.stop(index);
         }
@@ -265,8 +267,8 @@ impl Shard {
         let pid = self.host.runtime.spawn_server::<Activation>(options, (self.activate)()).pid();
 
         self.host.figures.live.add(1);
-        let resident = Arc::new(Resident::new(term, key.clone()));
-        self.entities.insert_full(key, Slot { resident, pid, idle_sweeps: 0 }).0
+        let entity = Arc::new(ActiveEntity::new(term, key.clone()));
+        self.entities.insert_full(key, Slot { entity, pid, idle_sweeps: 0 }).0
     }
 
     /// The last entity takes its index.
@@ -285,7 +287,7 @@ impl Shard {
         }
 
         let next = (0..ROOM_TRIES.min(count)).map(|step| (self.hand + step) % count);
-        let idle = next.filter(|index| self.entities[*index].resident.jobs() == 0);
+        let idle = next.filter(|index| self.entities[*index].entity.jobs() == 0);
         let oldest = idle.max_by_key(|index| self.entities[*index].idle_sweeps);
         self.hand = (self.hand + ROOM_TRIES) % count;
         oldest.map(|index| self.stop(index)).is_some()
@@ -294,7 +296,7 @@ impl Shard {
     fn sweep(&mut self) {
         for index in (0..self.entities.len()).rev() {
             let slot = &mut self.entities[index];
-            slot.idle_sweeps = if slot.resident.jobs() == 0 { slot.idle_sweeps + 1 } else { 0 };
+            slot.idle_sweeps = if slot.entity.jobs() == 0 { slot.idle_sweeps + 1 } else { 0 };
             // The first sweep may come right after a job.
             if slot.idle_sweeps > SWEEPS {
                 self.stop(index);
@@ -309,7 +311,7 @@ impl Shard {
             now + CLOSE_WITHIN
         });
 
-        let is_busy = self.entities.values().any(|slot| slot.resident.jobs() > 0);
+        let is_busy = self.entities.values().any(|slot| slot.entity.jobs() > 0);
         sometimes!(is_busy, "a shard is handed over while it has calls");
         if is_busy && now < closes_by { Next::Continue } else { Next::Stop(ExitReason::Shutdown) }
     }
@@ -359,7 +361,7 @@ const SWEEPS: u8 = 4;
 /// One entity that is stuck may fill one of so many parts of the host's queue.
 const ENTITY_SHARE: u64 = 16;
 /// How long a key that the store has refused is not tried again, so that it does not slow every batch.
-const SPOILED_PAUSE: Duration = Duration::from_millis(500);
+const REFUSED_PAUSE: Duration = Duration::from_millis(500);
 const ROOM_TRIES: usize = 8;
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 const CLOSE_LOOK_EVERY: Duration = Duration::from_millis(2);

@@ -11,7 +11,7 @@ use regatta::server::LocalOnly;
 
 use super::Host;
 use super::concerns::Concern;
-use super::job::Resident;
+use super::job::ActiveEntity;
 use crate::host::shards::shard::{Notice, Shard};
 use crate::placement::shard_of;
 use crate::time::{sleep, unix_us_in};
@@ -45,16 +45,16 @@ pub(crate) async fn ring(ctx: Context, host: Arc<Host>) {
 }
 
 /// Has an entity woken at `due_us`, unless a look at the store or another wake-up comes before that.
-pub(crate) fn set(resident: &Resident, due_us: u64) {
-    let term = &resident.term;
+pub(crate) fn set(entity: &ActiveEntity, due_us: u64) {
+    let term = &entity.term;
     let runtime = &term.host.runtime;
     let now_us = runtime.clock().unix_us();
     let delay = Duration::from_micros(due_us.saturating_sub(now_us));
-    let is_set = (now_us + 1..=due_us).contains(&resident.alarm_us.load(Ordering::SeqCst));
+    let is_set = (now_us + 1..=due_us).contains(&entity.alarm_us.load(Ordering::SeqCst));
 
     if delay <= LOOK_AHEAD && !is_set {
-        resident.alarm_us.store(due_us, Ordering::SeqCst);
-        let wake = LocalOnly(Notice::Wake(resident.key.to_string()));
+        entity.alarm_us.store(due_us, Ordering::SeqCst);
+        let wake = LocalOnly(Notice::Wake(entity.key.to_string()));
         runtime.cast_after(&Shard::named(&term.host, term.shard), wake, delay);
     }
 }

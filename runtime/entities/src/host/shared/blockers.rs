@@ -14,7 +14,7 @@ use super::Host;
 pub(crate) struct Blockers {
     /// By the label of the key's process.
     known: Mutex<BTreeMap<String, Blocker>>,
-    /// Whether this node has given up its shards, and its keeper does not know that yet.
+    /// Whether this node has given up its shards, and its balancer does not know that yet.
     pub(crate) has_given_up: AtomicBool,
 }
 

@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use futures_util::FutureExt;
 use regatta::always;
 
-use super::job::Resident;
+use super::job::ActiveEntity;
 use super::spans;
 use crate::protocol::Answer;
 
@@ -38,11 +38,11 @@ impl From<Undone> for Answer {
 
 /// Runs a handler. A failure or a panic becomes a sentence about the entity, and is counted.
 pub(crate) fn guarded<T>(
-    resident: &Resident,
+    entity: &ActiveEntity,
     work: impl Future<Output = Result<T, Undone>>,
 ) -> impl Future<Output = Result<T, Undone>> {
     caught(work).map(|result| match result {
-        Err(reason) | Ok(Err(Undone::Failed(reason))) => Err(Undone::Failed(failure(resident, &reason))),
+        Err(reason) | Ok(Err(Undone::Failed(reason))) => Err(Undone::Failed(failure(entity, &reason))),
         Ok(result) => result.inspect_err(|_| spans::note_failure()),
     })
 }
@@ -58,9 +58,9 @@ pub(crate) fn caught<T>(work: impl Future<Output = T>) -> impl Future<Output = R
 }
 
 /// Counts a failure, and returns the sentence for its caller.
-pub(crate) fn failure(resident: &Resident, reason: &str) -> String {
-    let host = &resident.term.host;
-    let text = format!("the {} `{}` {}", host.kind, resident.key, shortened(reason));
+pub(crate) fn failure(entity: &ActiveEntity, reason: &str) -> String {
+    let host = &entity.term.host;
+    let text = format!("the {} `{}` {}", host.kind, entity.key, shortened(reason));
     host.failed(&text);
     spans::note_failure();
     text

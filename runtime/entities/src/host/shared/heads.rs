@@ -95,8 +95,10 @@ impl Heads {
 
 /// Hosts that have never had a reader get none.
 fn ask_for_hints(host: &Host) {
-    if let Some(Err(error)) =
-        host.clerk.get().map(|clerk| host.runtime.join_group(readers_group(host.kind), *clerk))
+    if let Some(Err(error)) = host
+        .query_server
+        .get()
+        .map(|query_server| host.runtime.join_group(readers_group(host.kind), *query_server))
     {
         tracing::warn!(kind = host.kind, %error, "readers on this host get events only when it polls the store");
     }

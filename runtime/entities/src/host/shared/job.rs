@@ -20,7 +20,7 @@ use crate::protocol::{Answer, Attempt};
 use crate::store::{Change, Write};
 
 /// What the shard, the process and the jobs of one entity share.
-pub(crate) struct Resident {
+pub(crate) struct ActiveEntity {
     pub(crate) term: Arc<Term>,
     pub(crate) key: Arc<str>,
     /// Its tickets.
@@ -33,16 +33,16 @@ pub(crate) struct Resident {
     pub(crate) alarm_us: AtomicU64,
     /// Its changes that are not committed yet.
     pub(crate) uncommitted: AtomicU32,
-    spoiled: OnceLock<Box<Spoiled>>,
+    refusal: OnceLock<Box<Refused>>,
 }
 
 /// The store has refused a change of an entity, so its state in memory counts for nothing.
-pub(crate) struct Spoiled {
+pub(crate) struct Refused {
     pub(crate) reason: String,
     pub(crate) at: Instant,
 }
 
-impl Resident {
+impl ActiveEntity {
     pub(crate) fn new(term: Arc<Term>, key: Arc<str>) -> Self {
         Self {
             term,
@@ -52,7 +52,7 @@ impl Resident {
             is_waking: false.into(),
             alarm_us: 0.into(),
             uncommitted: 0.into(),
-            spoiled: OnceLock::new(),
+            refusal: OnceLock::new(),
         }
     }
 
@@ -67,15 +67,15 @@ impl Resident {
             events: Vec::new(),
             writes,
         };
-        self.term.outlets.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+        self.term.channels.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
     }
 
-    pub(crate) fn spoil(&self, reason: String, at: Instant) {
-        self.spoiled.get_or_init(|| Box::new(Spoiled { reason, at }));
+    pub(crate) fn refuse_changes(&self, reason: String, at: Instant) {
+        self.refusal.get_or_init(|| Box::new(Refused { reason, at }));
     }
 
-    pub(crate) fn spoiled(&self) -> Option<&Spoiled> {
-        self.spoiled.get().map(|spoiled| &**spoiled)
+    pub(crate) fn refusal(&self) -> Option<&Refused> {
+        self.refusal.get().map(|refusal| &**refusal)
     }
 
     pub(crate) fn jobs(&self) -> u32 {
@@ -89,7 +89,7 @@ impl Resident {
 
 /// Keeps an entity from being stopped, and counts bytes against the limit, until it is dropped.
 pub(crate) struct Ticket {
-    pub(crate) resident: Arc<Resident>,
+    pub(crate) entity: Arc<ActiveEntity>,
     pub(crate) bytes: usize,
     pub(crate) is_wake: bool,
     /// The `commit` span of a traced call, until the store has accepted its outcome.
@@ -97,17 +97,17 @@ pub(crate) struct Ticket {
 }
 
 impl Ticket {
-    pub(crate) fn new(resident: &Arc<Resident>, bytes: usize) -> Self {
-        resident.jobs.fetch_add(1, Ordering::SeqCst);
-        let mut ticket = Self { resident: resident.clone(), bytes: 0, is_wake: false, span: None };
+    pub(crate) fn new(entity: &Arc<ActiveEntity>, bytes: usize) -> Self {
+        entity.jobs.fetch_add(1, Ordering::SeqCst);
+        let mut ticket = Self { entity: entity.clone(), bytes: 0, is_wake: false, span: None };
         ticket.grow(JOB_BYTES + bytes);
         ticket
     }
 
     /// The ticket of a wake-up, unless one is under way. The store names a key until its timers are done, however long they take.
-    pub(crate) fn of_wake(resident: &Arc<Resident>) -> Option<Self> {
-        (!resident.is_waking.swap(true, Ordering::SeqCst)).then(|| {
-            let mut ticket = Self::new(resident, 0);
+    pub(crate) fn of_wake(entity: &Arc<ActiveEntity>) -> Option<Self> {
+        (!entity.is_waking.swap(true, Ordering::SeqCst)).then(|| {
+            let mut ticket = Self::new(entity, 0);
             ticket.is_wake = true;
             ticket
         })
@@ -115,8 +115,8 @@ impl Ticket {
 
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
-        self.resident.bytes.add(bytes);
-        self.resident.term.host.figures.queued_bytes.add(bytes);
+        self.entity.bytes.add(bytes);
+        self.entity.term.host.figures.queued_bytes.add(bytes);
     }
 }
 
@@ -126,12 +126,12 @@ impl Drop for Ticket {
             span.in_scope(spans::note_failure);
         }
 
-        self.resident.term.host.figures.queued_bytes.subtract(self.bytes);
-        self.resident.bytes.subtract(self.bytes);
+        self.entity.term.host.figures.queued_bytes.subtract(self.bytes);
+        self.entity.bytes.subtract(self.bytes);
         if self.is_wake {
-            self.resident.is_waking.store(false, Ordering::SeqCst);
+            self.entity.is_waking.store(false, Ordering::SeqCst);
         }
-        self.resident.jobs.fetch_sub(1, Ordering::SeqCst);
+        self.entity.jobs.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -266,9 +266,9 @@ impl Outcome {
         let Self { mut ticket, responder, answer, events, .. } = self;
         drop(ticket.span.take());
         if !events.is_empty() {
-            let term = ticket.resident.term.clone();
+            let term = ticket.entity.term.clone();
             // Fails only when the host ends.
-            let _ended = term.outlets.announcer.send((events, ticket));
+            let _ended = term.channels.announcer.send((events, ticket));
         }
         responder.answer(answer);
     }

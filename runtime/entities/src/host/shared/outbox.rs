@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::Host;
 use super::heads::Heads;
-use super::job::Resident;
+use super::job::ActiveEntity;
 use super::outbox_figures::OutboxFigures;
 use super::settings::OutboxSettings;
 use super::term::Term;
@@ -162,7 +162,7 @@ impl Term {
 
     /// Commits writes that belong to no entity. Returns whether the store has accepted them.
     pub(crate) async fn commit(self: &Arc<Self>, writes: Vec<Write>) -> bool {
-        Arc::new(Resident::new(self.clone(), "".into())).commit(writes).await
+        Arc::new(ActiveEntity::new(self.clone(), "".into())).commit(writes).await
     }
 }
 

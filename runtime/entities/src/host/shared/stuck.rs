@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::job::Resident;
+use super::job::ActiveEntity;
 use super::waiters::HANDLING;
 use crate::time::sleep;
 
@@ -36,20 +36,20 @@ struct Listed<'a> {
 /// # Errors
 /// It has passed the limit, and was dropped.
 pub(crate) async fn watched<T>(
-    resident: &Arc<Resident>,
+    entity: &Arc<ActiveEntity>,
     handler: impl Future<Output = T>,
 ) -> Result<T, String> {
-    let mut handler = pin!(HANDLING.scope(resident.clone(), handler));
+    let mut handler = pin!(HANDLING.scope(entity.clone(), handler));
     match std::future::poll_fn(|poller| Poll::Ready(handler.as_mut().poll(poller))).await {
         Poll::Ready(output) => Ok(output),
         // Boxed, so that handlers which never wait have no room reserved for it.
-        Poll::Pending => Box::pin(wait_for(resident, handler)).await,
+        Poll::Pending => Box::pin(wait_for(entity, handler)).await,
     }
 }
 
-async fn wait_for<T>(resident: &Resident, handler: Pin<&mut impl Future<Output = T>>) -> Result<T, String> {
-    let host = &resident.term.host;
-    let _listed = host.waiting.list(resident.key.clone(), host.runtime.clock().now());
+async fn wait_for<T>(entity: &ActiveEntity, handler: Pin<&mut impl Future<Output = T>>) -> Result<T, String> {
+    let host = &entity.term.host;
+    let _listed = host.waiting.list(entity.key.clone(), host.runtime.clock().now());
 
     // Without a store, there is no state to return to.
     let Some(limit) = host.settings.handler_timeout.filter(|_| host.store().is_some()) else {

@@ -21,14 +21,14 @@ pub(crate) struct Term {
     pub(crate) head: AtomicU64,
     /// The number of the next message.
     pub(crate) sent: AtomicU64,
-    pub(crate) outlets: Outlets,
+    pub(crate) channels: Channels,
     is_over: AtomicBool,
     ended: Notify,
 }
 
 /// Where the outcomes of jobs go. The jobs in them count against the host's limit of bytes.
 #[derive(Clone)]
-pub(crate) struct Outlets {
+pub(crate) struct Channels {
     pub(crate) committer: mpsc::UnboundedSender<Outcome>,
     pub(crate) announcer: mpsc::UnboundedSender<(Vec<Event>, Ticket)>,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Claimed {
 }
 
 impl Term {
-    pub(crate) fn new(host: Arc<Host>, outlets: Outlets, shard: u32, claimed: Claimed) -> Self {
+    pub(crate) fn new(host: Arc<Host>, channels: Channels, shard: u32, claimed: Claimed) -> Self {
         Self {
             host,
             shard,
@@ -49,7 +49,7 @@ impl Term {
             floor_us: claimed.floor_us.into(),
             head: claimed.head.into(),
             sent: 0.into(),
-            outlets,
+            channels,
             is_over: false.into(),
             ended: Notify::new(),
         }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use regatta::attach::KeyUsage;
 
-use super::job::Resident;
+use super::job::ActiveEntity;
 
 /// What one entity has done in a window.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,7 +31,7 @@ pub(crate) struct Busiest {
 #[derive(Clone)]
 struct Listed {
     key: Arc<str>,
-    resident: Weak<Resident>,
+    entity: Weak<ActiveEntity>,
     usage: Usage,
 }
 
@@ -47,7 +47,7 @@ impl Busiest {
     }
 
     /// Counts a job that was handled from `begun` to `now`.
-    pub(crate) fn note(&self, resident: &Arc<Resident>, usage: &mut Usage, begun: Instant, now: Instant) {
+    pub(crate) fn note(&self, entity: &Arc<ActiveEntity>, usage: &mut Usage, begun: Instant, now: Instant) {
         let window = self.turn(now);
         if usage.window != window {
             *usage = Usage { window, ..Usage::default() };
@@ -57,7 +57,7 @@ impl Busiest {
 
         for (order, value) in usage.values().into_iter().enumerate() {
             if value > self.least[order].load(Relaxed) {
-                self.list(order, resident, *usage);
+                self.list(order, entity, *usage);
             }
         }
     }
@@ -73,12 +73,12 @@ impl Busiest {
             listed.sort_by(|one, other| (&one.key, other.usage.calls).cmp(&(&other.key, one.usage.calls)));
             listed.dedup_by(|one, other| one.key == other.key);
 
-            for Listed { key, resident, usage } in listed {
+            for Listed { key, entity, usage } in listed {
                 let row = row_of(&mut rows, kind, &key);
                 row.calls += u64::from(usage.calls);
                 row.window_ns = now.saturating_duration_since(begun).as_nanos() as u64;
                 row.longest_ns = row.longest_ns.max(1_000 * u64::from(usage.longest_us));
-                row.queue = resident.upgrade().map_or(0, |resident| resident.jobs().into());
+                row.queue = entity.upgrade().map_or(0, |entity| entity.jobs().into());
             }
         }
         rows
@@ -99,12 +99,12 @@ impl Busiest {
         window
     }
 
-    fn list(&self, order: usize, resident: &Arc<Resident>, usage: Usage) {
+    fn list(&self, order: usize, entity: &Arc<ActiveEntity>, usage: Usage) {
         let list = &mut self.windows.lock()[1][order];
-        match list.iter_mut().find(|listed| listed.key == resident.key) {
+        match list.iter_mut().find(|listed| listed.key == entity.key) {
             Some(listed) => listed.usage = usage,
             None => {
-                list.push(Listed { key: resident.key.clone(), resident: Arc::downgrade(resident), usage });
+                list.push(Listed { key: entity.key.clone(), entity: Arc::downgrade(entity), usage });
             }
         }
 

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::Host;
 use super::concerns::Concern;
-use super::job::{Resident, Responder};
+use super::job::{ActiveEntity, Responder};
 use crate::protocol::{Answer, Place, RequestId};
 
 tokio::task_local! {
     /// The entity whose handler runs.
-    pub(crate) static HANDLING: Arc<Resident>;
+    pub(crate) static HANDLING: Arc<ActiveEntity>;
 }
 
 /// The nested calls that the entities of a host have not handled yet, by key and by a number of the host.
@@ -71,9 +71,9 @@ pub(crate) fn withdraw(host: &Host, key: &str, id: RequestId, path: &str) {
 }
 
 impl ListedCall {
-    pub(crate) fn new(resident: &Resident, from: Place, id: RequestId, responder: Responder) -> Self {
-        let host = resident.term.host.clone();
-        let index = (resident.key.clone(), host.runtime.new_reference().raw());
+    pub(crate) fn new(entity: &ActiveEntity, from: Place, id: RequestId, responder: Responder) -> Self {
+        let host = entity.term.host.clone();
+        let index = (entity.key.clone(), host.runtime.new_reference().raw());
         let entry = Entry { waiter: Waiter { from, id, is_queued: true }, responder };
         host.waiters.0.lock().insert(index.clone(), entry);
         Self { host, index }

@@ -7,12 +7,12 @@ use regatta::{Pid, Runtime, ServerRef};
 use crate::caller::Entities;
 use crate::entity::Entity;
 use crate::error::{Cause, QueryError};
-use crate::host::Clerk;
-use crate::placement::{Layout, clerks_group, mix};
+use crate::host::QueryServer;
+use crate::placement::{Layout, mix, query_servers_group};
 use crate::protocol::{Found, Query, Refusal};
 use crate::time::sleep;
 
-pub(super) struct Clerks {
+pub(super) struct QueryClient {
     runtime: Runtime,
     kind: &'static str,
     timeout: Duration,
@@ -20,7 +20,7 @@ pub(super) struct Clerks {
     left: Vec<Pid>,
 }
 
-impl Clerks {
+impl QueryClient {
     pub(super) fn of<E: Entity>(entities: &Entities<E>) -> Self {
         Self {
             runtime: entities.runtime().clone(),
@@ -39,7 +39,7 @@ impl Clerks {
         Err(QueryError::Unavailable("this node leaves the cluster; resume on another".to_owned()))
     }
 
-    /// Asks one clerk after the other, until one answers or the time is over.
+    /// Asks one query server after the other, until one answers or the time is over.
     pub(super) async fn ask(&mut self, query: &Query) -> Result<Found, QueryError> {
         let clock = self.runtime.clock();
         let deadline = clock.now() + self.timeout;
@@ -62,14 +62,14 @@ impl Clerks {
     }
 
     async fn attempt(&self, query: &Query, time_left: Duration) -> Result<Found, Refusal> {
-        let clerk =
+        let query_server =
             *self.left.last().ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
-        let clerk = ServerRef::<Clerk>::from_pid(clerk);
+        let query_server = ServerRef::<QueryServer>::from_pid(query_server);
 
         // That there are no events is no failure, however little time is left.
         let waits = matches!(query, Query::Events { waits: true, .. });
         let timeout = if waits { ANSWER_WITHIN } else { time_left.clamp(PAUSE, ANSWER_WITHIN) };
-        let answer = self.runtime.call_timeout(&clerk, query.clone(), timeout).await;
+        let answer = self.runtime.call_timeout(&query_server, query.clone(), timeout).await;
         answer.map_err(|error| {
             Refusal::Unavailable(format!("a host of `{}` has not answered: {error}", self.kind))
         })?
@@ -78,14 +78,17 @@ impl Clerks {
     /// Those of the ready hosts, in another order on each node. That of this node is the last.
     fn ready(&self) -> Vec<Pid> {
         let Some(layout) = Layout::prevailing(&self.runtime, self.kind) else { return Vec::new() };
-        let keepers = self.runtime.group_members(layout.group(self.kind));
+        let balancers = self.runtime.group_members(layout.group(self.kind));
         let here = self.runtime.incarnation();
 
-        let mut clerks = self.runtime.group_members(clerks_group(self.kind));
-        clerks.retain(|clerk| keepers.iter().any(|keeper| keeper.incarnation() == clerk.incarnation()));
-        clerks
-            .sort_by_key(|clerk| (clerk.incarnation() == here, mix(clerk.incarnation().raw() ^ here.raw())));
-        clerks
+        let mut query_servers = self.runtime.group_members(query_servers_group(self.kind));
+        query_servers.retain(|query_server| {
+            balancers.iter().any(|balancer| balancer.incarnation() == query_server.incarnation())
+        });
+        query_servers.sort_by_key(|query_server| {
+            (query_server.incarnation() == here, mix(query_server.incarnation().raw() ^ here.raw()))
+        });
+        query_servers
     }
 }
 
@@ -93,6 +96,6 @@ pub(super) fn wrong_answer() -> QueryError {
     QueryError::Unavailable("a host has answered another query".to_owned())
 }
 
-/// A clerk waits for events for a second.
+/// A query server waits for events for a second.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(50);

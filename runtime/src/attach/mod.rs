@@ -50,7 +50,7 @@ mod words;
 pub use client::{Answer, Attach, Exchange, Transport};
 pub use entity::{
     DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage,
-    OperateEntity, ParkedMessage,
+    OperateEntity, ParkedMessage, ProjectionReport, WaitingWork, WorkFilter, WorkState, WorkType,
 };
 pub use error::AttachError;
 pub use local::{Listing, LocalNode, state_dir};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use regatta::Bytes;
 use thiserror::Error;
 
-use super::outbox::OutboxStore;
+use super::outbox::{OutboxStore, Table};
 use super::sql::SqlStore;
 
 /// Keeps records by kind, shard and key, for all nodes of a cluster.
@@ -146,6 +146,8 @@ pub(crate) enum Scope {
     Lasting,
     /// A commit has had no effect, and would have had one without these keys.
     Keys(Vec<Arc<str>>),
+    /// The same for the rows of these writes to the outbox.
+    Rows(Vec<(Table, Vec<u8>)>),
 }
 
 impl StoreError {
@@ -165,6 +167,12 @@ impl StoreError {
     #[must_use]
     pub fn because_of(self, keys: Vec<Arc<str>>) -> Self {
         Self { scope: Scope::Keys(keys), ..self }
+    }
+
+    /// The same for [`OutboxStore::commit_with`], with the table and the key of each row that cannot be written for now.
+    #[must_use]
+    pub fn because_of_rows(self, rows: Vec<(Table, Vec<u8>)>) -> Self {
+        Self { scope: Scope::Rows(rows), ..self }
     }
 
     /// An error with the text of another, and those of its sources that it does not repeat.

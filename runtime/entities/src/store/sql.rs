@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use regatta::server::Codec;
 use serde::Serialize;
@@ -115,6 +116,13 @@ pub type SqlRow = BTreeMap<String, SqlValue>;
 pub trait SqlStore: Send + Sync {
     /// In one transaction, runs `guard`, and the statements in order if that has changed a row. Returns whether it has.
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool>;
+
+    /// Does what [`transact`](Self::transact) does, but may fail without an effect once it has taken `limit`. A projection uses
+    /// it for a step that it can split. Implement it if a transaction keeps entities from committing. The default has no limit.
+    fn transact_within(&self, guard: Sql, statements: Vec<Sql>, limit: Duration) -> StoreFuture<'_, bool> {
+        let _ = limit;
+        self.transact(guard, statements)
+    }
 
     /// The first `max` rows of a query. It refuses one that writes.
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>>;

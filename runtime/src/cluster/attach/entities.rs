@@ -11,6 +11,7 @@ use crate::actor::foreign;
 use crate::actor::timers::Deadline;
 use crate::attach::{
     DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityView, InspectEntities, OperateEntity,
+    WorkFilter, WorkType,
 };
 use crate::cluster::access::Verb;
 use crate::cluster::core::Core;
@@ -48,12 +49,17 @@ impl Core {
                     ..Default::default()
                 }))
             }
-            EntityView::Entity | EntityView::Keys | EntityView::Parked => {
+            view => {
                 if payloads {
                     let target = format!("{}/{}", request.kind, request.key);
-                    self.audit(asker, Verb::Payload, &target.as_str().into(), "state of an entity")?;
+                    let detail = if view == EntityView::Waiting {
+                        "waiting work of an entity"
+                    } else {
+                        "state of an entity"
+                    };
+                    self.audit(asker, Verb::Payload, &target.as_str().into(), detail)?;
                 }
-                let desk = self.desk(&request.kind)?;
+                let desk = self.desk(&request.kind, &request.through)?;
                 Ok(self.later("", move || desk.inspect(request, payloads)))
             }
         }
@@ -64,20 +70,27 @@ impl Core {
         asker: Option<&Asker>,
         request: OperateEntity,
     ) -> Result<Body, String> {
+        let OperateEntity { sender, name, .. } = &request;
         let action = match request.action() {
             EntityAction::Unknown => return Err("this node does not know the action".to_owned()),
-            EntityAction::Call => "call",
-            EntityAction::Stop => "stop",
-            EntityAction::Delete => "delete",
-            EntityAction::Retry => &format!("retry the message from {:.600} to", request.sender),
-            EntityAction::DropAll => &format!("drop all messages from {:.600} to", request.sender),
-            EntityAction::Drop => &format!("drop the message from {:.600} to", request.sender),
+            EntityAction::Call => "call an entity",
+            EntityAction::Stop => "stop an entity",
+            EntityAction::Delete => "delete an entity",
+            EntityAction::Retry => &format!("retry the message from {sender:.600} to an entity"),
+            EntityAction::DropAll => &format!("drop all messages from {sender:.600} to an entity"),
+            EntityAction::Drop => &format!("drop the message from {sender:.600} to an entity"),
+            EntityAction::RetryNow => &format!("retry {} of an entity", chosen(request.filter.as_ref())),
+            EntityAction::Cancel => &format!("cancel {} of an entity", chosen(request.filter.as_ref())),
+            EntityAction::Erase => "erase an entity",
+            EntityAction::Pause => &format!("pause the effect {name:.64}"),
+            EntityAction::Resume => &format!("resume the effect {name:.64}"),
+            EntityAction::Rebuild => &format!("rebuild the projection {name:.64}"),
         };
         let target = format!("{}/{}", request.kind, request.key);
-        let detail = format!("{}{action} an entity", if request.dry_run { "dry run: " } else { "" });
+        let detail = format!("{}{action}", if request.dry_run { "dry run: " } else { "" });
         self.audit(asker, Verb::Operate, &target.as_str().into(), &detail)?;
 
-        let desk = self.desk(&request.kind)?;
+        let desk = self.desk(&request.kind, &request.through)?;
         Ok(self.later("; it may still happen", move || desk.operate(request)))
     }
 
@@ -85,7 +98,8 @@ impl Core {
         self.attach.desks.lock().iter().filter_map(Weak::upgrade).collect()
     }
 
-    fn desk(&self, kind: &str) -> Result<Arc<dyn EntityDesk>, String> {
+    fn desk(&self, kind: &str, through: &str) -> Result<Arc<dyn EntityDesk>, String> {
+        let kind = if through.is_empty() { kind } else { through };
         let found = self.desks().into_iter().find(|desk| desk.kind() == kind);
         found.ok_or_else(|| format!("this node hosts no entities `{}`", cut(kind, 64)))
     }
@@ -111,4 +125,18 @@ impl Core {
             }
         }))
     }
+}
+
+/// What a filter chooses, for the audit log.
+fn chosen(filter: Option<&WorkFilter>) -> String {
+    let Some(filter) = filter else { return "all waiting work".to_owned() };
+    let work = match filter.work() {
+        WorkType::Any => "waiting work",
+        WorkType::Message => "messages",
+        WorkType::Effect => "effects",
+        WorkType::Timer => "timers",
+        WorkType::Sent => "sent messages",
+    };
+    let parts = [work, &cut(&filter.name, 600), &cut(&filter.id, 64)];
+    parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }

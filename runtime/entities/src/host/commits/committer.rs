@@ -8,14 +8,14 @@ use std::time::Duration;
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::batches::{Batches, Group};
-use super::hints;
-use crate::entity::Event;
 use crate::host::shared::Host;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{Outcome, Ticket};
 use crate::host::shared::term::Term;
+use super::batches::{Batches, Group};
+use super::hints;
+use crate::entity::Event;
 use crate::protocol::Answer;
 use crate::record::encode_floor;
 use crate::store::erased::AnyStore;

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 
 use regatta::{Pid, ServerRef, fault_point};
 
-use super::batches::Group;
 use crate::host::queries::query_server::QueryServer;
 use crate::host::shared::Host;
 use crate::host::shared::term::Term;
+use super::batches::Group;
 use crate::outbox::{Pair, StoredEvent};
 use crate::placement::{query_servers_group, readers_group, shard_name};
 use crate::protocol::Hint;

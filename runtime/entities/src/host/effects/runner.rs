@@ -11,13 +11,13 @@ use regatta::sometimes;
 use tokio::sync::oneshot;
 use tracing::Instrument;
 
-use crate::entity::{AnyEffect, EffectAttempt};
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{caught, shortened};
 use crate::host::shared::outbox::{BACK_OFF_MAX, POLL_EVERY, READ_BYTES};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::term::Term;
+use crate::entity::{AnyEffect, EffectAttempt};
 use crate::outbox::{Address, Body, Pair, StoredEffect};
 use crate::store::{Row, Span, Table, Write};
 use crate::time::{sleep, unix_us_in};

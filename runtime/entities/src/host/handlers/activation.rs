@@ -8,8 +8,6 @@ use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use tracing::Instrument;
 
-use super::live::{Live, Step, TIMER_RETRY};
-use crate::entity::Entity;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::failure;
@@ -17,6 +15,8 @@ use crate::host::shared::job::{ActiveEntity, Job, Outcome, Responder, Ticket, Wo
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::usage::Usage;
 use crate::host::shared::waiters::ListedCall;
+use super::live::{Live, Step, TIMER_RETRY};
+use crate::entity::Entity;
 use crate::protocol::Answer;
 use crate::record::Record;
 use crate::store::Change;

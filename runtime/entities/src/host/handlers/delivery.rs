@@ -7,8 +7,6 @@ use regatta::sometimes;
 use serde::{Deserialize, Serialize};
 use tracing::Instrument;
 
-use super::live::{Handled, Live, Origin, Step};
-use crate::entity::{Entity, StoredReply};
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{Undone, guarded};
@@ -16,6 +14,8 @@ use crate::host::shared::job::{ActiveEntity, Delivery, bytes_of};
 use crate::host::shared::outbox::{BACK_OFF_MAX, Page, READ_BYTES};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::term::Term;
+use super::live::{Handled, Live, Origin, Step};
+use crate::entity::{Entity, StoredReply};
 use crate::outbox::{Address, Body, Failure, Pair, StoredMessage, key_after};
 use crate::protocol::Answer;
 use crate::record::encode;

@@ -7,13 +7,13 @@ use regatta::server::Codec;
 use regatta::sometimes;
 use tracing::Instrument;
 
-use super::outputs::{check_room, check_timer_data, stage};
-use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{Undone, guarded};
 use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::stuck::watched;
+use super::outputs::{check_room, check_timer_data, stage};
+use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::outbox::{Address, Body};
 use crate::protocol::{Answer, Attempt};
 use crate::record::{Recall, Record, Requests, TimerCauses, TimerData, Timers};

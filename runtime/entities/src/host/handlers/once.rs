@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::live::{Live, Origin, Step};
-use crate::entity::Entity;
-use crate::error::Cause;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{failure, guarded};
 use crate::host::shared::job::{ActiveEntity, Once};
+use super::live::{Live, Origin, Step};
+use crate::entity::Entity;
+use crate::error::Cause;
 use crate::outbox::{StoredRequest, keys_under};
 use crate::placement::bytes_hash;
 use crate::protocol::{Answer, is_key};

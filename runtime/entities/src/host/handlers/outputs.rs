@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use regatta::telemetry::TraceContext;
 
-use crate::entity::Output;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::Undone;
 use crate::host::shared::job::{ActiveEntity, bytes_of};
+use crate::entity::Output;
 use crate::outbox::{Address, Body, Pair, StoredEffect, StoredEvent};
 use crate::placement::{Layout, shard_of};
 use crate::protocol::{KEY_BYTES_MAX, is_key};

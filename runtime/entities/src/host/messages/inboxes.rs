@@ -13,7 +13,6 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::unconstrained;
 
-use super::position::Position;
 use crate::host::handlers::delivery::Progress;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
@@ -21,6 +20,7 @@ use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{Delivery, Responder, Work};
 use crate::host::shared::outbox::{ERROR_PAUSE, Page, READ_BYTES, READ_ROWS};
 use crate::host::shared::term::Term;
+use super::position::Position;
 use crate::placement::shard_of;
 use crate::protocol::Answer;
 use crate::record::decode;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use regatta::attach::{EntityReport, InspectEntities, ParkedMessage};
 
-use crate::error::Cause;
 use crate::host::handlers::delivery::read_message;
 use crate::host::handlers::live::Step;
 use crate::host::shared::Host;
 use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::outbox::{READ_BYTES, READ_ROWS};
+use crate::error::Cause;
 use crate::outbox::{Address, Pair, StoredMessage, key_after, keys_under};
 use crate::placement::shard_of;
 use crate::protocol::{Answer, is_key};

@@ -9,14 +9,14 @@ use regatta::attach::{
 };
 use tokio::sync::oneshot;
 
-use super::parked::{Decision, Unpark, list_parked};
-use crate::error::Cause;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{ActiveEntity, Responder, Work};
 use crate::host::shared::usage::{KEYS_MAX, row_of};
+use super::parked::{Decision, Unpark, list_parked};
+use crate::error::Cause;
 use crate::placement::{bytes_hash, shard_name, shard_of};
 use crate::protocol::{Answer, is_key};
 use crate::record::Record;

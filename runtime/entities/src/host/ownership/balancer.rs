@@ -11,9 +11,6 @@ use regatta::server::{LocalOnly, ServerOptions};
 use regatta::{ClusterNode, Context, ExitReason, Pid, Received, ServerRef};
 use tokio::sync::mpsc;
 
-use super::shedding::Shedding;
-use super::start::spawn_helpers;
-use crate::error::HostError;
 use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
 use crate::host::peers::peer_server::PeerServer;
@@ -26,6 +23,9 @@ use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::settings::Settings;
 use crate::host::shared::term::Channels;
+use super::shedding::Shedding;
+use super::start::spawn_helpers;
+use crate::error::HostError;
 use crate::placement::{Candidate, Layout, Plan, balancer_name, mix, shard_name};
 use crate::time::sleep;
 

@@ -9,6 +9,7 @@ use regatta::Pid;
 
 use crate::host::peers::reach::BackOff;
 
+
 pub(crate) struct Shedding {
     not_before: Instant,
     /// The hosts, and how uneven their loads were when this one last gave shards up.

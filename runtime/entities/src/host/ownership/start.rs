@@ -6,7 +6,6 @@ use regatta::actor::SpawnOptions;
 use regatta::{ClusterNode, Context, Runtime};
 use tokio::sync::mpsc;
 
-use crate::error::HostError;
 use crate::host::effects::runner;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
@@ -16,6 +15,7 @@ use crate::host::shared::Host;
 use crate::host::shared::outbox::POLL_EVERY;
 use crate::host::shared::settings::Settings;
 use crate::host::upkeep::expiry;
+use crate::error::HostError;
 use crate::placement::{Layout, projection_group, query_servers_group};
 use crate::time::sleep;
 

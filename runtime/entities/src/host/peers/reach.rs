@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use regatta::ClusterNode;
 use regatta::cluster::{NotReady, Report, Reporter};
 
-use super::peer_server::{self, Question, Reply};
-use crate::error::HostError;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::settings::Settings;
+use super::peer_server::{self, Question, Reply};
+use crate::error::HostError;
 use crate::store::{Scope, StoreError, StoreFuture};
 use crate::time::sleep;
 

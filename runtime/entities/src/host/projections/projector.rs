@@ -8,14 +8,14 @@ use std::sync::Arc;
 use regatta::sometimes;
 use serde::{Deserialize, Serialize};
 
-use crate::entity::{AnyProjection, StoredState};
-use crate::error::QueryError;
 use crate::host::queries::feed;
 use crate::host::queries::scan::state_of;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{caught, shortened};
 use crate::host::shared::outbox::{POLL_EVERY, READ_BYTES, READ_ROWS};
+use crate::entity::{AnyProjection, StoredState};
+use crate::error::QueryError;
 use crate::outbox::{Cursor, StoredEvent, key_after, keys_from};
 use crate::placement::{projection_group, shard_name, shard_of};
 use crate::protocol::{Refusal, State};

@@ -6,9 +6,9 @@ use regatta::server::{Codec, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server};
 use tokio::sync::Semaphore;
 
+use crate::host::shared::Host;
 use super::feed;
 use super::scan::scan;
-use crate::host::shared::Host;
 use crate::outbox::Cursor;
 use crate::placement::query_servers_group;
 use crate::protocol::{EventPage, Found, Hint, Query, Refusal};

@@ -11,7 +11,6 @@ use regatta::server::{Codec, LocalOnly, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, Received, ReplyTo, Server, ServerRef, sometimes};
 use tokio::sync::oneshot;
 
-use super::opener::{Claims, Opener, PAUSE_MIN};
 use crate::host::handlers::activation::{Activate, Activation};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
@@ -19,6 +18,7 @@ use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
 use crate::host::shared::term::Term;
 use crate::host::shared::waiters::ListedCall;
+use super::opener::{Claims, Opener, PAUSE_MIN};
 use crate::placement::{shard_name, shard_of};
 use crate::protocol::{Answer, Ask, Place, is_key};
 

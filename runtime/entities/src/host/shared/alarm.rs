@@ -9,10 +9,10 @@ use std::time::Duration;
 use regatta::Context;
 use regatta::server::LocalOnly;
 
+use crate::host::shards::shard::{Notice, Shard};
 use super::Host;
 use super::concerns::Concern;
 use super::job::ActiveEntity;
-use crate::host::shards::shard::{Notice, Shard};
 use crate::placement::shard_of;
 use crate::time::{sleep, unix_us_in};
 

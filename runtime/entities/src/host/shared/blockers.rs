@@ -9,6 +9,7 @@ use regatta::Pid;
 
 use super::Host;
 
+
 /// The keys that have blocked nodes.
 #[derive(Default)]
 pub(crate) struct Blockers {

@@ -8,13 +8,13 @@ use regatta::ReplyTo;
 use tokio::sync::oneshot;
 use tracing::Span;
 
+use crate::host::operator::parked::Unpark;
+use crate::host::shards::shard::Shard;
 use super::figures::Count;
 use super::spans;
 use super::term::Term;
 use super::waiters::ListedCall;
 use crate::entity::Event;
-use crate::host::operator::parked::Unpark;
-use crate::host::shards::shard::Shard;
 use crate::outbox::StoredMessage;
 use crate::protocol::{Answer, Attempt};
 use crate::store::{Change, Write};

@@ -4,6 +4,7 @@ use regatta::cluster::Report;
 
 use super::figures::Count;
 
+
 /// See [`report`](Self::report) for what each means.
 #[derive(Debug, Default)]
 pub(crate) struct OutboxFigures {

@@ -11,6 +11,7 @@ use regatta::attach::KeyUsage;
 
 use super::job::ActiveEntity;
 
+
 /// What one entity has done in a window.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Usage {

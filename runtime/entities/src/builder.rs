@@ -67,6 +67,9 @@ impl<E: Entity> Entities<E> {
                 message_attempts: 10,
                 feed_age_max: Duration::from_secs(7 * 24 * 3_600),
                 feed_events_max: 100_000,
+                bytes_max: None,
+                request_bytes_max: 1 << 30,
+                overdue_after: Duration::from_secs(60),
             },
             call_with_json: call_with_json::<E>,
         };
@@ -103,7 +106,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// How long [`host`](Self::host) waits for a store that is not up yet. Default 1 minute.
+    /// How long [`host`](Self::host) waits for a store that is not up yet, and for a projection that stands still. Default 1 minute.
     pub fn start_timeout(mut self, timeout: Duration) -> Self {
         self.settings.start_timeout = timeout.min(FOREVER);
         self
@@ -187,6 +190,27 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
+    /// How much one handler may send, request and emit, with about 150 bytes more for each. One commit carries all of it. For
+    /// more, have the entity send itself a message for each further page. Default four times [`state_bytes_max`](Self::state_bytes_max),
+    /// which is enough for 20,000 short messages.
+    pub const fn outbox_bytes_max(mut self, max: usize) -> Self {
+        self.settings.outbox.bytes_max = Some(max);
+        self
+    }
+
+    /// The bytes that the [ids of requests](Entities::call_once) may take in each shard, with their requests and replies. Above it, a
+    /// call with a new id is refused until older ones expire: to forget an id early would let its repeat take effect. Default 1 GiB.
+    pub const fn request_bytes_max(mut self, max: u64) -> Self {
+        self.settings.outbox.request_bytes_max = max;
+        self
+    }
+
+    /// `check` reports a message or an effect that has waited this long, and a projection that lags this much. Default 1 minute.
+    pub const fn overdue_after(mut self, time: Duration) -> Self {
+        self.settings.outbox.overdue_after = time;
+        self
+    }
+
     /// How often a message to these entities may fail before it is parked. The pause in between doubles from about a second to
     /// a minute. Default 10, which takes about three minutes.
     pub const fn message_attempts(mut self, attempts: u32) -> Self {
@@ -201,7 +225,8 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Set
+    /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Before that, it brings
+    /// each projection with [`TABLES`](Projection::TABLES) up to date, which may take a rebuild. Set
     /// [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all nodes.
     ///
     /// The node hosts, and keeps running, until it leaves or is shut down. If it leaves, it hands its shards over first.
@@ -234,8 +259,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         if let Some(text) = layout.disagreement(node.runtime(), kind) {
             return Err(HostError::Disagreement(text));
         }
-        host::enable_outbox(node, kind, layout, &self.settings).await?;
-        host::start(node, kind, layout, self.settings, host::activate::<E>)?;
+        host::start(node, kind, layout, self.settings, host::activate::<E>).await?;
         Ok(Entities::new(node.runtime()))
     }
 

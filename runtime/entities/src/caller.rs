@@ -75,8 +75,8 @@ impl<E: Entity> Entities<E> {
     /// not use it up. Each such call also reads from the store, and waits for the entity's previous commit.
     ///
     /// # Errors
-    /// [`EntityError`]. Its cause is [`Cause::IdReused`] if the request does not encode to the same bytes as the first, which
-    /// one with a `HashMap` may not.
+    /// [`EntityError`]. Its cause is [`Cause::IdReused`] if the request differs from the first. The owner compares them as its
+    /// build reads them. The order of a map does not count, but that of a `HashSet` does.
     pub async fn call_once(&self, key: &str, id: &str, request: E::Call) -> Result<E::Reply, EntityError> {
         if !is_key(id) {
             return Err(EntityError { cause: Cause::BadId(id.len()), may_have_happened: false });

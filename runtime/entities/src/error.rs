@@ -69,7 +69,8 @@ pub enum Cause {
     #[error("the shard `{0}` has no owner that this node reaches")]
     NoOwner(String),
     /// The owner of the shard is at one of its limits, too many calls wait for an owner on the caller's node, or the call
-    /// would add to a full [backlog](crate::EntitiesBuilder::backlog_max).
+    /// would add to a full [backlog](crate::EntitiesBuilder::backlog_max) or to
+    /// [too many ids](crate::EntitiesBuilder::request_bytes_max).
     #[error("too many calls, entities or messages are under way; try again later")]
     Overloaded,
     /// The store has failed, with this error.
@@ -117,7 +118,7 @@ impl Cause {
     }
 }
 
-/// Why a feed or a scan has no result.
+/// Why a feed, a scan, a query of [`Tables`](crate::Tables) or an erasure has no result.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum QueryError {
@@ -202,4 +203,8 @@ pub enum HostError {
         /// A kind that it hosts.
         kind: String,
     },
+    /// A projection with [`TABLES`](crate::Projection::TABLES) has stood still for the [`start_timeout`](crate::EntitiesBuilder::start_timeout),
+    /// and its tables are not up to date. The text names it, and the cause.
+    #[error("{0}")]
+    Projection(String),
 }

@@ -40,7 +40,7 @@
 //! With an [outbox](EntitiesBuilder::outbox), a commit can also [send messages](EntityContext::send) to other entities, request
 //! an [`Effect`], and add events to a [`Feed`], which a [`Projection`] turns into tables.
 //!
-//! In the repository, `docs/ENTITIES.md` and `docs/OUTBOX.md` state the guarantees and the limits.
+//! In the repository, `docs/ENTITIES.md`, `docs/OUTBOX.md` and `docs/PROJECTIONS.md` state the guarantees and the limits.
 //!
 //! # Cargo features
 //!
@@ -55,9 +55,10 @@
 //! |---|---|
 //! | `transfer` | exports a kind from a store, and imports it |
 //! | `builder` | checks the store and the other nodes, and starts to host |
-//! | `query` | reads the feed and the states, through any host |
+//! | `query` | reads the feed and the states, through any host; reads the tables of projections |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
 //! | `host` | the processes that hold shards and run entities |
+//! | `operation` | has the owner of a key retry, cancel or erase its work |
 //! | `entity`, `error` | what a program implements, and what it is told |
 //! | `protocol`, `outbox`, `record` | what nodes say to each other; what is stored of messages and the like, and of one entity |
 //! | `store` | where it is stored |
@@ -69,6 +70,7 @@ mod caller;
 mod entity;
 mod error;
 mod host;
+mod operation;
 mod outbox;
 mod placement;
 mod protocol;
@@ -82,8 +84,10 @@ pub mod transfer;
 pub use builder::EntitiesBuilder;
 pub use caller::{Entities, Request};
 pub use entity::{
-    Effect, EffectAttempt, EffectError, Emits, Entity, EntityContext, Projection, StoredReply, StoredState,
+    Effect, EffectAttempt, EffectError, Emits, Entity, EntityContext, Projection, Rate, StoredReply,
+    StoredState,
 };
 pub use error::{Cause, EntityError, HostError, QueryError};
+pub use operation::Erased;
 pub use outbox::Cursor;
-pub use query::{Feed, FeedEvent, ScanPage, Start};
+pub use query::{Feed, FeedEvent, ScanPage, Start, Tables, TablesStatus};

@@ -1,6 +1,8 @@
 //! Work that an entity has done outside of itself.
 
 use std::fmt::Display;
+// Unlike that of `parking_lot`, this lock leaves `EffectAttempt` unwind safe.
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -16,8 +18,8 @@ use crate::time::FOREVER;
 /// An effect runs at least once unless its [deadline](Self::DEADLINE) passes first. Effects have no order.
 ///
 /// An attempt that returns an error, panics or passes the timeout is
-/// repeated after a pause, which doubles from about a second to a minute. So make a final answer, such as a declined card,
-/// a part of the output. The entity gets exactly one result.
+/// repeated after a pause, which doubles from about a second to a minute. It can [choose that pause](EffectAttempt::retry_after),
+/// or [give up](EffectAttempt::give_up). The entity gets exactly one result.
 ///
 /// ```
 /// # use regatta_entities::{Effect, EffectAttempt, EntitiesBuilder, Entity};
@@ -51,10 +53,53 @@ pub trait Effect: Message {
     const DEADLINE: Duration = Duration::from_secs(24 * 3_600);
 
     /// How many attempts run at a time, for one kind on one node. At least 1.
+    ///
+    /// The keys take turns. A quarter of the places, rounded up, is kept for keys that have no attempt running.
     const CONCURRENCY: usize = 16;
+
+    /// How often attempts may begin in the whole cluster, for all kinds together. They are spaced evenly. By default there is no limit.
+    const RATE: Option<Rate> = None;
 
     /// What an attempt that succeeds tells the entity. It may be as large as a state.
     type Output: Message;
+}
+
+/// The [rate](Effect::RATE) of an effect type.
+///
+/// ```
+/// # use regatta_entities::{Effect, Rate};
+/// # #[derive(serde::Serialize, serde::Deserialize)]
+/// # struct Mail;
+/// impl Effect for Mail {
+///     const NAME: &'static str = "mail";
+///     const RATE: Option<Rate> = Some(Rate::per_second(50));
+///     type Output = ();
+/// }
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rate {
+    /// The time from one attempt to the next.
+    pub(crate) interval: Duration,
+}
+
+impl Rate {
+    /// So many attempts in each `period`.
+    ///
+    /// # Panics
+    /// If `attempts` is 0.
+    #[must_use]
+    pub const fn new(attempts: u32, period: Duration) -> Self {
+        Self { interval: period.checked_div(attempts).expect("a rate allows at least one attempt") }
+    }
+
+    /// So many attempts in each second.
+    ///
+    /// # Panics
+    /// If `attempts` is 0.
+    #[must_use]
+    pub const fn per_second(attempts: u32) -> Self {
+        Self::new(attempts, Duration::from_secs(1))
+    }
 }
 
 /// One run of an [`Effect`].
@@ -63,10 +108,21 @@ pub struct EffectAttempt {
     pub(crate) idempotency_key: String,
     pub(crate) key: String,
     pub(crate) number: u32,
+    pub(crate) after_failure: Arc<Mutex<AfterFailure>>,
+}
+
+/// What follows an attempt that fails.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum AfterFailure {
+    #[default]
+    BackOff,
+    Pause(Duration),
+    GiveUp,
 }
 
 impl EffectAttempt {
-    /// 32 hexadecimal digits that all attempts of this effect have, and no other. Give them to the service that you call.
+    /// What all attempts of this effect have, and no other: the key that the entity has
+    /// [given it](crate::EntityContext::effect_with_key), or else 32 hexadecimal digits. Give it to the service that you call.
     #[must_use]
     pub fn idempotency_key(&self) -> &str {
         &self.idempotency_key
@@ -83,13 +139,50 @@ impl EffectAttempt {
     pub const fn number(&self) -> u32 {
         self.number
     }
+
+    /// If this attempt fails, the next one follows after `pause`, such as that of HTTP's `Retry-After`. If that would be after
+    /// the [deadline](Effect::DEADLINE), the entity gets the error at once.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use regatta_entities::EffectAttempt;
+    /// # async fn post(_key: &str) -> u16 { 200 }
+    /// async fn notify(attempt: EffectAttempt) -> Result<(), String> {
+    ///     let status = post(attempt.idempotency_key()).await;
+    ///     match status {
+    ///         200 => return Ok(()),
+    ///         429 => attempt.retry_after(Duration::from_secs(30)),
+    ///         400..500 => attempt.give_up(),
+    ///         _ => {}
+    ///     }
+    ///     Err(format!("the service has answered {status}"))
+    /// }
+    /// ```
+    pub fn retry_after(&self, pause: Duration) {
+        self.set_after_failure(AfterFailure::Pause(pause));
+    }
+
+    /// If this attempt fails, no other follows, and the entity gets its error. See [`retry_after`](Self::retry_after) for an example.
+    pub fn give_up(&self) {
+        self.set_after_failure(AfterFailure::GiveUp);
+    }
+
+    pub(crate) fn after_failure(&self) -> AfterFailure {
+        *self.after_failure.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_after_failure(&self, next: AfterFailure) {
+        *self.after_failure.lock().unwrap_or_else(PoisonError::into_inner) = next;
+    }
 }
 
-/// No attempt of an [`Effect`] has succeeded before its deadline. One may have had its effect all the same.
+/// No attempt of an [`Effect`] is known to have succeeded: its deadline has passed, an attempt has given up, or an operator has
+/// cancelled it. One may have had its effect all the same.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the effect was given up, and may have happened: {reason}")]
 pub struct EffectError {
     pub(super) reason: String,
+    pub(super) is_cancelled: bool,
 }
 
 impl EffectError {
@@ -97,6 +190,12 @@ impl EffectError {
     #[must_use]
     pub fn reason(&self) -> &str {
         &self.reason
+    }
+
+    /// Whether an operator has cancelled the effect.
+    #[must_use]
+    pub const fn is_cancelled(&self) -> bool {
+        self.is_cancelled
     }
 }
 
@@ -106,6 +205,7 @@ pub(crate) struct AnyEffect {
     pub(crate) timeout: Duration,
     pub(crate) deadline: Duration,
     pub(crate) concurrency: usize,
+    pub(crate) rate: Option<Rate>,
     pub(crate) run: Run,
 }
 
@@ -134,8 +234,12 @@ impl AnyEffect {
             name: F::NAME,
             timeout: F::TIMEOUT.min(FOREVER),
             deadline: F::DEADLINE,
-            concurrency: F::CONCURRENCY,
+            concurrency: F::CONCURRENCY.min(CONCURRENCY_MAX),
+            rate: F::RATE,
             run,
         }
     }
 }
+
+/// A larger number, such as `usize::MAX` for no limit, counts as this one, which can be multiplied.
+const CONCURRENCY_MAX: usize = 1 << 20;

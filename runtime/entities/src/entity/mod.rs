@@ -19,8 +19,8 @@ use serde::de::DeserializeOwned;
 
 pub use context::EntityContext;
 pub(crate) use context::{Event, Extensions};
-pub(crate) use effect::AnyEffect;
-pub use effect::{Effect, EffectAttempt, EffectError};
+pub(crate) use effect::{AfterFailure, AnyEffect};
+pub use effect::{Effect, EffectAttempt, EffectError, Rate};
 pub use outputs::Emits;
 pub(crate) use outputs::Output;
 pub(crate) use projection::AnyProjection;

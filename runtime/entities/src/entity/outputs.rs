@@ -1,7 +1,5 @@
 //! What a handler can put into the outbox.
 
-use std::borrow::Cow;
-
 use regatta::server::{Codec, Message};
 
 use super::{Effect, Entity, EntityContext};
@@ -15,13 +13,31 @@ pub trait Emits: Entity {
 
 /// Something that is committed with the state.
 pub(crate) enum Output {
-    Message { kind: Cow<'static, str>, key: String, body: Body },
-    Effect { name: &'static str, request: Vec<u8> },
-    Event { kind: &'static str, body: Vec<u8> },
+    Message {
+        kind: &'static str,
+        key: String,
+        body: Body,
+    },
+    /// To the sender of the `ask` that is being handled.
+    Reply {
+        kind: String,
+        key: String,
+        body: Body,
+        asked_us: Option<u64>,
+    },
+    Effect {
+        name: &'static str,
+        request: Vec<u8>,
+        idempotency_key: Option<String>,
+    },
+    Event {
+        kind: &'static str,
+        body: Vec<u8>,
+    },
 }
 
-/// These need the [outbox](crate::EntitiesBuilder::outbox). Without it, or if what one handler adds is larger than a state
-/// may be, the handler fails when it returns, and is undone. They panic if their value cannot be encoded.
+/// These need the [outbox](crate::EntitiesBuilder::outbox). Without it, or if what one handler adds is
+/// [too much](crate::EntitiesBuilder::outbox_bytes_max), the handler fails when it returns, and is undone. They panic if their value cannot be encoded.
 impl<'a> EntityContext<'a> {
     /// Sends a durable message, which the receiver handles in [`Entity::call`]. Its reply is discarded.
     ///
@@ -77,7 +93,21 @@ impl<'a> EntityContext<'a> {
     ///
     /// The handler fails unless the [builder](crate::EntitiesBuilder::effect) was given a function for it.
     pub fn effect<F: Effect>(&mut self, effect: F) {
-        self.outputs.push(Output::Effect { name: F::NAME, request: encode("an effect", &effect) });
+        let request = encode("an effect", &effect);
+        self.outputs.push(Output::Effect { name: F::NAME, request, idempotency_key: None });
+    }
+
+    /// Does what [`effect`](Self::effect) does, with an [idempotency key](crate::EffectAttempt::idempotency_key) of your own, such as
+    /// the number of an order. It stays the same however often the effect is requested, and the entity can refer to it later.
+    ///
+    /// The handler fails unless the key has 1 to 512 bytes. Two effects with the same key both run.
+    pub fn effect_with_key<F: Effect>(&mut self, effect: F, idempotency_key: impl Into<String>) {
+        let request = encode("an effect", &effect);
+        self.outputs.push(Output::Effect {
+            name: F::NAME,
+            request,
+            idempotency_key: Some(idempotency_key.into()),
+        });
     }
 
     /// Adds an event to the [feed](crate::Feed): `ctx.emit::<Self>(event)`. The handler fails if `E` is another kind.
@@ -86,7 +116,7 @@ impl<'a> EntityContext<'a> {
     }
 
     fn post<E: Entity>(&mut self, key: &str, body: Body) {
-        self.outputs.push(Output::Message { kind: E::KIND.into(), key: key.to_owned(), body });
+        self.outputs.push(Output::Message { kind: E::KIND, key: key.to_owned(), body });
     }
 }
 

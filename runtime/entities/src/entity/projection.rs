@@ -3,17 +3,18 @@
 use regatta::server::Codec;
 
 use super::{Emits, StoredState};
+use crate::outbox::TableSetId;
 use crate::placement::is_kind;
 use crate::store::Sql;
 
 /// Keeps tables of your own up to date from the feed of a kind, in the database of its store. Give it to the
-/// [builder](crate::EntitiesBuilder::projection) on every host, and read the tables with [`Sql::fetch`] or any other client.
+/// [builder](crate::EntitiesBuilder::projection) on every host, and read the tables through [`Tables`](crate::Tables).
 ///
 /// The statements are committed together with the projection's cursor, so each event counts exactly once. If one fails, the
 /// projection stands still, reports that and tries again.
 ///
-/// It is *rebuilt* from the states of the entities when it is new, when its version is raised, and when its cursor has
-/// expired. The entities go on in the meantime, and each change counts either in a state or as an event. So an entity must
+/// It is *rebuilt* from the states of the entities when it is new, when its version is raised, and whenever it may have missed a
+/// change. The entities go on in the meantime, and each change counts either in a state or as an event. So an entity must
 /// emit an event with each change that the tables show.
 ///
 /// ```
@@ -35,11 +36,11 @@ use crate::store::Sql;
 ///
 /// impl Projection for Balances {
 ///     const NAME: &'static str = "balances";
+///     const TABLES: &'static [&'static str] = &["balances"];
 ///     type Entity = Wallet;
 ///
 ///     fn reset() -> Vec<Sql> {
-///         let create = "CREATE TABLE balances (owner text PRIMARY KEY, cents bigint)";
-///         vec![Sql::new("DROP TABLE IF EXISTS balances"), Sql::new(create)]
+///         vec![Sql::new("CREATE TABLE {balances} (owner text PRIMARY KEY, cents bigint)")]
 ///     }
 ///
 ///     fn state(owner: &str, wallet: Wallet) -> Vec<Sql> {
@@ -47,8 +48,12 @@ use crate::store::Sql;
 ///     }
 ///
 ///     fn event(owner: &str, cents: i64) -> Vec<Sql> {
-///         let add = "INSERT INTO balances VALUES ($1, $2) ON CONFLICT (owner) DO UPDATE SET cents = balances.cents + $2";
+///         let add = "INSERT INTO {balances} VALUES ($1, $2) ON CONFLICT (owner) DO UPDATE SET cents = {balances}.cents + $2";
 ///         vec![Sql::new(add).bind(owner).bind(cents)]
+///     }
+///
+///     fn erase(owner: &str) -> Option<Vec<Sql>> {
+///         Some(vec![Sql::new("DELETE FROM {balances} WHERE owner = $1").bind(owner)])
 ///     }
 /// }
 /// ```
@@ -56,13 +61,23 @@ pub trait Projection: 'static {
     /// Tells it from the other projections of its kind: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
     const NAME: &'static str;
 
-    /// Raise it to have the tables rebuilt. A build with a lower version then leaves them alone.
+    /// Raise it with each change of the tables, or of what they show.
     const VERSION: u32 = 1;
+
+    /// The tables that the library names, each with 1 to 24 of `a-z`, `0-9` and `_`, and unique in the database. In a statement,
+    /// `{orders}` stands for the table `orders`, and `{orders}_by_customer` can name one of its indexes.
+    ///
+    /// Each version and each rebuild then gets its own set of tables, and readers change to a set only when it is built. So the
+    /// projection changes without an outage.
+    ///
+    /// Without any, the statements name the tables themselves, and a rebuild empties them in place. It waits until all hosts have
+    /// the same version, and a build with a lower version leaves the tables alone.
+    const TABLES: &'static [&'static str] = &[];
 
     /// The kind whose feed it follows.
     type Entity: Emits;
 
-    /// Begins a rebuild: leaves the tables empty, whether they exist or not.
+    /// Begins a rebuild: creates the [`TABLES`](Self::TABLES). Without any, it leaves the tables empty, whether they exist or not.
     fn reset() -> Vec<Sql>;
 
     /// In a rebuild, adds an entity whose state is not the default.
@@ -70,6 +85,13 @@ pub trait Projection: 'static {
 
     /// Applies an event. Those of one key come in order.
     fn event(key: &str, event: <Self::Entity as Emits>::Event) -> Vec<Sql>;
+
+    /// Removes all that the tables have of a key that was [erased](crate::Entities::erase), or deleted by an operator. They may
+    /// lack its last events. With `None`, the default, the projection is rebuilt instead.
+    fn erase(key: &str) -> Option<Vec<Sql>> {
+        let _ = key;
+        None
+    }
 }
 
 /// A [`Projection`] of any type. An error goes on a sentence that begins with the entity.
@@ -77,6 +99,8 @@ pub trait Projection: 'static {
 pub(crate) struct AnyProjection {
     pub(crate) name: &'static str,
     pub(crate) version: u32,
+    pub(crate) tables: &'static [&'static str],
+    pub(crate) erase: fn(&str) -> Option<Vec<Sql>>,
     pub(crate) reset: fn() -> Vec<Sql>,
     pub(crate) state: fn(&str, StoredState<'_>) -> Statements,
     pub(crate) event: fn(&str, &[u8]) -> Statements,
@@ -87,8 +111,16 @@ type Statements = Result<Vec<Sql>, String>;
 impl AnyProjection {
     pub(crate) fn of<P: Projection>() -> Self {
         const { assert!(is_kind(P::NAME), "the NAME of a projection has 1 to 64 of a-z, 0-9, `-` and `_`") };
+        const {
+            assert!(
+                are_tables(P::TABLES),
+                "each of the TABLES of a projection has 1 to 24 of a-z, 0-9 and `_`"
+            )
+        };
         Self {
             name: P::NAME,
+            tables: P::TABLES,
+            erase: P::erase,
             version: P::VERSION,
             reset: P::reset,
             state: |key, stored| Ok(P::state(key, stored.read()?)),
@@ -98,4 +130,41 @@ impl AnyProjection {
             },
         }
     }
+
+    /// Whether it has a set of tables for each version and rebuild.
+    pub(crate) const fn has_sets(&self) -> bool {
+        !self.tables.is_empty()
+    }
+
+    /// Whether this build runs and reads that set.
+    pub(crate) fn owns(&self, set: &TableSetId) -> bool {
+        set.projection == self.name
+            && set.build.map(|build| build.version) == self.has_sets().then_some(self.version)
+    }
+
+    /// Puts the names of a set's tables into a statement.
+    pub(crate) fn resolve(&self, mut sql: Sql, set: &TableSetId) -> Sql {
+        let Some(build) = set.build else { return sql };
+        for table in self.tables {
+            sql.text = sql.text.replace(&format!("{{{table}}}"), &build.table_name(table)).into();
+        }
+        sql
+    }
 }
+
+const fn are_tables(mut tables: &[&str]) -> bool {
+    while let [table, others @ ..] = tables {
+        let mut left = table.as_bytes();
+        while let [b'a'..=b'z' | b'0'..=b'9' | b'_', rest @ ..] = left {
+            left = rest;
+        }
+        if !left.is_empty() || table.is_empty() || table.len() > TABLE_BYTES_MAX {
+            return false;
+        }
+        tables = others;
+    }
+    true
+}
+
+/// PostgreSQL cuts names at 63 bytes. This leaves room for the version, the rebuild and the name of an index.
+const TABLE_BYTES_MAX: usize = 24;

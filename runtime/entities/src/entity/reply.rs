@@ -12,7 +12,7 @@ use crate::outbox::Address;
 /// its request.
 ///
 /// No reply is lost by mistake: if [`Entity::reply`] does not read it, or it cannot be decoded, it fails as any message can,
-/// and is parked in the end. Only an effect's `Ok(())` need not be read.
+/// and is parked in the end. Only an effect's `Ok(())` and a cancellation need not be read.
 ///
 /// ```
 /// # use regatta_entities::{Entity, EntityContext, StoredReply};
@@ -53,6 +53,7 @@ pub struct StoredReply {
     kind: String,
     request: Vec<u8>,
     reply: Result<ByteBuf, String>,
+    is_cancellation: bool,
     /// Set when the handler reads it.
     decoded: OnceLock<Result<(), CodecError>>,
 }
@@ -64,13 +65,26 @@ impl StoredReply {
         Some((request, reply.ok()?))
     }
 
+    /// The request, if an operator has dropped or cancelled an `ask` to an entity of type `E`, or has erased that entity. Unless it
+    /// was erased, the entity has not handled the request. [`of`](Self::of) returns `None` then, and counts as reading it.
+    pub fn of_cancelled<E: Entity>(&self) -> Option<E::Call> {
+        let (request, _) =
+            (self.kind == E::KIND && self.reply.is_err()).then(|| self.decode::<_, E::Reply>())??;
+        Some(request)
+    }
+
     /// The effect and its result, if it is an `F`.
     pub fn of_effect<F: Effect>(&self) -> Option<(F, Result<F::Output, EffectError>)> {
         (self.effect() == Some(F::NAME)).then(|| self.decode())?
     }
 
-    pub(crate) fn new(kind: &str, request: Vec<u8>, reply: Result<ByteBuf, String>) -> Self {
-        Self { kind: kind.to_owned(), request, reply, decoded: OnceLock::new() }
+    pub(crate) fn new(
+        kind: &str,
+        request: Vec<u8>,
+        reply: Result<ByteBuf, String>,
+        is_cancellation: bool,
+    ) -> Self {
+        Self { kind: kind.to_owned(), request, reply, is_cancellation, decoded: OnceLock::new() }
     }
 
     /// The name of the effect, if it is the result of one.
@@ -87,6 +101,7 @@ impl StoredReply {
             (None, Ok(output)) if self.effect().is_some() && Codec::Cbor.decode::<()>(output).is_ok() => {
                 Ok(())
             }
+            (None, Err(_)) if self.is_cancellation => Ok(()),
             (None, Ok(_)) => Err(format!("does not read the reply of `{kind}` in `Entity::reply`")),
             (None, Err(reason)) => {
                 Err(format!("does not read in `Entity::reply` that `{kind}` has failed: {reason}"))
@@ -97,7 +112,9 @@ impl StoredReply {
     fn decode<Q: Message, R: Message>(&self) -> Option<(Q, Result<R, EffectError>)> {
         let decoded = Codec::Cbor.decode(&self.request).and_then(|request| match &self.reply {
             Ok(reply) => Ok((request, Ok(Codec::Cbor.decode(reply)?))),
-            Err(reason) => Ok((request, Err(EffectError { reason: reason.clone() }))),
+            Err(reason) => {
+                Ok((request, Err(EffectError { reason: reason.clone(), is_cancelled: self.is_cancellation })))
+            }
         });
         self.decoded.get_or_init(|| decoded.as_ref().map(|_| ()).map_err(CodecError::clone));
         decoded.ok()

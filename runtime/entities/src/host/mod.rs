@@ -52,8 +52,8 @@ mod shared;
 mod upkeep;
 
 pub(crate) use handlers::activation::activate;
-pub(crate) use ownership::balancer::start;
-pub(crate) use ownership::start::enable_outbox;
+pub(crate) use operator::server::OperationServer;
+pub(crate) use ownership::start::start;
 pub(crate) use peers::cycles;
 pub(crate) use peers::reach::wait_for_store;
 pub(crate) use queries::query_server::QueryServer;

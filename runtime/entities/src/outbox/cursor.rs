@@ -6,8 +6,10 @@ use std::ops::Range;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use serde::{Deserialize, Serialize};
 
+use super::StoredEvent;
 use crate::placement::{bytes_hash, shard_of};
 use crate::record::{decode, encode};
+use crate::store::{OutboxStore, StoreError};
 
 /// A place in the [feed](crate::Feed) of a kind or of one key. It is valid on every node, until an event after it expires.
 ///
@@ -56,6 +58,19 @@ impl Cursor {
                 .is_none_or(|last| new.shards().contains(&last.shard) && last.number < self.next(last.shard))
     }
 
+    /// The cursor of one key that is behind all of its events so far.
+    pub(crate) async fn now_of(
+        store: &dyn OutboxStore,
+        kind: &'static str,
+        key: &str,
+        shard_count: u32,
+    ) -> Result<Self, StoreError> {
+        let mut cursor = Self::new(kind, Some(key), shard_count);
+        let last = store.last_events(kind, cursor.shards()).await?.pop().flatten();
+        cursor.set_next(cursor.first_shard, StoredEvent::head(last)?);
+        Ok(cursor)
+    }
+
     pub(crate) const fn shards(&self) -> Range<u32> {
         self.first_shard..self.first_shard + self.next.len() as u32
     }
@@ -68,6 +83,12 @@ impl Cursor {
         if let Some(next) = self.next.get_mut(shard.wrapping_sub(self.first_shard) as usize) {
             *next = number;
         }
+    }
+
+    /// Whether it is behind every event that another cursor of its kind is behind.
+    pub(crate) fn includes(&self, other: &Self) -> bool {
+        let is_behind = |shard| self.shards().contains(&shard) && self.next(shard) >= other.next(shard);
+        self.shard_count == other.shard_count && other.shards().all(is_behind)
     }
 
     /// Moves behind an event.

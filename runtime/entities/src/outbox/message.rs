@@ -8,28 +8,59 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::{key_after, keys_under, push_text, take_text};
-use crate::record::{self, causes};
+use crate::record::{self, Interruptions, WorkId, trailer};
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
     pub(crate) body: Body,
     pub(crate) failure: Option<Failure>,
     #[serde(skip)]
     pub(crate) cause: Option<TraceContext>,
+    #[serde(skip)]
+    pub(crate) notes: MessageNotes,
+}
+
+/// Release 0.1.3 writes none.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct MessageNotes {
+    pub(crate) id: Option<WorkId>,
+    pub(crate) sent_us: Option<u64>,
+    /// For a reply or a result: when its request was made.
+    pub(crate) asked_us: Option<u64>,
+    /// Whether it tells of a cancellation.
+    pub(crate) is_cancellation: bool,
+    pub(crate) interruptions: Interruptions,
 }
 
 impl StoredMessage {
+    pub(crate) fn new(body: Body, id: WorkId, sent_us: u64) -> Self {
+        let notes = MessageNotes { id: Some(id), sent_us: Some(sent_us), ..MessageNotes::default() };
+        Self { body, failure: None, cause: None, notes }
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
-        causes::append(record::encode(self), self.cause.as_ref())
+        trailer::append(record::encode(self), self.cause.as_ref(), &self.notes)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        record::take(bytes).map(|(stored, rest)| Self { cause: causes::read(rest), ..stored })
+        let (stored, rest) = record::take(bytes)?;
+        let (cause, notes) = trailer::read(rest);
+        Ok(Self { cause, notes, ..stored })
+    }
+
+    /// The message of a row, or why it is parked. One that cannot be decoded counts as parked.
+    pub(crate) fn unless_parked(bytes: &[u8]) -> Result<Self, Failure> {
+        let unreadable =
+            |why| Failure { attempts: 0, reason: format!("its row cannot be read: {why}"), retry_us: None };
+        match Self::decode(bytes).map_err(unreadable)? {
+            Self { failure: Some(failure @ Failure { retry_us: None, .. }), .. } => Err(failure),
+            message => Ok(message),
+        }
     }
 }
 
 /// Requests and replies are in CBOR.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Body {
     Request {
         #[serde(with = "serde_bytes")]
@@ -39,13 +70,13 @@ pub(crate) enum Body {
     Reply {
         #[serde(with = "serde_bytes")]
         request: Vec<u8>,
-        /// Only an effect can have an error.
+        /// An error is that of an effect, or a cancellation.
         reply: Result<ByteBuf, String>,
     },
 }
 
 /// The receiver could not handle a message.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) attempts: u32,
     pub(crate) reason: String,
@@ -104,6 +135,12 @@ impl<'a> Pair<'a> {
         key.extend(epoch.to_be_bytes());
         key.extend(number.to_be_bytes());
         key
+    }
+
+    /// What tells the message with this key from the others of its pair, for an operator.
+    pub(crate) fn id_in(key: &[u8]) -> String {
+        let place = key.last_chunk().map_or(0, |place| u128::from_be_bytes(*place));
+        format!("{}.{}", place >> u64::BITS, place as u64)
     }
 
     pub(crate) fn keys(self) -> Range<Vec<u8>> {

@@ -6,10 +6,12 @@
 //! | `effect` | its name, when it is due, its id | [`StoredEffect`] |
 //! | `event` | its number in its shard | [`StoredEvent`] |
 //! | `request` | the day, the entity's key, the caller's id | [`StoredRequest`] |
+//! | `checkpoint` | the kind and the name of a projection, as a text | [`Checkpoint`] |
 //!
 //! In a key, a number is big-endian, and a text follows its length in two bytes. A value is [encoded](crate::record::encode)
 //! as a record is, in format 1.
 
+mod checkpoint;
 mod cursor;
 mod effect;
 mod event;
@@ -18,10 +20,11 @@ mod request;
 
 use std::ops::Range;
 
+pub(crate) use checkpoint::{Build, Checkpoint, CheckpointNotes, Defect, TableSet, TableSetId};
 pub use cursor::Cursor;
 pub(crate) use cursor::Witness;
-pub(crate) use effect::StoredEffect;
-pub(crate) use event::StoredEvent;
+pub(crate) use effect::{EffectNotes, StoredEffect};
+pub(crate) use event::{Mark, StoredEvent};
 pub(crate) use message::{Address, Body, Failure, Pair, StoredMessage};
 pub(crate) use request::StoredRequest;
 
@@ -55,7 +58,7 @@ fn take_text<'a>(key: &mut &'a [u8]) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::encode;
+    use crate::record::{WorkId, encode};
 
     #[test]
     fn the_rows_of_messages_stay_as_they_are() {
@@ -67,11 +70,14 @@ mod tests {
         let failure = Some(Failure { attempts: 4, reason: "f".to_owned(), retry_us: Some(5) });
         let body = Body::Request { request: vec![9], wants_reply: true };
         assert_eq!(
-            StoredMessage { body, failure, cause: None }.encode(),
+            StoredMessage { body, failure, cause: None, notes: Default::default() }.encode(),
             [1, 0, 1, 9, 1, 1, 4, 1, b'f', 1, 5]
         );
         let body = Body::Reply { request: vec![9], reply: Ok(vec![8].into()) };
-        assert_eq!(StoredMessage { body, failure: None, cause: None }.encode(), [1, 1, 1, 9, 0, 1, 8, 0]);
+        assert_eq!(
+            StoredMessage { body, failure: None, cause: None, notes: Default::default() }.encode(),
+            [1, 1, 1, 9, 0, 1, 8, 0]
+        );
     }
 
     #[test]
@@ -83,12 +89,21 @@ mod tests {
             requested_us: 3,
             attempts: 4,
             cause: None,
+            notes: EffectNotes::default(),
         };
         assert_eq!(
             effect.key("n", 5),
             [&b"\0\x01n"[..], &5_u64.to_be_bytes(), &2_u128.to_be_bytes()].concat()
         );
         assert_eq!(effect.encode(), [1, 2, 1, b'e', 1, 9, 3, 4]);
+
+        let notes = EffectNotes { idempotency_key: Some("k".to_owned()), ..EffectNotes::default() };
+        let with_own_key = StoredEffect { notes, ..effect }.encode();
+        assert_eq!(with_own_key[..12], [2, 2, 1, b'e', 1, 9, 3, 4, 2, 1, 1, b'k']);
+        assert_eq!(
+            StoredEffect::decode(&with_own_key).map(|it| it.notes.idempotency_key),
+            Ok(Some("k".to_owned()))
+        );
 
         assert_eq!(StoredEvent::key(258), [0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(
@@ -97,6 +112,38 @@ mod tests {
         );
 
         assert_eq!(StoredRequest::key(2, "e", "i"), b"\0\0\0\x02\0\x01e\0\x01i");
-        assert_eq!(encode(&StoredRequest { digest: 2, reply: vec![9] }), [1, 2, 1, 9]);
+        assert_eq!(StoredRequest { digest: 2, reply: vec![9], request: None }.encode(), [1, 2, 1, 9]);
+    }
+
+    #[test]
+    fn the_notes_and_marks_stay_as_they_are() {
+        let body = Body::Request { request: vec![9], wants_reply: false };
+        let mut message = StoredMessage::new(body, WorkId::from_number(3), 4);
+        message.notes.interruptions = message.notes.interruptions.waiting(5);
+        let notes = [&[2, 1][..], &3_u128.to_be_bytes(), &[1, 4, 0, 0, 0, 0, 1, 5, 1]].concat();
+        assert_eq!(message.encode(), [&[1, 0, 1, 9, 0, 0][..], &notes].concat());
+
+        let notes = EffectNotes {
+            idempotency_key: Some("k".to_owned()),
+            deadline_us: Some(2),
+            error: Some("e".to_owned()),
+            pause_us: Some(3..4),
+            ..EffectNotes::default()
+        };
+        assert_eq!(encode(&notes), [1, 1, 1, b'k', 1, 2, 1, 1, b'e', 1, 3, 4, 0, 0, 0]);
+
+        let request = StoredRequest { digest: 2, reply: vec![9], request: Some(vec![8].into()) };
+        assert_eq!(request.encode(), [1, 2, 1, 9, 2, 1, 1, 8]);
+
+        let marks =
+            [Mark::Erased, Mark::Removed(Some("k".to_owned())), Mark::OwnerHad([("p".to_owned(), 2)].into())];
+        assert_eq!(encode(&marks), [1, 0, 1, 1, 1, b'k', 2, 1, 1, b'p', 2]);
+
+        let notes = CheckpointNotes {
+            tables: vec!["t".to_owned()],
+            defect: Some(Defect::Expired),
+            ..CheckpointNotes::default()
+        };
+        assert_eq!(encode(&notes), [1, 1, 1, b't', 1, 3, 0, 0, 0]);
     }
 }

@@ -9,6 +9,10 @@
 //! | `entities/cart/clerks` | the group of the query servers, which take hints and answer queries |
 //! | `entities/cart/readers` | the group of those query servers that read the feed |
 //! | `entities/cart/projections/orders/1` | the group of the hosts that have this version of a projection |
+//! | `entities/cart/projections/orders/1/sets` | the same for a projection whose tables the library names |
+//! | `entities/cart/operations` | the group of the operation servers, which retry, cancel and erase |
+//! | `entities/effect:mail/rate` | the confirmed name of the server that spaces the attempts of an effect type |
+//! | `entity-admin/cart` | the local name of a node's operation server |
 //! | `entity-store/cart` | the local name of a node's query server |
 //!
 //! Every node and client sees all groups. So callers learn the layout without asking, and nodes that disagree see that.
@@ -97,8 +101,21 @@ pub(crate) fn readers_group(kind: &str) -> String {
     format!("entities/{kind}/readers")
 }
 
-pub(crate) fn projection_group(kind: &str, name: &str, version: u32) -> String {
-    format!("entities/{kind}/projections/{name}/{version}")
+pub(crate) fn operation_servers_group(kind: &str) -> String {
+    format!("entities/{kind}/operations")
+}
+
+pub(crate) fn rate_name(effect: &str) -> String {
+    format!("entities/effect:{effect}/rate")
+}
+
+pub(crate) fn projection_group(kind: &str, name: &str, version: u32, has_sets: bool) -> String {
+    format!("{}{version}{}", projection_prefix(kind, name), if has_sets { "/sets" } else { "" })
+}
+
+/// The version follows it in the name of a group.
+pub(crate) fn projection_prefix(kind: &str, name: &str) -> String {
+    format!("entities/{kind}/projections/{name}/")
 }
 
 fn hosts_prefix(kind: &str) -> String {

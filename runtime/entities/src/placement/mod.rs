@@ -12,7 +12,7 @@ mod plan;
 
 pub(crate) use hash::{bytes as bytes_hash, mix, shard_of};
 pub(crate) use layout::{
-    Layout, SHARDS_MAX, balancer_name, is_kind, peer_servers_group, projection_group, query_servers_group,
-    readers_group, shard_name,
+    Layout, SHARDS_MAX, balancer_name, is_kind, operation_servers_group, peer_servers_group,
+    projection_group, projection_prefix, query_servers_group, rate_name, readers_group, shard_name,
 };
 pub(crate) use plan::{Candidate, Plan};

@@ -13,7 +13,7 @@ use crate::protocol::{Found, Query, Refusal};
 use crate::time::sleep;
 
 pub(super) struct QueryClient {
-    runtime: Runtime,
+    pub(super) runtime: Runtime,
     kind: &'static str,
     timeout: Duration,
     /// Those that have not failed yet. The last one is asked, for as long as it answers.

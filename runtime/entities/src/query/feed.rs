@@ -121,7 +121,7 @@ impl<E: Emits> Feed<E> {
             self.client.check_node().await?;
             let query = Query::Events { key: self.key.clone(), cursor: self.end.clone(), waits: true };
             let page = page(&mut self.client, &query).await?;
-            self.events = page.events.into();
+            self.events = without_marks(page.events);
             self.end = page.end;
         }
 
@@ -151,12 +151,21 @@ impl<E: Emits> Feed<E> {
     }
 
     /// The events, each with the cursor behind it. The stream ends after the first error.
+    ///
+    /// It passes over an event that this build cannot read, such as one of a later build: a reader that resumes would meet
+    /// it again each time. The node logs it, and counts it among its refused messages. To decide that yourself, use [`next`](Self::next).
     pub fn into_stream(
         self,
     ) -> impl Stream<Item = Result<(FeedEvent<E::Event>, Cursor), QueryError>> + Send + Unpin {
         Box::pin(stream::try_unfold(self, |mut feed| async {
-            let event = feed.next().await?;
-            Ok(Some(((event, feed.cursor()), feed)))
+            loop {
+                match feed.next().await {
+                    Ok(event) => return Ok(Some(((event, feed.cursor()), feed))),
+                    Err(QueryError::Entity(why)) => feed.client.runtime.note_refusal("event", E::KIND, &why),
+                    Err(error) => return Err(error),
+                }
+                feed.skip();
+            }
         }))
     }
 
@@ -169,7 +178,7 @@ impl<E: Emits> Feed<E> {
         let EventPage { events, end } = page(&mut client, &query).await?;
 
         let cursor = if let Query::Events { cursor, .. } = query { cursor } else { end.clone() };
-        Ok(Self { client, key, cursor, events: events.into(), end, entity: PhantomData })
+        Ok(Self { client, key, cursor, events: without_marks(events), end, entity: PhantomData })
     }
 }
 
@@ -192,4 +201,9 @@ async fn page(client: &mut QueryClient, query: &Query) -> Result<EventPage, Quer
         Found::Events(page) => Ok(page),
         Found::States(_) => Err(wrong_answer()),
     }
+}
+
+/// A host of release 0.1.3 passes them on.
+fn without_marks(events: Vec<(Witness, StoredEvent)>) -> VecDeque<(Witness, StoredEvent)> {
+    events.into_iter().filter(|(_, event)| !event.is_mark()).collect()
 }

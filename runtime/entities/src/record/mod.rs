@@ -2,21 +2,32 @@
 //!
 //! The first byte of a stored record is its format. In format 1, the fields of [`Record`] follow as postcard. Format 2 is
 //! only for a record with the data of timers, which follow those. `requests`
-//! has the recent requests. A shard has one more record, under the empty key: its [floor](encode_floor).
+//! has the recent requests. A shard has one more record, under the empty key: see [`ShardRecord`].
 //!
-//! Records, messages and effects may end with [trace contexts](causes).
+//! Each stored value may end with a [trailer]. `interruptions` and `work_id` are notes that messages, effects and timers share.
 
-pub(crate) mod causes;
+mod interruptions;
 mod requests;
+mod shard;
+pub(crate) mod trailer;
+mod work_id;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
+use regatta::Runtime;
 use regatta::telemetry::TraceContext;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::store::Change;
+use crate::time::unix_us_in;
+pub(crate) use interruptions::Interruptions;
 pub(crate) use requests::{Recall, Requests};
+pub(crate) use shard::{Owner, ProjectionVersions, ShardNotes, ShardRecord};
+pub(crate) use work_id::{ChildType, WorkId};
 
 /// The timers of an entity: when each is due, in microseconds since 1970.
 pub(crate) type Timers = BTreeMap<String, u64>;
@@ -27,7 +38,18 @@ pub(crate) type TimerData = BTreeMap<String, ByteBuf>;
 /// The contexts of those timers that were set within a distributed trace.
 pub(crate) type TimerCauses = BTreeMap<String, TraceContext>;
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct TimerNotes {
+    /// `None` without an outbox, and for a timer that release 0.1.3 or an earlier one has written.
+    pub(crate) id: Option<WorkId>,
+    /// Those that have failed.
+    pub(crate) attempts: u32,
+    /// Why the last one has.
+    pub(crate) error: Option<String>,
+    pub(crate) interruptions: Interruptions,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     /// The [`Entity::VERSION`](crate::Entity::VERSION) of the state.
     pub(crate) version: u32,
@@ -42,9 +64,26 @@ pub(crate) struct Record {
     pub(crate) timer_data: TimerData,
     #[serde(skip)]
     pub(crate) timer_causes: TimerCauses,
+    /// For those timers that have any.
+    #[serde(skip)]
+    pub(crate) timer_notes: BTreeMap<String, TimerNotes>,
 }
 
 impl Record {
+    /// That of an entity with the default state, which has forgotten the requests up to this stamp.
+    pub(crate) const fn blank(version: u32, floor_us: u64) -> Self {
+        Self {
+            version,
+            state: Vec::new(),
+            timers: Timers::new(),
+            expires_us: None,
+            requests: Requests::after(floor_us),
+            timer_data: TimerData::new(),
+            timer_causes: TimerCauses::new(),
+            timer_notes: BTreeMap::new(),
+        }
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let bytes_expected = self.state.len() + self.requests.bytes();
         let bytes = if self.timer_data.is_empty() {
@@ -52,7 +91,11 @@ impl Record {
         } else {
             encode_as(WITH_TIMER_DATA, &(self, &self.timer_data), bytes_expected)
         };
-        causes::append(bytes, Some(&self.timer_causes).filter(|causes| !causes.is_empty()))
+        trailer::append(
+            bytes,
+            Some(&self.timer_causes).filter(|causes| !causes.is_empty()),
+            &self.timer_notes,
+        )
     }
 
     /// # Errors
@@ -62,22 +105,49 @@ impl Record {
             [WITH_TIMER_DATA, fields @ ..] => take_fields(fields)?,
             _ => take(bytes).map(|(record, rest)| ((record, TimerData::new()), rest))?,
         };
-        Ok(Self { timer_data, timer_causes: causes::read(rest).unwrap_or_default(), ..record })
+        let (timer_causes, timer_notes) = trailer::read(rest);
+        Ok(Self { timer_data, timer_causes: timer_causes.unwrap_or_default(), timer_notes, ..record })
     }
 
-    /// Replaces the timers. Those that are new or have moved get `cause`, if its span is recorded.
-    pub(crate) fn set_timers(&mut self, timers: Timers, cause: impl FnOnce() -> Option<TraceContext>) {
+    /// Replaces the timers. Those that are new or have moved get `cause`, if its span is recorded, and their `id`.
+    pub(crate) fn set_timers(
+        &mut self,
+        timers: Timers,
+        cause: impl FnOnce() -> Option<TraceContext>,
+        id: impl Fn(&str) -> Option<WorkId>,
+    ) {
         if timers == self.timers {
             return;
         }
 
         let is_same = |name: &String| timers.get(name) == self.timers.get(name);
         self.timer_causes.retain(|name, _| is_same(name));
-        if let Some(cause) = cause().filter(TraceContext::is_sampled) {
-            let set = timers.keys().filter(|name| !is_same(name));
-            self.timer_causes.extend(set.map(|name| (name.clone(), cause.clone())));
+        self.timer_notes.retain(|name, _| is_same(name));
+
+        let cause = cause().filter(TraceContext::is_sampled);
+        for name in timers.keys().filter(|name| !is_same(name)) {
+            if let Some(cause) = &cause {
+                self.timer_causes.insert(name.clone(), cause.clone());
+            }
+            if let Some(id) = id(name) {
+                self.timer_notes.insert(name.clone(), TimerNotes { id: Some(id), ..TimerNotes::default() });
+            }
         }
         self.timers = timers;
+    }
+
+    pub(crate) fn remove_timer(&mut self, name: &str) {
+        self.timers.remove(name);
+        self.timer_data.remove(name);
+        self.timer_causes.remove(name);
+        self.timer_notes.remove(name);
+    }
+
+    /// The change that stores it. A record with nothing but requests expires.
+    pub(crate) fn change(&mut self, key: &Arc<str>, runtime: &Runtime) -> Change {
+        let is_blank = self.state.is_empty() && self.timers.is_empty();
+        self.expires_us = is_blank.then(|| unix_us_in(runtime, BLANK_KEPT));
+        Change { key: key.clone(), record: Some(self.encode().into()), due_us: self.due_us() }
     }
 
     /// When the entity must be woken next.
@@ -86,21 +156,12 @@ impl Record {
     }
 }
 
-/// The latest stamp of a request in any deleted record of a shard. An entity without a record has forgotten those up to it.
-pub(crate) fn encode_floor(floor_us: u64) -> Vec<u8> {
-    encode(&floor_us)
-}
-
-pub(crate) fn decode_floor(bytes: &[u8]) -> Result<u64, String> {
-    decode(bytes)
-}
-
 /// Any value in format 1.
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     encode_as(FORMAT, value, 0)
 }
 
-fn encode_as(format: u8, value: &impl Serialize, bytes_expected: usize) -> Vec<u8> {
+pub(crate) fn encode_as(format: u8, value: &impl Serialize, bytes_expected: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(bytes_expected + 64);
     bytes.push(format);
     postcard::to_extend(value, bytes).expect("numbers, texts and bytes can be encoded")
@@ -121,12 +182,14 @@ pub(crate) fn take<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Stri
     }
 }
 
-fn take_fields<T: DeserializeOwned>(fields: &[u8]) -> Result<(T, &[u8]), String> {
+pub(crate) fn take_fields<T: DeserializeOwned>(fields: &[u8]) -> Result<(T, &[u8]), String> {
     postcard::take_from_bytes(fields).map_err(|error| format!("it is damaged: {error}"))
 }
 
 const FORMAT: u8 = 1;
 const WITH_TIMER_DATA: u8 = 2;
+/// How long a record with the default state is kept, for the retries of its last requests.
+const BLANK_KEPT: Duration = Duration::from_secs(600);
 
 #[cfg(test)]
 mod tests {
@@ -138,20 +201,11 @@ mod tests {
         let mut requests = Requests::after(5);
         requests.remember(RequestId { stamp_us: 6, runtime: 7, number: 8 }, true, &[0xf5]);
         let timers = [("t".to_owned(), 9)].into();
-        let record = Record {
-            version: 2,
-            state: vec![0x03],
-            timers,
-            expires_us: None,
-            requests,
-            timer_data: TimerData::new(),
-            timer_causes: TimerCauses::new(),
-        };
+        let record = Record { state: vec![0x03], timers, requests, ..Record::blank(2, 0) };
 
         let stored = [1, 2, 1, 0x03, 1, 1, b't', 9, 0, 5, 5, 1, 6, 6, 7, 8, 1, 1, 0xf5];
         assert_eq!(record.encode(), stored);
         assert_eq!(Record::decode(&stored), Ok(record));
-        assert_eq!((encode_floor(9), decode_floor(&[1, 9])), (vec![1, 9], Ok(9)));
     }
 
     #[test]
@@ -168,9 +222,13 @@ mod tests {
         let cause = |span| TraceContext::new(1, span, 1, "");
         let mut record = Record::decode(&[1, 1, 0, 0, 0, 0, 0, 0, 0]).expect("a record");
 
-        record.set_timers(timers(&[("stays", 1), ("moves", 1), ("untraced", 1), ("ends", 1)]), || cause(1));
-        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 1)]), || cause(2));
-        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 3)]), || None);
+        record.set_timers(
+            timers(&[("stays", 1), ("moves", 1), ("untraced", 1), ("ends", 1)]),
+            || cause(1),
+            |_| None,
+        );
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 1)]), || cause(2), |_| None);
+        record.set_timers(timers(&[("stays", 1), ("moves", 2), ("untraced", 3)]), || None, |_| None);
 
         let spans: Vec<_> =
             record.timer_causes.iter().map(|(name, cause)| (&**name, cause.span_id())).collect();

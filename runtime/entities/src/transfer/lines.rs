@@ -1,6 +1,6 @@
 //! The lines of an export, and how they are checked.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -12,7 +12,7 @@ use super::rows::{Placer, RowLine};
 use super::{PAGE, TransferError, refuse};
 use crate::placement::is_kind;
 use crate::protocol::is_key;
-use crate::record::Record;
+use crate::record::{Record, ShardRecord};
 use crate::store;
 
 #[derive(Serialize, Deserialize)]
@@ -47,6 +47,8 @@ pub(super) enum Line {
         floor_us: u64,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rows: Option<u64>,
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        paused: BTreeSet<String>,
     },
     Row(RowLine),
 }
@@ -66,21 +68,21 @@ pub(super) struct Reader<R> {
     /// Those of entities.
     pub(super) count: u64,
     /// Known from the last line on.
-    pub(super) floor_us: Option<u64>,
+    pub(super) record: Option<ShardRecord>,
 }
 
 impl<R: BufRead> Reader<R> {
     /// `shards` are those of the store.
     pub(super) fn new(lines: R, head: &Head, shards: u32) -> Self {
         let placer = head.has_outbox().then(|| Placer::new(&head.kind, head.shards, shards));
-        Self { lines: lines.lines(), placer, count: 0, floor_us: None }
+        Self { lines: lines.lines(), placer, count: 0, record: None }
     }
 
     /// The next lines, or `None` after the last.
     pub(super) fn batch(&mut self) -> Result<Option<Batch>, TransferError> {
         let mut batch = Batch::default();
         let mut bytes = 0;
-        while self.floor_us.is_none()
+        while self.record.is_none()
             && batch.records.len() + batch.writes.len() < PAGE as usize
             && bytes < BATCH_BYTES_MAX
         {
@@ -107,8 +109,9 @@ impl<R: BufRead> Reader<R> {
             Line::End { .. } if self.lines.any(|line| line.map_or(true, |line| !line.trim().is_empty())) => {
                 Err("is the end, and more follows")
             }
-            Line::End { floor_us, .. } => {
-                self.floor_us = Some(floor_us);
+            Line::End { floor_us, paused, .. } => {
+                let record = self.record.insert(ShardRecord { floor_us, ..ShardRecord::default() });
+                record.notes.paused = paused;
                 batch.writes.extend(self.placer.iter().flat_map(Placer::new_feed));
                 Ok(())
             }

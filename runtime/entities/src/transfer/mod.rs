@@ -7,7 +7,7 @@
 //! | the first | `format`, which is `regatta.entities/1`, or `/2` for a kind with an outbox; `kind`; `shards` |
 //! | each entity | `key`; `record`, all that is stored of it, in Base64; `state`, for readers, if JSON can show it |
 //! | in `/2`, each message to the kind, effect, event and request id | `table`; `shard`; `row`, its key, and `value`, both in Base64 |
-//! | the last | `count`, of the entities; in `/2`, `rows`; `floor_us`, the latest request of a deleted entity |
+//! | the last | `count`, of the entities; in `/2`, `rows`; `floor_us`, the latest request of a deleted entity; `paused`, if an operator has paused effect types |
 //!
 //! ```
 //! use regatta_entities::store::{Simulated, Store};
@@ -27,7 +27,7 @@
 mod lines;
 mod rows;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, Seek, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -36,7 +36,7 @@ use thiserror::Error;
 
 use self::lines::{Batch, Head, Line, Reader, read_head, view, write_line};
 use crate::placement::{SHARDS_MAX, shard_of};
-use crate::record::{Record, decode_floor, encode_floor};
+use crate::record::{Owner, Record, ShardRecord};
 use crate::store::{self, Change, Commit, Epoch, Store, StoreError};
 
 /// Why an export or an import has failed.
@@ -74,12 +74,15 @@ pub async fn export(
 
     let mut count = 0;
     let mut floor_us = 0;
+    let mut paused = BTreeSet::new();
     for shard in 0..shards {
         let mut first = String::new();
         while let Some(records) = page(store, kind, shard, &mut first).await? {
             for (key, record) in records {
                 if key.is_empty() {
-                    floor_us = decode_floor(&record).map_err(StoreError::new)?.max(floor_us);
+                    let own = ShardRecord::decode(&record).map_err(StoreError::new)?;
+                    floor_us = floor_us.max(own.floor_us);
+                    paused.extend(own.notes.paused);
                     continue;
                 }
                 write_line(
@@ -95,7 +98,7 @@ pub async fn export(
         Some(outbox) => Some(rows::for_each(outbox, kind, shards, |row| write_line(&mut lines, &row)).await?),
         None => None,
     };
-    write_line(&mut lines, &Line::End { count, floor_us, rows })?;
+    write_line(&mut lines, &Line::End { count, floor_us, rows, paused })?;
     lines.flush()?;
     Ok(count)
 }
@@ -137,7 +140,7 @@ pub async fn import(
     }
 
     let start = lines.stream_position()?;
-    let floor_us = check(store, kind, shards, Reader::new(&mut lines, &head, shards)).await?;
+    let own = check(store, kind, shards, Reader::new(&mut lines, &head, shards)).await?;
     lines.seek(io::SeekFrom::Start(start))?;
 
     store.open(kind, shards).await?;
@@ -149,9 +152,9 @@ pub async fn import(
         epochs.push(store.claim(kind, shard).await?);
     }
 
-    // Keys change their shards, so each gets the latest floor of all.
-    let floor = || Change { key: "".into(), record: Some(encode_floor(floor_us).into()), due_us: None };
-    commit(store, kind, &epochs, (0..shards).map(|shard| (shard, floor())).collect(), Vec::new()).await?;
+    let own_records =
+        (0..).zip(&epochs).map(|(shard, epoch)| (shard, own_record(own.clone(), shard, *epoch)));
+    commit(store, kind, &epochs, own_records.collect(), Vec::new()).await?;
 
     let mut reader = Reader::new(&mut lines, &head, shards);
     while let Some(Batch { records, writes }) = reader.batch()? {
@@ -165,13 +168,25 @@ pub async fn import(
     Ok(reader.count)
 }
 
-/// Reads all lines, and compares them with the store. Returns the floor.
+/// The record of a shard. Keys change their shards, so each gets the latest floor of all.
+///
+/// The import counts as an owner without projections. So any projection that the store already has is rebuilt.
+fn own_record(mut record: ShardRecord, shard: u32, Epoch(epoch): Epoch) -> Change {
+    if shard > 0 {
+        record.notes.paused.clear();
+    }
+    // The export may have been made after a crash, so the shard does not count as released.
+    record.notes.owner = Some(Owner { epoch, ..Owner::default() });
+    Change { key: "".into(), record: Some(record.encode().into()), due_us: None }
+}
+
+/// Reads all lines, and compares them with the store. Returns what the last line has for the records of the shards.
 async fn check(
     store: &impl Store,
     kind: &'static str,
     shards: u32,
     mut reader: Reader<impl BufRead>,
-) -> Result<u64, TransferError> {
+) -> Result<ShardRecord, TransferError> {
     let mut others = 0_u64;
     for shard in 0..shards {
         let mut first = "\0".to_owned();
@@ -195,8 +210,8 @@ async fn check(
             }
         }
     }
-    match (others, reader.floor_us) {
-        (0, Some(floor_us)) => Ok(floor_us),
+    match (others, reader.record) {
+        (0, Some(record)) => Ok(record),
         _ => refuse(format!(
             "the store has {others} of `{kind}` that differ from the file; import into an empty one"
         )),

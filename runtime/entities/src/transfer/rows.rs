@@ -10,7 +10,6 @@ use super::{PAGE, TransferError, refuse};
 use crate::outbox::{Pair, StoredEffect, StoredEvent, StoredRequest, key_after, keys_from};
 use crate::placement::shard_of;
 use crate::protocol::is_key;
-use crate::record::decode;
 use crate::store::{OutboxStore, Row, Span, Store, StoreError, Table, Write};
 
 #[derive(Serialize, Deserialize)]
@@ -125,7 +124,7 @@ impl Placer {
                 shard
             }
             _ if self.shards == self.old_shards => line.shard,
-            Table::Effects => shard_of(&decode::<StoredEffect>(&value).map_err(|_| DAMAGED)?.entity)?,
+            Table::Effects => shard_of(&StoredEffect::decode(&value).map_err(|_| DAMAGED)?.entity)?,
             Table::Requests => shard_of(StoredRequest::entity_of(&key).ok_or(DAMAGED)?)?,
             _ => {
                 self.head = self.head.max(StoredEvent::head(Some(key)).map_err(|_| DAMAGED)?);

@@ -4,6 +4,9 @@
 //! ordinary keys are in use, two kinds of keys rest after each of their batches:
 //! - One with a large record makes its batches slow. It stays out of those of the others.
 //! - A hot one would always have a batch under way, which the others would wait for. It goes with them, but starts none.
+//!
+//! A batch is bounded in entities, bytes and rows. After a failure, which may be that of a batch that takes too long, all three
+//! bounds are halved. They grow again with each commit that succeeds.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,15 +14,16 @@ use std::time::{Duration, Instant};
 use indexmap::IndexMap;
 
 use crate::host::shared::job::{ActiveEntity, Outcome};
-use crate::store::Change;
+use crate::store::{Change, Write};
 
-#[derive(Default)]
 pub(crate) struct Batches {
     /// By the address of the entity, in the order of arrival.
     groups: IndexMap<usize, Group>,
     resting: IndexMap<Arc<str>, Rest>,
     /// When a batch last had an ordinary key.
     light_at: Option<Instant>,
+    /// The current bound on rows. The other bounds are in proportion to it.
+    rows_max: usize,
 }
 
 /// The outcomes of one entity, in order.
@@ -41,9 +45,25 @@ struct Rest {
 impl Group {
     /// Those of its record, and of what it puts into the outbox.
     fn bytes(&self) -> usize {
-        let record = self.change.iter().flat_map(|change| &change.record);
-        let values = self.outcomes.iter().flat_map(|outcome| &outcome.writes).flat_map(|write| &write.value);
-        record.chain(values).map(|bytes| bytes.len()).sum()
+        let record = self.change.iter().flat_map(|change| &change.record).map(|record| record.len());
+        let writes =
+            self.writes().map(|write| write.key.len() + write.value.as_ref().map_or(0, |value| value.len()));
+        record.chain(writes).sum()
+    }
+
+    pub(crate) fn writes(&self) -> impl Iterator<Item = &Write> {
+        self.outcomes.iter().flat_map(|outcome| &outcome.writes)
+    }
+
+    /// Its rows in the outbox.
+    pub(crate) fn rows(&self) -> usize {
+        self.outcomes.iter().map(|outcome| outcome.writes.len()).sum()
+    }
+}
+
+impl Default for Batches {
+    fn default() -> Self {
+        Self { groups: IndexMap::new(), resting: IndexMap::new(), light_at: None, rows_max: BATCH_ROWS_MAX }
     }
 }
 
@@ -61,7 +81,7 @@ impl Batches {
         group.outcomes.push(outcome);
     }
 
-    /// The next batch, of at most `count_max` entities. The one that passes the limit of bytes is the last.
+    /// The next batch, of at most `count_max` entities. The one that passes a bound is the last.
     pub(crate) fn take(&mut self, count_max: usize, now: Instant) -> Vec<Group> {
         let light_at = self.light_at;
         self.resting.retain(|_, rest| rest.end(light_at).is_some_and(|end| now < end));
@@ -70,14 +90,19 @@ impl Batches {
             return Vec::new();
         }
 
+        let count_max = count_max.min(self.rows_max);
+        let bytes_max = BATCH_BYTES_MAX / BATCH_ROWS_MAX * self.rows_max;
         let mut count = 0;
+        let mut rows = 0;
         let mut bytes = 0;
         let is_next = |_: &usize, group: &mut Group| {
             let is_next = count < count_max
-                && bytes < BATCH_BYTES_MAX
+                && rows < self.rows_max
+                && bytes < bytes_max
                 && !self.resting.get(&group.entity.key).is_some_and(|rest| rest.is_large);
             if is_next {
                 count += 1;
+                rows += group.rows();
                 bytes += group.bytes();
             }
             is_next
@@ -94,8 +119,26 @@ impl Batches {
             .filter(|_| !self.groups.is_empty())
     }
 
+    pub(crate) const fn rows_max(&self) -> usize {
+        self.rows_max
+    }
+
+    /// Notes that a batch has failed. A small one does not shrink the next: its size is not the cause.
+    pub(crate) fn failed(&mut self, batch: &[Group]) {
+        let rows: usize = batch.iter().map(|group| 1 + group.rows()).sum();
+        let bytes: usize = batch.iter().map(Group::bytes).sum();
+        let size = rows.max(bytes / (BATCH_BYTES_MAX / BATCH_ROWS_MAX));
+        if size > BATCH_ROWS_MIN {
+            self.rows_max = BATCH_ROWS_MIN.max(size.min(self.rows_max) / 2);
+        }
+    }
+
     /// Notes how long a batch has taken. Each large record rests in proportion to its share of that.
     pub(crate) fn committed(&mut self, batch: &[Group], took: Duration, now: Instant) {
+        if took < QUICK {
+            self.rows_max = BATCH_ROWS_MAX.min(self.rows_max + self.rows_max / 8);
+        }
+
         let total: usize = batch.iter().map(Group::bytes).sum();
         for group in batch {
             let is_large = group.bytes() >= LARGE_BYTES;
@@ -122,11 +165,20 @@ impl Rest {
     }
 }
 
+/// PostgreSQL commits this much in about 0.1 s, which the calls of all other keys wait for.
 const BATCH_BYTES_MAX: usize = 4 << 20;
+pub(crate) const BATCH_ROWS_MAX: usize = 8_192;
+/// Smaller batches would only multiply the syncs of the disk.
+const BATCH_ROWS_MIN: usize = 64;
+/// A quarter of the time that PostgreSQL has for a commit.
+const QUICK: Duration = Duration::from_secs(1);
+/// From here on, writing a record takes longer than the sync that it shares.
 const LARGE_BYTES: usize = 64 << 10;
 /// A key with a large record then gets a tenth of the store's time.
 const REST_FACTOR: u32 = 9;
-/// Outcomes in one batch.
+/// A key with so many outcomes in one batch has callers that never pause.
 const HOT_OUTCOMES: usize = 8;
+/// A tenth of the time that a caller has by default.
 const REST_MAX: Duration = Duration::from_secs(1);
+/// Ordinary keys that have stayed away for the time of so many batches are no longer in use.
 const LULL_FACTOR: u32 = 4;

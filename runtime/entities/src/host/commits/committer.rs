@@ -8,18 +8,17 @@ use std::time::Duration;
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
+use super::batches::{Batches, Group};
+use super::hints;
+use crate::entity::Event;
 use crate::host::shared::Host;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{Outcome, Ticket};
 use crate::host::shared::term::Term;
-use super::batches::{Batches, Group};
-use super::hints;
-use crate::entity::Event;
 use crate::protocol::Answer;
-use crate::record::encode_floor;
 use crate::store::erased::AnyStore;
-use crate::store::{Change, Commit, Scope, StoreError};
+use crate::store::{Commit, Scope, StoreError};
 use crate::time::sleep;
 
 pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outcome>) {
@@ -30,6 +29,7 @@ pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outc
         std::iter::from_fn(|| outcomes.try_recv().ok())
             .take(outcomes_max(&host))
             .for_each(|outcome| batches.add(outcome));
+        host.batch_rows.set(batches.rows_max() as u64);
         let now = host.now();
         let batch = batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
 
@@ -99,6 +99,7 @@ async fn send(
         // A check that succeeds does not show that the store takes writes.
         let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
         let Ok(mut accepted) = host.noted(concern, result) else {
+            batches.failed(&batch);
             // The callers of the outcomes, which are dropped, try again.
             return batch.iter().for_each(|group| group.entity.term.end());
         };
@@ -117,18 +118,27 @@ async fn send(
     }
 }
 
-/// Spoils the entities that an error blames. Returns whether there are any.
+/// Refuses the changes of the entities that an error blames. Returns whether there are any.
 fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
-    let Scope::Keys(keys) = &error.scope else { return false };
-
-    // A deletion also writes the shard's own record.
-    let has_floor = keys.iter().any(|key| key.is_empty());
-    let deletes = |group: &Group| group.change.as_ref().is_some_and(|change| change.record.is_none());
-    let blamed = batch.iter().filter(|group| keys.contains(&group.entity.key) || has_floor && deletes(group));
-    let blamed: Vec<_> = blamed.map(|group| &group.entity).collect();
+    let is_blamed = |group: &&Group| match &error.scope {
+        // A deletion also writes the shard's own record.
+        Scope::Keys(keys) => {
+            let deletes = group.change.as_ref().is_some_and(|change| change.record.is_none());
+            keys.iter().any(|key| *key == group.entity.key || key.is_empty() && deletes)
+        }
+        Scope::Rows(rows) => group
+            .writes()
+            .any(|write| rows.iter().any(|(table, key)| *table == write.table && *key == write.key)),
+        Scope::Unknown | Scope::Lasting => false,
+    };
+    let blamed: Vec<_> = batch.iter().filter(is_blamed).map(|group| &group.entity).collect();
 
     for entity in &blamed {
-        let text = format!("{} cannot be committed: {error}", host.the(&entity.key));
+        let subject = match &*entity.key {
+            "" => format!("the work of shard {} of `{}`", entity.term.shard, host.kind),
+            key => host.the(key),
+        };
+        let text = format!("{subject} cannot be committed: {error}");
         host.figures.store_errors.add(1);
         host.occurred(Concern::Locked, text.clone());
         entity.refuse_changes(text, host.now());
@@ -167,11 +177,13 @@ fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
         let (_, changes) = shards.entry(term.shard).or_insert_with(|| (term.epoch, BTreeMap::new()));
         let Some(change) = group.change.clone() else { continue };
 
-        if change.record.is_none() {
-            let floor = encode_floor(term.floor_us.load(Ordering::SeqCst));
-            changes.insert("".into(), Change { key: "".into(), record: Some(floor.into()), due_us: None });
+        // A deletion raises the floor. The record of the shard is taken as it is now, because several may have changed it.
+        if change.record.is_none() || change.key.is_empty() {
+            changes.insert("".into(), term.record());
         }
-        changes.insert(change.key.clone(), change);
+        if !change.key.is_empty() {
+            changes.insert(change.key.clone(), change);
+        }
     }
 
     let commit = |(shard, (epoch, changes)): (_, (_, BTreeMap<_, _>))| Commit {
@@ -189,6 +201,7 @@ fn settle(is_accepted: bool, group: Group) {
     }
 
     group.entity.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
+    group.entity.uncommitted_rows.subtract(group.rows());
     group.outcomes.into_iter().for_each(Outcome::release);
     if let Some(due_us) = group.change.and_then(|change| change.due_us) {
         alarm::set(&group.entity, due_us);
@@ -197,4 +210,5 @@ fn settle(is_accepted: bool, group: Group) {
 
 /// Entities in one batch.
 const BATCH_MAX: usize = 1_024;
+/// A quarter of the time in which a lost node's shards are taken over.
 const CHECK_EVERY: Duration = Duration::from_secs(1);

@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 
 use regatta::{Pid, ServerRef, fault_point};
 
+use super::batches::Group;
 use crate::host::queries::query_server::QueryServer;
 use crate::host::shared::Host;
 use crate::host::shared::term::Term;
-use super::batches::Group;
-use crate::outbox::{Pair, StoredEvent};
+use crate::outbox::{Pair, StoredEffect, StoredEvent};
 use crate::placement::{query_servers_group, readers_group, shard_name};
 use crate::protocol::Hint;
 use crate::store::{Table, Write};
@@ -31,7 +31,9 @@ pub(crate) fn writes_of(batch: &[Group]) -> Vec<Write> {
 
 /// Tells inboxes, effects and readers what the store has accepted. This never waits.
 pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
-    let Some(outbox) = &host.outbox else { return };
+    if !host.has_tables {
+        return;
+    }
     let mut heads = BTreeMap::new();
     let mut receivers: BTreeMap<&str, Receivers<'_>> = BTreeMap::new();
 
@@ -39,14 +41,19 @@ pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Grou
         match (write.table, &write.value) {
             _ if is_new_event(write) => {
                 heads.insert(term.shard, term.head.fetch_add(1, Ordering::SeqCst) + 1);
-                outbox.figures.events.add(1);
+                host.outbox_figures.events.add(1);
             }
             (Table::Messages, Some(_)) => {
                 let keys = receivers.entry(&write.kind).or_default().entry(write.shard).or_default();
                 keys.extend(Pair::of(&write.key).map(|pair| pair.receiver));
             }
-            (Table::Messages, None) => outbox.figures.delivered.add(1),
-            (Table::Effects, Some(_)) => outbox.effects.iter().for_each(|shards| shards.add([term.shard])),
+            (Table::Messages, None) => host.outbox_figures.delivered.add(1),
+            (Table::Effects, Some(_)) => {
+                let of_name = |name| host.outbox.as_ref()?.new_effects.get(name);
+                if let Some(new) = StoredEffect::name_of(&write.key).and_then(of_name) {
+                    new.add(term.shard, &write.key);
+                }
+            }
             _ => {}
         }
     }
@@ -86,16 +93,17 @@ fn hint(host: &Host, query_server: Option<Pid>, hint: Hint) {
     let query_server =
         query_server.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<QueryServer>::from_pid);
     if query_server.is_none_or(|query_server| host.runtime.try_cast(&query_server, hint).is_err()) {
-        host.outbox().figures.hints_lost.add(1);
+        host.outbox_figures.hints_lost.add(1);
     }
 }
 
 fn writes(group: &Group) -> impl Iterator<Item = (&Term, &Write)> {
-    group.outcomes.iter().flat_map(|outcome| &outcome.writes).map(|write| (&*group.entity.term, write))
+    group.writes().map(|write| (&*group.entity.term, write))
 }
 
 fn is_new_event(write: &Write) -> bool {
     write.table == Table::Events && write.key.is_empty()
 }
 
+/// With the longest keys, a hint stays below the smallest limit on a message.
 const HINT_KEYS_MAX: usize = 100;

@@ -2,21 +2,22 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use tracing::Instrument;
 
-use crate::host::shared::alarm;
+use super::live::{Live, Step};
+use super::timers::{TIMER_RETRY, wake};
+use crate::entity::Entity;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::failure;
 use crate::host::shared::job::{ActiveEntity, Job, Outcome, Responder, Ticket, Work, bytes_of};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::usage::Usage;
 use crate::host::shared::waiters::ListedCall;
-use super::live::{Live, Step, TIMER_RETRY};
-use crate::entity::Entity;
 use crate::protocol::Answer;
 use crate::record::Record;
 use crate::store::Change;
@@ -29,7 +30,7 @@ pub(crate) struct Activation(Box<dyn Handler>);
 pub(crate) type Activate = fn() -> Activation;
 
 pub(crate) fn activate<E: Entity>() -> Activation {
-    Activation(Box::new(Activated::<E> { live: None, usage: Usage::default() }))
+    Activation(Box::new(Activated::<E> { live: None, usage: Usage::default(), call_time: Duration::ZERO }))
 }
 
 impl Server for Activation {
@@ -70,6 +71,8 @@ trait Handler: Send {
 struct Activated<E> {
     live: Option<Live<E>>,
     usage: Usage,
+    /// The time that calls have taken since the last delivery.
+    call_time: Duration,
 }
 
 impl<E: Entity> Handler for Activated<E> {
@@ -92,16 +95,23 @@ impl<E: Entity> Handler for Activated<E> {
             let begun = host.now();
             // The block keeps the step out of this future, which must stay small.
             let after_commit = {
-                let stepped = step(&mut self.live, entity, work).await;
-                host.busiest.note(entity, &mut self.usage, begun, host.now());
+                let is_delivery = matches!(work, Work::Deliver(_));
+                let stepped = step(&mut self.live, entity, work, self.call_time).await;
+                let now = host.now();
+                host.busiest.note(entity, &mut self.usage, begun, now);
+                self.call_time = if is_delivery { Duration::ZERO } else { self.call_time + (now - begun) };
 
                 // The writes of an entity are committed together, so they must not pile up.
-                let has_writes = stepped.as_ref().is_ok_and(|step| !step.writes.is_empty());
-                if !has_writes || entity.bytes() <= UNCOMMITTED_BYTES_MAX {
+                let rows = stepped.as_ref().map_or(0, |step| step.writes.len() as u64);
+                let earlier_rows = entity.uncommitted_rows.value();
+                let fits = || {
+                    earlier_rows + rows <= host.batch_rows.value() && entity.bytes() <= UNCOMMITTED_BYTES_MAX
+                };
+                if rows == 0 || earlier_rows == 0 || fits() {
                     return conclude(stepped, ticket, responder, listed);
                 }
                 Box::pin(async move {
-                    ticket.entity.commit(Vec::new()).await;
+                    ticket.entity.flush().await;
                     conclude(stepped, ticket, responder, listed);
                 })
             };
@@ -150,6 +160,7 @@ async fn step<E: Entity>(
     live: &mut Option<Live<E>>,
     entity: &Arc<ActiveEntity>,
     work: Work,
+    call_time: Duration,
 ) -> Result<Step, Answer> {
     let term = &entity.term;
     let host = &term.host;
@@ -168,34 +179,22 @@ async fn step<E: Entity>(
                 Err(_) if matches!(work, Work::Delete) => {
                     live.insert(Live::new(host.runtime.clock().unix_us()))
                 }
-                Err(why) => return unreadable(entity, bytes, &why, !matches!(work, Work::Wake)),
+                Err(why) => {
+                    return unreadable(entity, bytes, &why, !matches!(work, Work::Wake | Work::WakeInTurn));
+                }
             },
         },
     };
     match work {
         Work::Call(ref attempt) => live.call(entity, attempt).await,
-        Work::Wake => Box::pin(wake(live, entity)).await.ok_or(Answer::Moving),
+        Work::Wake => Box::pin(wake(live, entity, false)).await.ok_or(Answer::Moving),
+        Work::WakeInTurn => Box::pin(wake(live, entity, true)).await.ok_or(Answer::Moving),
         Work::Show => Ok(Step { reply: live.show().map_err(Answer::Failed)?, ..Step::default() }),
-        Work::Delete => Ok(Step { change: Some(live.expire(entity)), ..Step::default() }),
+        Work::Delete => Ok(live.delete(entity)),
         Work::Once(once) => Box::pin(once.call(live, entity)).await,
-        Work::Deliver(delivery) => Box::pin(delivery.handle(live, entity)).await,
-        Work::Unpark(unpark) => Box::pin(unpark.run(entity)).await,
+        Work::Deliver(delivery) => Box::pin(delivery.handle(live, entity, call_time)).await,
         Work::Migrate(version) => Box::pin(live.migrate(entity, version)).await,
     }
-}
-
-/// Handles the timers that are due. If none is yet, sets the alarm for the next.
-async fn wake<E: Entity>(live: &mut Live<E>, entity: &Arc<ActiveEntity>) -> Option<Step> {
-    let due_us = live.due_us()?;
-    let now_us = entity.term.host.runtime.clock().unix_us();
-    if now_us < due_us {
-        // The shard takes no further wake-up until this one has ended.
-        alarm::set(entity, due_us.max(now_us + 1_000));
-        return None;
-    }
-
-    // A timer may act on the world outside, so the store must first have all changes of the entity, and confirm the term.
-    if entity.commit(Vec::new()).await { Some(live.wake(entity).await) } else { None }
 }
 
 async fn load(entity: &ActiveEntity) -> Result<Option<Vec<u8>>, Answer> {
@@ -234,6 +233,7 @@ fn pass_on(mut outcome: Outcome) {
     let host = &entity.term.host;
     let settings = &host.settings;
     let uncommitted = entity.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
+    entity.uncommitted_rows.add(writes.len());
     let reads_on_lease = settings.reads_on_lease
         && change.is_none()
         && writes.is_empty()
@@ -248,4 +248,5 @@ fn pass_on(mut outcome: Outcome) {
     let _ended = entity.term.channels.committer.clone().send(outcome);
 }
 
+/// Twice the bytes of a batch, because this also counts the calls in the entity's queue.
 const UNCOMMITTED_BYTES_MAX: u64 = 8 << 20;

@@ -7,18 +7,20 @@ use regatta::sometimes;
 use serde::{Deserialize, Serialize};
 use tracing::Instrument;
 
+use super::live::{Handled, Live, Origin, Step};
+use crate::entity::{Entity, StoredReply};
 use crate::host::shared::Host;
+use crate::host::shared::care::noted_attempt;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{Undone, guarded};
 use crate::host::shared::job::{ActiveEntity, Delivery, bytes_of};
-use crate::host::shared::outbox::{BACK_OFF_MAX, Page, READ_BYTES};
+use crate::host::shared::outbox::BACK_OFF_MAX;
+use crate::host::shared::rows::{Page, READ_BYTES};
 use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::term::Term;
-use super::live::{Handled, Live, Origin, Step};
-use crate::entity::{Entity, StoredReply};
 use crate::outbox::{Address, Body, Failure, Pair, StoredMessage, key_after};
 use crate::protocol::Answer;
-use crate::record::encode;
+use crate::record::{Interruptions, encode};
 use crate::store::{Row, Table};
 use crate::time::unix_us_in;
 
@@ -29,28 +31,49 @@ pub(crate) struct Progress {
     pub(crate) passed: usize,
     /// The key from which reading goes on.
     pub(crate) next: Vec<u8>,
+    /// Whether the entity also had calls under way.
+    pub(crate) has_calls: bool,
 }
 
 impl Delivery {
     /// The messages of a page that no earlier one holds back, and where the rows begin that were not looked at.
-    pub(crate) fn of(term: &Arc<Term>, page: Page, bytes_max: usize) -> (Self, Option<Vec<u8>>) {
-        let mut delivery = Self { term: term.clone(), messages: Vec::new(), bytes: DELIVERY_BYTES };
+    pub(crate) fn of(
+        term: &Arc<Term>,
+        revision: u64,
+        page: Page,
+        bytes_max: usize,
+    ) -> (Self, Option<Vec<u8>>) {
+        let mut delivery = Self {
+            term: term.clone(),
+            revision,
+            needs_care: false,
+            messages: Vec::new(),
+            bytes: DELIVERY_BYTES,
+        };
         let mut rest = Vec::new();
         for row in page.rows {
             if row.key < rest {
                 continue;
             }
-            if delivery.bytes > bytes_max && !delivery.messages.is_empty() {
+            let is_full = delivery.bytes > bytes_max || delivery.needs_care;
+            if is_full && !delivery.messages.is_empty() {
                 return (delivery, Some(rest));
             }
-
-            if let Some(message) = due(&term.host, &row) {
-                rest = key_after(&row.key);
-                delivery.bytes += row.bytes() + size_of::<(Vec<u8>, StoredMessage)>();
-                delivery.messages.push((row.key, message));
-            } else {
+            let Some(message) = due(&term.host, &row) else {
                 rest = Pair::end_of(&row.key);
+                continue;
+            };
+
+            // A message that needs care has a delivery to itself.
+            let interruptions = term.host.interruptions(message.notes.interruptions);
+            let needs_care = term.needs_care(message.notes.sent_us.unwrap_or_default(), interruptions);
+            if needs_care && !delivery.messages.is_empty() {
+                return (delivery, Some(rest));
             }
+            delivery.needs_care = needs_care;
+            rest = key_after(&row.key);
+            delivery.bytes += row.bytes() + size_of::<(Vec<u8>, StoredMessage)>();
+            delivery.messages.push((row.key, message));
         }
         (delivery, (!page.is_whole).then_some(rest))
     }
@@ -59,32 +82,51 @@ impl Delivery {
         self.messages.len()
     }
 
+    /// Those of its message, if that needs care.
+    pub(crate) fn interruptions(&self) -> Option<Interruptions> {
+        let (_, message) = self.messages.first().filter(|_| self.needs_care)?;
+        Some(self.term.host.interruptions(message.notes.interruptions))
+    }
+
     /// Handles the messages, or as many as fit into one slice of time. The reply is the [`Progress`].
+    ///
+    /// `call_time` is what calls have taken since the last delivery.
     pub(crate) async fn handle<E: Entity>(
         self,
         live: &mut Live<E>,
         entity: &Arc<ActiveEntity>,
+        call_time: Duration,
     ) -> Result<Step, Answer> {
         let term = &entity.term;
         let host = &term.host;
         if !Arc::ptr_eq(term, &self.term) {
             return Err(Answer::Moving);
         }
+        if term.revision() != self.revision {
+            // They are read again.
+            return Err(Answer::Overloaded);
+        }
 
-        let until = host.now() + SLICE;
+        let until = host.now() + (CALL_TIME_FACTOR * call_time).clamp(SLICE_MIN, SLICE_MAX);
         let mut step = Step::default();
-        let mut progress = Progress::default();
+        let mut progress = Progress { has_calls: entity.jobs() > 1, ..Progress::default() };
         let mut has_changed = false;
         let mut bytes = 0;
-        for (key, message) in self.messages {
+        for (key, mut message) in self.messages {
             let Some(pair) = Pair::of(&key).filter(|_| key >= progress.next) else {
                 progress.passed += 1;
                 continue;
             };
             let writes_before = step.writes.len();
 
-            let span = spans::of(host, &entity.key, Activity::Message, message.cause.as_ref());
-            match guarded(entity, handle(live, entity, pair.sender, &message.body)).instrument(span).await {
+            let result = if self.needs_care {
+                Box::pin(handle_with_care(live, entity, &key, pair.sender, &mut message))
+                    .await
+                    .ok_or(Answer::Moving)?
+            } else {
+                handle(live, entity, pair.sender, &message).await
+            };
+            match result {
                 Ok(handled) => {
                     has_changed |= handled.has_changed;
                     step.add(handled);
@@ -105,7 +147,10 @@ impl Delivery {
 
             progress.passed += 1;
             bytes += bytes_of(&step.writes[writes_before..]);
-            if bytes >= READ_BYTES || host.now() >= until {
+            if bytes >= READ_BYTES
+                || step.writes.len() as u64 >= host.batch_rows.value()
+                || host.now() >= until
+            {
                 break;
             }
         }
@@ -116,40 +161,79 @@ impl Delivery {
     }
 }
 
+/// Leaves in the message the interruptions that count after this attempt. `None` if the attempt could not be committed.
+async fn handle_with_care<E: Entity>(
+    live: &mut Live<E>,
+    entity: &Arc<ActiveEntity>,
+    key: &[u8],
+    sender: Address<'_>,
+    message: &mut StoredMessage,
+) -> Option<Result<Handled, Undone>> {
+    let term = &entity.term;
+    let host = &term.host;
+    let about =
+        || format!("a message from `{}` to {}", sender.to_string().escape_debug(), host.the(&entity.key));
+    host.note_interruption(message.notes.interruptions, about);
+
+    let interruptions = host.interruptions(message.notes.interruptions);
+    if let Some(reason) = interruptions.reason_to_park() {
+        message.notes.interruptions = interruptions;
+        return Some(Err(Undone::Failed(format!(
+            "{} has a message that is not run: {reason}",
+            host.the(&entity.key)
+        ))));
+    }
+
+    message.notes.interruptions = Interruptions::default();
+    let note = |interruptions| {
+        let mut begun = message.clone();
+        begun.notes.interruptions = interruptions;
+        entity.commit(None, vec![term.write(Table::Messages, key.to_vec(), Some(begun.encode()))])
+    };
+    noted_attempt(host, interruptions, note, handle(live, entity, sender, message)).await
+}
+
 async fn handle<E: Entity>(
     live: &mut Live<E>,
     entity: &Arc<ActiveEntity>,
     sender: Address<'_>,
-    body: &Body,
+    message: &StoredMessage,
 ) -> Result<Handled, Undone> {
-    match body {
-        Body::Request { request, wants_reply } => {
-            live.request(entity, request, Origin::Message { sender, wants_reply: *wants_reply }).await
-        }
-        Body::Reply { request, reply } => {
-            live.reply(entity, sender, StoredReply::new(sender.kind, request.clone(), reply.clone())).await
-        }
+    let term = &entity.term;
+    let notes = &message.notes;
+    // The reply has the request, and would bring the erased key back.
+    if notes.asked_us.is_some_and(|asked_us| term.notes.lock().was_erased_since(&entity.key, asked_us)) {
+        return Ok(Handled::default());
     }
-}
 
-/// The message of a row, or why it is parked. One that cannot be decoded counts as parked.
-pub(crate) fn read_message(row: &Row) -> Result<StoredMessage, Failure> {
-    let unreadable =
-        |why| Failure { attempts: 0, reason: format!("its row cannot be read: {why}"), retry_us: None };
-    match StoredMessage::decode(&row.value).map_err(unreadable)? {
-        StoredMessage { failure: Some(failure @ Failure { retry_us: None, .. }), .. } => Err(failure),
-        message => Ok(message),
-    }
+    // Release 0.1.3 has stored no id.
+    let id = notes.id.unwrap_or_else(|| term.host.new_work_id());
+    let span = spans::of(&term.host, &entity.key, Activity::Message, message.cause.as_ref());
+    let handler = async {
+        match &message.body {
+            Body::Request { request, wants_reply } => {
+                let origin =
+                    Origin::Message { sender, wants_reply: *wants_reply, id, sent_us: notes.sent_us };
+                live.request(entity, request, origin).await
+            }
+            Body::Reply { request, reply } => {
+                let reply =
+                    StoredReply::new(sender.kind, request.clone(), reply.clone(), notes.is_cancellation);
+                live.reply(entity, sender, reply, id).await
+            }
+        }
+    };
+    guarded(entity, handler).instrument(span).await
 }
 
 /// The message of a row, unless it waits for its retry or for an operator. That is reported.
 fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
     let pair = Pair::of(&row.key)?;
-    let message = match read_message(row) {
+    let message = match StoredMessage::unless_parked(&row.value) {
         Ok(message) => message,
         Err(Failure { reason, .. }) => {
             let text = format!(
-                "a message from {} is parked: {reason}; see `entity parked {}`",
+                "a message from {} is parked: {reason}; see `entity parked {}`, and retry or drop it",
                 pair.sender, host.kind
             );
             host.occurred(Concern::Parked, text.escape_debug().collect());
@@ -158,11 +242,15 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
     };
 
     // A time beyond the longest pause was set by a clock that is ahead.
-    let is_ahead =
-        |at: u64| (host.runtime.clock().unix_us()..=unix_us_in(&host.runtime, BACK_OFF_MAX)).contains(&at);
+    let is_ahead = |at: u64| (host.now_us()..=unix_us_in(&host.runtime, BACK_OFF_MAX)).contains(&at);
     match &message.failure {
         Some(failure) if failure.retry_us.is_some_and(is_ahead) => {
-            host.occurred(Concern::Message, failure.reason.escape_debug().collect());
+            let text = format!(
+                "{}; see `entity waiting {}`",
+                failure.reason.escape_debug(),
+                host.argument(pair.receiver)
+            );
+            host.occurred(Concern::Message, text);
             None
         }
         failure => {
@@ -175,9 +263,10 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
 /// The message after one more failure.
 fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage {
     let attempts = message.failure.map_or(0, |failure| failure.attempts).saturating_add(1);
-    let is_retried = attempts < host.settings.outbox.message_attempts;
+    let is_retried = attempts < host.settings.outbox.message_attempts
+        && message.notes.interruptions.reason_to_park().is_none();
     if !is_retried {
-        host.outbox().figures.parked.add(1);
+        host.outbox_figures.parked.add(1);
     }
 
     let retry_us = is_retried.then(|| unix_us_in(&host.runtime, host.back_off(attempts)));
@@ -185,6 +274,11 @@ fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage 
 }
 
 /// After this long, what was handled is committed, and calls get their turn.
-const SLICE: Duration = Duration::from_millis(20);
+const SLICE_MIN: Duration = Duration::from_millis(20);
+/// A slice is so many times as long as the calls before it have taken. Each call may then lead to about that many messages for
+/// the entity, without a backlog that grows.
+const CALL_TIME_FACTOR: u32 = 4;
+/// A tenth of the time that a caller has by default.
+const SLICE_MAX: Duration = Duration::from_secs(1);
 /// About what a delivery takes besides its messages.
 const DELIVERY_BYTES: usize = 512;

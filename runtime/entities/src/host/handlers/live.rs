@@ -1,30 +1,25 @@
 //! An entity in memory, and one step of its state. Nothing here waits for a commit.
 
 use std::sync::{Arc, atomic};
-use std::time::Duration;
 
 use regatta::server::Codec;
 use regatta::sometimes;
-use tracing::Instrument;
 
-use crate::host::shared::concerns::Concern;
+use super::outputs::{Source, check_room, check_timer_data, stage};
+use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::shared::failure::{Undone, guarded};
 use crate::host::shared::job::ActiveEntity;
-use crate::host::shared::spans::{self, Activity};
 use crate::host::shared::stuck::watched;
-use super::outputs::{check_room, check_timer_data, stage};
-use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
-use crate::outbox::{Address, Body};
+use crate::outbox::{Address, Body, Mark, StoredEvent};
 use crate::protocol::{Answer, Attempt};
-use crate::record::{Recall, Record, Requests, TimerCauses, TimerData, Timers};
-use crate::store::{Change, Write};
-use crate::time::unix_us_in;
+use crate::record::{ChildType, Recall, Record, Timers, WorkId, encode};
+use crate::store::{Change, Table, Write};
 
 pub(crate) struct Live<E> {
     /// Taken while a handler runs. If that fails, the next one gets it from the record again.
     state: Option<E>,
     /// What the store has once all changes are committed. An empty state stands for the default.
-    record: Record,
+    pub(crate) record: Record,
 }
 
 /// What a job has led to.
@@ -37,6 +32,7 @@ pub(crate) struct Step {
 }
 
 /// What one handler has led to.
+#[derive(Default)]
 pub(crate) struct Handled {
     pub(crate) reply: Vec<u8>,
     /// Whether the record differs.
@@ -48,8 +44,8 @@ pub(crate) struct Handled {
 /// Where a request comes from.
 #[derive(Clone, Copy)]
 pub(crate) enum Origin<'a> {
-    Caller,
-    Message { sender: Address<'a>, wants_reply: bool },
+    Caller(Source<'a>),
+    Message { sender: Address<'a>, wants_reply: bool, id: WorkId, sent_us: Option<u64> },
 }
 
 impl Step {
@@ -66,16 +62,7 @@ impl<E: Entity> Live<E> {
 
     /// An entity without a record.
     pub(crate) fn new(floor_us: u64) -> Self {
-        let requests = Requests::after(floor_us);
-        Self::stored(Record {
-            version: E::VERSION,
-            state: Vec::new(),
-            timers: Timers::new(),
-            expires_us: None,
-            requests,
-            timer_data: TimerData::new(),
-            timer_causes: TimerCauses::new(),
-        })
+        Self::stored(Record::blank(E::VERSION, floor_us))
     }
 
     /// Handles a request, unless it has been handled.
@@ -97,7 +84,8 @@ impl<E: Entity> Live<E> {
         }
 
         let Handled { reply, has_changed, events, writes } =
-            guarded(entity, self.request(entity, &attempt.body, Origin::Caller)).await?;
+            guarded(entity, self.request(entity, &attempt.body, Origin::Caller(Source::Call(attempt.id))))
+                .await?;
 
         // A retry is stored even if it has changed nothing, because the attempt before it may still arrive, and would.
         let is_stored = host.store().is_some()
@@ -137,25 +125,30 @@ impl<E: Entity> Live<E> {
             Err(reason) => {
                 // Without a store there is no earlier state to return to, so this one stays.
                 if host.store().is_none() {
-                    self.adopt(entity, state, &mut ctx)?;
+                    self.adopt(entity, state, &mut ctx, None)?;
                 }
                 return Err(reason.into());
             }
         };
 
-        match origin {
-            Origin::Caller => check_room(host, &ctx.outputs)?,
-            Origin::Message { sender, wants_reply: true } => {
-                let body = Body::Reply { request: body.to_vec(), reply: Ok(reply.clone().into()) };
-                ctx.outputs.push(Output::Message {
-                    kind: sender.kind.to_owned().into(),
-                    key: sender.key.to_owned(),
-                    body,
-                });
+        let source = match origin {
+            Origin::Caller(source) => {
+                check_room(host, &ctx.outputs)?;
+                source
             }
-            Origin::Message { .. } => {}
-        }
-        Ok(Handled { reply, ..self.finish(entity, state, &mut ctx).await? })
+            Origin::Message { sender, wants_reply, id, sent_us } => {
+                if wants_reply {
+                    ctx.outputs.push(Output::Reply {
+                        kind: sender.kind.to_owned(),
+                        key: sender.key.to_owned(),
+                        body: Body::Reply { request: body.to_vec(), reply: Ok(reply.clone().into()) },
+                        asked_us: sent_us,
+                    });
+                }
+                Source::Stored(id)
+            }
+        };
+        Ok(Handled { reply, ..self.finish(entity, state, &mut ctx, source).await? })
     }
 
     /// Runs [`Entity::reply`].
@@ -164,6 +157,7 @@ impl<E: Entity> Live<E> {
         entity: &Arc<ActiveEntity>,
         sender: Address<'_>,
         reply: StoredReply,
+        id: WorkId,
     ) -> Result<Handled, Undone> {
         let mut state = self.take_state(entity)?;
         let mut ctx = context(entity, &self.record);
@@ -171,7 +165,7 @@ impl<E: Entity> Live<E> {
         watched(entity, state.reply(&reply, &mut ctx)).await?;
 
         reply.check_read()?;
-        self.finish(entity, state, &mut ctx).await
+        self.finish(entity, state, &mut ctx, Source::Stored(id)).await
     }
 
     /// Has the state stored in the version of this build, which must be at least the given one.
@@ -190,75 +184,24 @@ impl<E: Entity> Live<E> {
         Ok(Step { change: Some(self.change(entity)), ..Step::default() })
     }
 
-    pub(crate) fn due_us(&self) -> Option<u64> {
-        self.record.due_us()
-    }
-
-    /// Handles the timers that are due, or has the record deleted if it has expired.
-    pub(crate) async fn wake(&mut self, entity: &Arc<ActiveEntity>) -> Step {
-        let runtime = &entity.term.host.runtime;
-        let now_us = runtime.clock().unix_us();
-        if self.record.expires_us.is_some_and(|at| at <= now_us) {
-            return Step { change: Some(self.expire(entity)), ..Step::default() };
-        }
-
-        let mut due: Vec<(u64, String)> =
-            self.record.timers.iter().map(|(name, at)| (*at, name.clone())).collect();
-        due.retain(|(at, _)| *at <= now_us);
-        due.sort_unstable();
-
-        let mut step = Step::default();
-        for (at, name) in &due {
-            // An earlier timer may have cancelled or moved it.
-            if self.record.timers.get(name) != Some(at) {
-                continue;
-            }
-
-            let cause = self.record.timer_causes.get(name);
-            let span = spans::of(&entity.term.host, &entity.key, Activity::Timer(name), cause);
-            match guarded(entity, self.timer(entity, name)).instrument(span).await {
-                Ok(handled) => step.add(handled),
-                Err(Undone::Store(_) | Undone::Backlog) => {
-                    self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_WAIT));
-                }
-                Err(Undone::Failed(reason)) => {
-                    entity.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
-                    self.record.timers.insert(name.clone(), unix_us_in(runtime, TIMER_RETRY));
-                }
-            }
-        }
-        step.change = (!due.is_empty()).then(|| self.change(entity));
-        step
-    }
-
-    async fn timer(&mut self, entity: &Arc<ActiveEntity>, name: &str) -> Result<Handled, Undone> {
-        let mut state = self.take_state(entity)?;
-        let mut ctx = context(entity, &self.record);
-        ctx.due_data = ctx.timer_data.remove(name);
-        ctx.cancel_timer(name);
-        watched(entity, state.timer(name, &mut ctx)).await?;
-
-        check_room(&entity.term.host, &ctx.outputs)?;
-        self.finish(entity, state, &mut ctx).await
-    }
-
     /// Keeps all that a handler has done, or nothing of it.
-    async fn finish(
+    pub(crate) async fn finish(
         &mut self,
         entity: &ActiveEntity,
         state: E,
         ctx: &mut EntityContext<'_>,
+        source: Source<'_>,
     ) -> Result<Handled, Undone> {
         let mut writes = Vec::new();
         if !ctx.outputs.is_empty() {
-            writes = Box::pin(stage(entity, std::mem::take(&mut ctx.outputs))).await?;
+            writes = Box::pin(stage(entity, std::mem::take(&mut ctx.outputs), source)).await?;
         }
 
-        let has_changed = self.adopt(entity, state, ctx)?;
+        let has_changed = self.adopt(entity, state, ctx, Some(source))?;
         Ok(Handled { reply: Vec::new(), has_changed, events: std::mem::take(&mut ctx.events), writes })
     }
 
-    fn take_state(&mut self, entity: &ActiveEntity) -> Result<E, String> {
+    pub(crate) fn take_state(&mut self, entity: &ActiveEntity) -> Result<E, String> {
         let host = &entity.term.host;
         let note =
             |why: &String| host.runtime.note_refusal("record", host.kind, &format_args!("an entity {why}"));
@@ -288,6 +231,7 @@ impl<E: Entity> Live<E> {
         entity: &ActiveEntity,
         mut state: E,
         ctx: &mut EntityContext<'_>,
+        source: Option<Source<'_>>,
     ) -> Result<bool, String> {
         if ctx.is_deleted {
             state = E::default();
@@ -319,7 +263,11 @@ impl<E: Entity> Live<E> {
                 encoded.shrink_to_fit();
                 self.record.state = encoded;
                 self.record.version = E::VERSION;
-                self.record.set_timers(timers, || entity.term.host.runtime.trace_context());
+                let host = &entity.term.host;
+                // Only what a timer puts into the outbox needs its id.
+                let source = source.filter(|_| host.outbox.is_some());
+                let id = |name: &str| Some(source?.id(entity).child(ChildType::Timer, name, 0));
+                self.record.set_timers(timers, || host.runtime.trace_context(), id);
                 self.record.timer_data = std::mem::take(&mut ctx.timer_data);
             }
         }
@@ -328,13 +276,7 @@ impl<E: Entity> Live<E> {
     }
 
     pub(crate) fn change(&mut self, entity: &ActiveEntity) -> Change {
-        let is_blank = self.record.state.is_empty() && self.record.timers.is_empty();
-        self.record.expires_us = is_blank.then(|| unix_us_in(&entity.term.host.runtime, BLANK_KEPT));
-        Change {
-            key: entity.key.clone(),
-            record: Some(self.record.encode().into()),
-            due_us: self.record.due_us(),
-        }
+        self.record.change(&entity.key, &entity.term.host.runtime)
     }
 
     /// The record of an entity without a store, with its state as it is now.
@@ -345,6 +287,18 @@ impl<E: Entity> Live<E> {
         Ok(Record { state, ..Self::new(0).record }.encode())
     }
 
+    /// Deletes the record for an operator. That emits no event, so a mark tells the projections.
+    pub(crate) fn delete(&mut self, entity: &ActiveEntity) -> Step {
+        let term = &entity.term;
+        let mut step = Step { change: Some(self.expire(entity)), ..Step::default() };
+        term.host.note_timers_changed(&entity.key);
+        if !term.host.settings.outbox.projections.is_empty() {
+            let mark = StoredEvent::of_mark(&Mark::Removed(Some(entity.key.to_string())), term.host.now_us());
+            step.writes.push(term.write(Table::Events, Vec::new(), Some(encode(&mark))));
+        }
+        step
+    }
+
     pub(crate) fn expire(&mut self, entity: &ActiveEntity) -> Change {
         let latest_us = self.record.requests.latest_us();
         entity.term.floor_us.fetch_max(latest_us, atomic::Ordering::SeqCst);
@@ -353,7 +307,7 @@ impl<E: Entity> Live<E> {
     }
 }
 
-fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityContext<'a> {
+pub(crate) fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityContext<'a> {
     let host = &entity.term.host;
     EntityContext {
         key: &entity.key,
@@ -387,10 +341,3 @@ fn check_readable<E: Entity>(state: &[u8]) -> Result<(), String> {
     let decoded = Codec::Cbor.decode::<E>(state);
     decoded.map(drop).map_err(|error| format!("has left a state that could not be read again: {error}"))
 }
-
-/// How long a timer is put off if the entity cannot handle it.
-pub(crate) const TIMER_RETRY: Duration = Duration::from_secs(60);
-/// The same, if the outbox cannot take what it sends.
-const TIMER_WAIT: Duration = Duration::from_secs(2);
-/// How long a record with the default state is kept, for the retries of its last requests.
-const BLANK_KEPT: Duration = Duration::from_secs(600);

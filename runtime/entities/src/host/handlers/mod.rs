@@ -5,3 +5,5 @@ pub(crate) mod delivery;
 pub(crate) mod live;
 pub(crate) mod once;
 pub(crate) mod outputs;
+pub(crate) mod same_request;
+pub(crate) mod timers;

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::failure::{failure, guarded};
-use crate::host::shared::job::{ActiveEntity, Once};
 use super::live::{Live, Origin, Step};
+use super::outputs::Source;
+use super::same_request::is_same_request;
 use crate::entity::Entity;
 use crate::error::Cause;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::failure::{failure, guarded};
+use crate::host::shared::job::{ActiveEntity, Once, bytes_of};
 use crate::outbox::{StoredRequest, keys_under};
 use crate::placement::bytes_hash;
 use crate::protocol::{Answer, is_key};
-use crate::record::{decode, encode};
 use crate::store::{Span, Table};
 
 impl Once {
@@ -30,7 +31,7 @@ impl Once {
         let today = StoredRequest::day(host.runtime.clock().unix_us());
         let digest = bytes_hash(&self.body);
         match self.recall(entity, today).await? {
-            Some(first) if first.digest == digest => {
+            Some(first) if first.digest == digest || self.is_repeat_of::<E>(&first) => {
                 return Ok(Step { reply: first.reply, ..Step::default() });
             }
             Some(_) => {
@@ -39,11 +40,23 @@ impl Once {
             }
             None => {}
         }
+        if entity.term.notes.lock().request_bytes.values().sum::<u64>()
+            >= host.settings.outbox.request_bytes_max
+        {
+            host.figures.overloaded.add(1);
+            return Err(Answer::Overloaded);
+        }
 
-        let mut handled = guarded(entity, live.request(entity, &self.body, Origin::Caller)).await?;
-        let stored = StoredRequest { digest, reply: std::mem::take(&mut handled.reply) };
+        let origin = Origin::Caller(Source::Once { id: &self.id, digest });
+        let mut handled = guarded(entity, live.request(entity, &self.body, origin)).await?;
+        let stored = StoredRequest {
+            digest,
+            reply: std::mem::take(&mut handled.reply),
+            request: Some(self.body.into()),
+        };
         let key = StoredRequest::key(today, &entity.key, &self.id);
-        let writes = vec![entity.term.write(Table::Requests, key, Some(encode(&stored)))];
+        let writes = vec![entity.term.write(Table::Requests, key, Some(stored.encode()))];
+        *entity.term.notes.lock().request_bytes.entry(today).or_default() += bytes_of(&writes) as u64;
 
         // Always with a change, so that the next such call waits for this commit.
         let mut step =
@@ -52,9 +65,13 @@ impl Once {
         Ok(step)
     }
 
+    fn is_repeat_of<E: Entity>(&self, first: &StoredRequest) -> bool {
+        first.request.as_ref().is_some_and(|first| is_same_request::<E::Call>(first, &self.body))
+    }
+
     async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {
         let term = &entity.term;
-        if entity.uncommitted.load(Ordering::SeqCst) > 0 && !entity.commit(Vec::new()).await {
+        if entity.uncommitted.load(Ordering::SeqCst) > 0 && !entity.flush().await {
             return Err(Answer::Moving);
         }
 
@@ -71,6 +88,6 @@ impl Once {
 
         let unreadable =
             |why| Answer::Failed(failure(entity, &format!("cannot read its first reply to this id: {why}")));
-        row.map(|row| decode(&row.value).map_err(unreadable)).transpose()
+        row.map(|row| StoredRequest::decode(&row.value).map_err(unreadable)).transpose()
     }
 }

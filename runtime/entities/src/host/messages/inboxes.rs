@@ -13,14 +13,16 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::mpsc::Receiver;
 use tokio::task::unconstrained;
 
+use super::position::Position;
 use crate::host::handlers::delivery::Progress;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
+use crate::host::shared::care::in_turn;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{Delivery, Responder, Work};
-use crate::host::shared::outbox::{ERROR_PAUSE, Page, READ_BYTES, READ_ROWS};
+use crate::host::shared::outbox::ERROR_PAUSE;
+use crate::host::shared::rows::{Page, READ_BYTES, READ_ROWS};
 use crate::host::shared::term::Term;
-use super::position::Position;
 use crate::placement::shard_of;
 use crate::protocol::Answer;
 use crate::record::decode;
@@ -29,14 +31,15 @@ use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
     let mut inboxes = Inboxes::new(host.clone());
-    let hinted = &host.outbox().hinted;
+    let outbox = host.outbox();
     loop {
         while let Some(Some(done)) = unconstrained(inboxes.deliveries.next()).now_or_never() {
             inboxes.finish(done);
         }
 
         let has_room = inboxes.has_room();
-        if has_room && (hinted.len() > 0 || !swept.is_empty() || !inboxes.waiting.is_empty()) {
+        if has_room && (!outbox.hinted.lock().is_empty() || !swept.is_empty() || !inboxes.waiting.is_empty())
+        {
             let round = inboxes.gather(&mut swept);
             inboxes.deliver(round).await;
             continue;
@@ -45,8 +48,8 @@ pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
         tokio::select! {
             biased;
             Some(done) = inboxes.deliveries.next() => inboxes.finish(done),
-            () = hinted.added.notified(), if has_room => {}
-            Some(key) = swept.recv(), if has_room => hinted.add([key]),
+            () = outbox.has_hints.notified(), if has_room => {}
+            Some(key) = swept.recv(), if has_room => outbox.add_hinted([key]),
             () = async { sleep(&host.runtime, WINDOW_TIME).await }, if !has_room => {}
         }
     }
@@ -117,7 +120,10 @@ impl Inboxes {
     /// The inboxes of the next round. Those that have waited come first, because large messages may cut the read short.
     fn gather(&mut self, swept: &mut Receiver<String>) -> Vec<Inbox> {
         let mut round: Vec<_> = self.waiting.drain(..SHARE.min(self.waiting.len())).collect();
-        let mut keys = self.host.outbox().hinted.take(SHARE);
+        let mut hinted = self.host.outbox().hinted.lock();
+        let count = SHARE.min(hinted.len());
+        let mut keys: Vec<_> = hinted.drain(..count).collect();
+        drop(hinted);
         keys.extend(std::iter::from_fn(|| swept.try_recv().ok()).take(SHARE));
 
         for key in keys {
@@ -144,6 +150,7 @@ impl Inboxes {
         };
 
         let begun = host.now();
+        let revisions: Vec<_> = round.iter().map(|inbox| inbox.term.revision()).collect();
         let pages = host.read(round.iter().map(span).collect(), READ_BYTES.min(self.bytes_max())).await;
         let Ok(pages) = host.noted(Concern::Reads, pages) else {
             round.into_iter().for_each(|inbox| self.wait(inbox));
@@ -152,8 +159,8 @@ impl Inboxes {
 
         let rows: usize = pages.iter().map(|page| page.rows.len()).sum();
         let deliveries_before = self.deliveries.len();
-        for (inbox, page) in round.into_iter().zip(pages) {
-            self.hand_over(inbox, page).await;
+        for ((inbox, revision), page) in round.into_iter().zip(revisions).zip(pages) {
+            self.hand_over(inbox, revision, page);
         }
 
         // Many parked messages must not keep the store busy.
@@ -161,18 +168,18 @@ impl Inboxes {
             tokio::select! {
                 biased;
                 Some(done) = self.deliveries.next() => self.finish(done),
-                () = host.outbox().hinted.added.notified() => {}
+                () = host.outbox().has_hints.notified() => {}
                 () = sleep(&host.runtime, ERROR_PAUSE.min(REST_FACTOR * (host.now() - begun))) => {}
             }
         }
     }
 
-    async fn hand_over(&mut self, mut inbox: Inbox, page: Page) {
+    fn hand_over(&mut self, mut inbox: Inbox, revision: u64, page: Page) {
         if page.is_unread() {
             return self.wait(inbox);
         }
 
-        let (delivery, rest) = Delivery::of(&inbox.term, page, self.bytes_max() / ENTITY_SHARE);
+        let (delivery, rest) = Delivery::of(&inbox.term, revision, page, self.bytes_max() / ENTITY_SHARE);
         let messages = delivery.len();
         if messages == 0 {
             let Some(rest) = rest else { return self.end_pass(inbox) };
@@ -186,15 +193,24 @@ impl Inboxes {
         self.window += messages;
         self.bytes += bytes;
 
-        // If the shard is gone, the responder says so.
-        let (responder, answer) = Responder::channel();
-        Shard::send(&self.host, KeyRequest::Work(inbox.key.clone(), Work::Deliver(delivery), responder))
-            .await;
-        let runtime = self.host.runtime.clone();
+        let host = self.host.clone();
         self.deliveries.push(Box::pin(async move {
-            let answer = answer.await.ok();
+            let interruptions = delivery.interruptions();
+            let key = inbox.key.clone();
+            let to = &*host;
+            let deliver = |has_turn| async move {
+                let delivery = Delivery { needs_care: has_turn, ..delivery };
+                // If the shard is gone, the responder says so.
+                let (responder, answer) = Responder::channel();
+                Shard::send(to, KeyRequest::Work(key, Work::Deliver(delivery), responder)).await;
+                answer.await.ok()
+            };
+            let answer = match interruptions {
+                Some(interruptions) => Box::pin(in_turn(&inbox.term, interruptions, deliver)).await,
+                None => deliver(false).await,
+            };
             if matches!(answer, Some(Answer::Overloaded)) {
-                sleep(&runtime, OVERLOADED_PAUSE).await;
+                sleep(&host.runtime, OVERLOADED_PAUSE).await;
             }
             Done { inbox, rest, messages, bytes, window_at, answer }
         }));
@@ -215,8 +231,11 @@ impl Inboxes {
             }
             _ => return self.close(&inbox),
         };
-        let Progress { passed, next } = decode(&progress).expect("a delivery replies with its progress");
-        inbox.rows_max = DELIVERY_MAX.min(4 * passed);
+        let Progress { passed, next, has_calls } =
+            decode(&progress).expect("a delivery replies with its progress");
+        // Between two deliveries, any number of calls can pass. Small deliveries would fall behind the messages that those cause.
+        let rows_max = if has_calls { READ_ROWS } else { DELIVERY_MAX };
+        inbox.rows_max = rows_max.min(4 * passed);
 
         match rest {
             _ if passed < messages => inbox.position.delivered_to(next),
@@ -253,13 +272,16 @@ impl Inboxes {
 
 /// How many entities each source brings to a round.
 pub(crate) const SHARE: usize = 256;
+/// The sweep finds the entities that do not fit.
 const WAITING_MAX: usize = 16_384;
-/// Messages in the first delivery to an entity, and in any.
+/// Messages in the first delivery to an entity, and in any to an entity without calls. The first shows how slow the entity is.
 const DELIVERY_FIRST: usize = 16;
 const DELIVERY_MAX: usize = 256;
 /// One entity that is stuck may hold one of so many parts of the reader's bytes, and one message more.
 const ENTITY_SHARE: usize = 64;
+/// Reads that find only parked messages then take a fifth of the store's time.
 const REST_FACTOR: u32 = 4;
+/// A delivery that takes longer may be stuck.
 const WINDOW_TIME: Duration = Duration::from_millis(500);
-/// The host has no room for another entity.
+/// The host has no room for another entity, or an operator has changed rows of the shard.
 const OVERLOADED_PAUSE: Duration = Duration::from_millis(50);

@@ -7,7 +7,8 @@ use tokio::sync::mpsc::Sender;
 
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::{POLL_EVERY, READ_BYTES, READ_ROWS};
+use crate::host::shared::outbox::POLL_EVERY;
+use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
 use crate::outbox::{Pair, key_after, keys_from};
 use crate::store::{Span, Table};
 use crate::time::sleep;
@@ -69,7 +70,9 @@ async fn pass(host: &Host, found: &Sender<String>) -> Duration {
 
 /// Shards are claimed in bursts.
 const GATHER: Duration = Duration::from_millis(10);
+/// A shard with a long backlog must leave room in a read for the others.
 const SHARD_ROWS_MAX: usize = 64;
+/// Sweeps then take a tenth of the store's time at most.
 const REST_FACTOR: u32 = 10;
 /// A parked message must be seen again while it is still reported.
 const REST_MAX: Duration = Duration::from_secs(4);

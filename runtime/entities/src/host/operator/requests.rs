@@ -1,22 +1,27 @@
 //! Answers operators. The node has checked their rights, and written the audit log.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use regatta::Pid;
 use regatta::attach::{
-    DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities, KeyUsage,
-    OperateEntity,
+    self, DeskAnswer, EntityAction, EntityDesk, EntityReport, EntityTimer, EntityView, InspectEntities,
+    KeyUsage, OperateEntity, ProjectionReport, WorkFilter,
 };
 use tokio::sync::oneshot;
 
+use super::editor::Edited;
+use super::waiting::Listing;
+use crate::error::Cause;
+use crate::host::projections::projector::{Projector, Reason};
+use crate::host::projections::status::list_projections;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{ActiveEntity, Responder, Work};
 use crate::host::shared::usage::{KEYS_MAX, row_of};
-use super::parked::{Decision, Unpark, list_parked};
-use crate::error::Cause;
+use crate::operation::{Caller, Decision, Filter, Operation, OperationError, PendingProjection, WorkType};
 use crate::placement::{bytes_hash, shard_name, shard_of};
 use crate::protocol::{Answer, is_key};
 use crate::record::Record;
@@ -40,8 +45,11 @@ impl EntityDesk for Host {
     fn inspect(self: Arc<Self>, request: InspectEntities, payloads: bool) -> DeskAnswer {
         Box::pin(async move {
             match request.view() {
+                EntityView::Waiting | EntityView::Parked | EntityView::Projections => {
+                    self.list_stored(&request, payloads).await.map_err(OperationError::into_reason)
+                }
+                _ if request.kind != self.kind => Err(self.only_own_kind()),
                 EntityView::Keys => self.list(&request).await,
-                EntityView::Parked => list_parked(&self, &request).await,
                 _ => self.show(&request, payloads).await,
             }
         })
@@ -49,31 +57,130 @@ impl EntityDesk for Host {
 
     fn operate(self: Arc<Self>, request: OperateEntity) -> DeskAnswer {
         Box::pin(async move {
-            let key = request.key.clone();
-            let mut report = self.locate(&key)?;
-            if request.action() == EntityAction::Call {
-                report.reply = (self.settings.call_with_json)(&self.runtime, request).await?;
-                return Ok(report);
-            }
-
-            report.process = self.find(&key).await?.map(|(pid, _)| pid.into());
-            match request.action() {
-                _ if request.dry_run => {}
-                EntityAction::Delete => drop(self.work(&key, Work::Delete).await?),
-                EntityAction::Retry => self.unpark(request, Decision::Retry).await?,
-                EntityAction::Drop => self.unpark(request, Decision::Drop).await?,
-                EntityAction::DropAll => self.unpark(request, Decision::DropAll).await?,
-                _ => {
-                    self.blockers.forget(self.kind, &key);
-                    report.process.map(|pid| self.runtime.kill(pid.into()));
-                }
-            }
-            Ok(report)
+            let filter = filter_of(request.filter.as_ref())?;
+            let unpark = |decision| Operation::Unpark { sender: request.sender.clone(), decision };
+            let set_paused = |is_paused| Operation::SetPaused { effect: request.name.clone(), is_paused };
+            let operation = match request.action() {
+                EntityAction::Retry => unpark(Decision::Retry),
+                EntityAction::Drop => unpark(Decision::Drop),
+                EntityAction::DropAll => unpark(Decision::DropAll),
+                EntityAction::RetryNow => Operation::RetryNow(filter),
+                EntityAction::Cancel => Operation::Cancel(filter),
+                EntityAction::Erase => Operation::Erase,
+                _ if request.kind != self.kind => return Err(self.only_own_kind()),
+                EntityAction::Pause => set_paused(true),
+                EntityAction::Resume => set_paused(false),
+                EntityAction::Rebuild => return self.rebuild(&request).await,
+                _ => return self.act_on_entity(request).await,
+            };
+            self.begin(&request, operation).await.map_err(|error| error.to_string())
         })
     }
 }
 
 impl Host {
+    /// Calls, stops or deletes an entity of this node.
+    async fn act_on_entity(&self, request: OperateEntity) -> Result<EntityReport, String> {
+        let key = request.key.clone();
+        let mut report = self.locate(&key)?;
+        if request.action() == EntityAction::Call {
+            report.reply = (self.settings.call_with_json)(&self.runtime, request).await?;
+            return Ok(report);
+        }
+
+        report.process = self.find(&key).await?.map(|(pid, _)| pid.into());
+        match request.action() {
+            _ if request.dry_run => {}
+            EntityAction::Delete => drop(self.work(&key, Work::Delete).await?),
+            _ => {
+                self.blockers.forget(self.kind, &key);
+                report.process.map(|pid| self.runtime.kill(pid.into()));
+            }
+        }
+        Ok(report)
+    }
+
+    /// Has the owner begin an operation, and waits for a part of it.
+    async fn begin(&self, request: &OperateEntity, operation: Operation) -> Edited<EntityReport> {
+        let kind = self.stored_kind(&request.kind).await?;
+        let key = if matches!(operation, Operation::SetPaused { .. }) { "" } else { checked(&request.key)? };
+        let mut report = EntityReport::default();
+        if request.dry_run {
+            return Ok(report);
+        }
+
+        let mut caller = Caller::new(&self.runtime, kind.name, key, operation).through(self.kind);
+        // Without an id, the prompt does not ask again.
+        let done = if request.id == 0 {
+            Some(caller.finish(OWNER_PATIENCE).await?)
+        } else {
+            caller = caller.with_id(request.id);
+            caller.advance(OWNER_PATIENCE).await?
+        };
+
+        report.more = done.is_none();
+        let done = done.unwrap_or_default();
+        report.changed = done.changed;
+        for PendingProjection { name, version, reason } in done.projections {
+            let mut projection = ProjectionReport::default();
+            projection.name = name;
+            projection.version = version;
+            projection.trouble = Some(reason);
+            report.projections.push(projection);
+        }
+        Ok(report)
+    }
+
+    async fn rebuild(&self, request: &OperateEntity) -> Result<EntityReport, String> {
+        let projections = &self.settings.outbox.projections;
+        let Some(projection) = projections.iter().find(|projection| projection.name == request.name) else {
+            let known: Vec<_> = projections.iter().map(|projection| projection.name).collect();
+            let name = request.name.escape_debug().to_string();
+            return Err(format!(
+                "this host of `{}` has no projection `{name:.64}`, only [{}]",
+                self.kind,
+                known.join(", ")
+            ));
+        };
+
+        // If another host has begun one in between, that does as well.
+        if !request.dry_run {
+            let begun = Projector::new(self, *projection).begin_rebuild(Reason::Operator).await;
+            begun.map_err(|obstacle| format!("the projection may not be rebuilt: {obstacle}"))?;
+        }
+        Ok(EntityReport::default())
+    }
+
+    /// The views that any host has of any kind in its store.
+    async fn list_stored(&self, request: &InspectEntities, payloads: bool) -> Edited<EntityReport> {
+        let kind = self.stored_kind(&request.kind).await?;
+        if request.view() == EntityView::Projections {
+            let mut report = EntityReport::default();
+            if !self.stored_kinds().await?.is_empty() {
+                report.projections = list_projections(self, kind).await?;
+            }
+            return Ok(report);
+        }
+
+        let key = Some(&request.key).filter(|key| !key.is_empty()).map(|key| checked(key)).transpose()?;
+        let filter = filter_of(request.filter.as_ref()).map_err(OperationError::Refused)?;
+        let listing = Listing { host: self, kind, key, filter, has_payloads: payloads };
+        if request.view() == EntityView::Waiting {
+            return listing.waiting(&request.after).await;
+        }
+
+        if kind.name == self.kind && !self.has_tables {
+            self.check_outbox("messages")
+                .map_err(|why| OperationError::Refused(format!("`{}` {why}", self.kind)))?;
+        }
+        let filter = Filter { work: Some(WorkType::Message), ..Filter::default() };
+        Listing { filter, has_payloads: false, ..listing }.parked(&request.after).await
+    }
+
+    fn only_own_kind(&self) -> String {
+        format!("that needs a node that hosts the kind, and cannot be done through `{}`", self.kind)
+    }
+
     async fn list(&self, request: &InspectEntities) -> Result<EntityReport, String> {
         let store =
             self.store().ok_or_else(|| format!("`{0}` has no store; see `ps --filter {0}/`", self.kind))?;
@@ -166,21 +273,11 @@ impl Host {
         finding.await.map_err(|_| MOVING.to_owned())
     }
 
-    async fn unpark(&self, request: OperateEntity, decision: Decision) -> Result<(), String> {
-        let unpark = Unpark { sender: request.sender, decision };
-        self.work(&request.key, Work::Unpark(Box::new(unpark))).await.map(drop)
-    }
-
     async fn work(&self, key: &str, work: Work) -> Result<Vec<u8>, String> {
-        let has_many_commits = matches!(&work, Work::Unpark(unpark) if unpark.decision == Decision::DropAll);
         let (responder, answer) = Responder::channel();
         self.send(KeyRequest::Work(key.to_owned(), work, responder)).await?;
         match answer.await {
             Ok(Answer::Reply(reply)) => Ok(reply),
-            Ok(Answer::Store(_) | Answer::Moving) if has_many_commits => {
-                Err("the store has failed or the entity has moved; some messages may be gone, so try again"
-                    .to_owned())
-            }
             Ok(Answer::Failed(reason) | Answer::Store(reason)) => {
                 Err(format!("{reason}; nothing was changed"))
             }
@@ -201,7 +298,29 @@ impl Host {
     }
 }
 
+fn checked(key: &str) -> Edited<&str> {
+    if is_key(key) { Ok(key) } else { Err(OperationError::Refused(Cause::BadKey(key.len()).to_string())) }
+}
+
+/// Refuses a type of a later release, which would otherwise choose all work.
+fn filter_of(filter: Option<&WorkFilter>) -> Result<Filter, String> {
+    let Some(filter) = filter else { return Ok(Filter::default()) };
+    let work = match attach::WorkType::try_from(filter.work) {
+        Ok(attach::WorkType::Any) => None,
+        Ok(attach::WorkType::Message) => Some(WorkType::Message),
+        Ok(attach::WorkType::Effect) => Some(WorkType::Effect),
+        Ok(attach::WorkType::Timer) => Some(WorkType::Timer),
+        Ok(attach::WorkType::Sent) => Some(WorkType::Sent),
+        _ => return Err("this node does not know the type of work".to_owned()),
+    };
+    let given = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    Ok(Filter { work, name: given(&filter.name), id: given(&filter.id) })
+}
+
+/// With the wait for its last answer, this is less than a node waits for its answer to an operator.
+const OWNER_PATIENCE: Duration = Duration::from_millis(1_500);
 const MOVING: &str = "the entity is moving, starting or overloaded; nothing was changed, so try again";
-/// Of a state, and of the keys of a page.
+/// Of a state, and of the keys of a page. A third of what an answer may have.
 const PART_BYTES: usize = 16 << 10;
+/// Short keys reach this before they reach the bytes of a page.
 const PAGE_KEYS_MAX: u32 = 1_000;

@@ -8,11 +8,14 @@ use std::time::{Duration, Instant};
 use regatta::actor::SpawnOptions;
 use regatta::cluster::NotReady;
 use regatta::server::{LocalOnly, ServerOptions};
-use regatta::{ClusterNode, Context, ExitReason, Pid, Received, ServerRef};
+use regatta::{Context, ExitReason, Pid, Received, ServerRef};
 use tokio::sync::mpsc;
 
+use super::shedding::Shedding;
+use super::start::spawn_helpers;
 use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
+use crate::host::operator::server::OperationServer;
 use crate::host::peers::peer_server::PeerServer;
 use crate::host::peers::reach::{self, BackOff};
 use crate::host::queries::query_server::QueryServer;
@@ -21,37 +24,11 @@ use crate::host::shards::shard::{Notice, Shard};
 use crate::host::shared::Host;
 use crate::host::shared::alarm;
 use crate::host::shared::concerns::Concern;
-use crate::host::shared::settings::Settings;
 use crate::host::shared::term::Channels;
-use super::shedding::Shedding;
-use super::start::spawn_helpers;
-use crate::error::HostError;
-use crate::placement::{Candidate, Layout, Plan, balancer_name, mix, shard_name};
+use crate::placement::{Candidate, Plan, mix, shard_name};
 use crate::time::sleep;
 
-/// Starts the balancer of a kind on this node.
-pub(crate) fn start(
-    node: &ClusterNode,
-    kind: &'static str,
-    layout: Layout,
-    settings: Settings,
-    activate: Activate,
-) -> Result<(), HostError> {
-    let runtime = node.runtime();
-    let host = Arc::new(Host::new(kind, layout, settings, node));
-    let options =
-        SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
-    let balancer = runtime.spawn_with(options, |ctx| Balancer::run(ctx, host, activate));
-
-    let registered = runtime.register(balancer_name(kind), balancer.pid());
-    if registered.is_err() {
-        runtime.exit(balancer.pid(), ExitReason::Shutdown);
-    }
-    runtime.release(balancer.pid());
-    registered.map_err(|_| HostError::AlreadyHosted(kind))
-}
-
-struct Balancer {
+pub(crate) struct Balancer {
     ctx: Context,
     host: Arc<Host>,
     channels: Channels,
@@ -78,9 +55,8 @@ struct Watched {
 }
 
 impl Balancer {
-    async fn run(ctx: Context, host: Arc<Host>, activate: Activate) -> ExitReason {
+    pub(crate) async fn run(ctx: Context, host: Arc<Host>, activate: Activate) -> ExitReason {
         ctx.trap_exit(true);
-        host.node.add_reporter(&host);
         host.node.add_entity_desk(&host);
         let mut balancer = Self::new(ctx, host, activate);
         balancer.ctx.monitor_group(&balancer.group);
@@ -136,6 +112,7 @@ impl Balancer {
         if host.store().is_some() {
             ctx.link(QueryServer::spawn(&host));
         }
+        ctx.link(OperationServer::spawn(&host));
         spawn_helpers(&ctx, &host);
 
         let now = runtime.clock().now();
@@ -324,6 +301,7 @@ impl Balancer {
 /// The longest time between two looks, and that while shards are on their way.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const LOOK_SOON: Duration = Duration::from_millis(100);
+/// Names change in bursts.
 const GATHER: Duration = Duration::from_millis(10);
 /// How long each host has to get a free shard before the next one asks too.
 const TURN: Duration = Duration::from_secs(1);

@@ -9,7 +9,6 @@ use regatta::Pid;
 
 use crate::host::peers::reach::BackOff;
 
-
 pub(crate) struct Shedding {
     not_before: Instant,
     /// The hosts, and how uneven their loads were when this one last gave shards up.
@@ -44,4 +43,5 @@ impl Shedding {
     }
 }
 
+/// Time for the new owner to claim, so that only a few shards are on their way at once.
 const SHED_EVERY: Duration = Duration::from_millis(200);

@@ -1,40 +1,73 @@
-//! Brings the store to format 2, and starts the helpers of an outbox.
+//! Starts a host: brings the store to format 2 and its projections up to date, and then spawns its processes.
 
 use std::sync::Arc;
 
 use regatta::actor::SpawnOptions;
-use regatta::{ClusterNode, Context, Runtime};
+use regatta::{ClusterNode, Context, ExitReason, Runtime};
 use tokio::sync::mpsc;
 
+use super::balancer::Balancer;
+use crate::error::HostError;
+use crate::host::effects::rate::offer_pacer;
 use crate::host::effects::runner;
+use crate::host::handlers::activation::Activate;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
 use crate::host::peers::reach::wait_for_store;
+use crate::host::projections::first_build::bring_up_to_date;
 use crate::host::projections::projector;
 use crate::host::shared::Host;
 use crate::host::shared::outbox::POLL_EVERY;
 use crate::host::shared::settings::Settings;
-use crate::host::upkeep::expiry;
-use crate::error::HostError;
-use crate::placement::{Layout, projection_group, query_servers_group};
+use crate::host::upkeep::keep_up;
+use crate::placement::{Layout, balancer_name, projection_group, query_servers_group};
 use crate::time::sleep;
 
-/// Does nothing without an outbox. The node must be ready, so that it knows the other hosts.
-pub(crate) async fn enable_outbox(
+/// The node must be ready, so that it knows the other hosts. If the future is dropped, nothing is hosted.
+pub(crate) async fn start(
+    node: &ClusterNode,
+    kind: &'static str,
+    layout: Layout,
+    settings: Settings,
+    activate: Activate,
+) -> Result<(), HostError> {
+    let has_tables = prepare_tables(node, kind, layout, &settings).await?;
+    let host = Arc::new(Host::new(kind, layout, settings, node, has_tables));
+    node.add_reporter(&host);
+    bring_up_to_date(&host).await?;
+
+    let runtime = node.runtime();
+    let options =
+        SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
+    let balancer = runtime.spawn_with(options, |ctx| Balancer::run(ctx, host, activate));
+
+    let registered = runtime.register(balancer_name(kind), balancer.pid());
+    if registered.is_err() {
+        runtime.exit(balancer.pid(), ExitReason::Shutdown);
+    }
+    runtime.release(balancer.pid());
+    registered.map_err(|_| HostError::AlreadyHosted(kind))
+}
+
+/// Enables the outbox if the settings ask for it. Returns whether the kind has one in the store.
+async fn prepare_tables(
     node: &ClusterNode,
     kind: &'static str,
     layout: Layout,
     settings: &Settings,
-) -> Result<(), HostError> {
-    let store = settings.store.as_deref().and_then(|store| store.outbox());
-    let Some(store) = store.filter(|_| settings.outbox.is_enabled) else { return Ok(()) };
+) -> Result<bool, HostError> {
+    let Some(store) = settings.store.as_deref().and_then(|store| store.outbox()) else { return Ok(false) };
+    if !settings.outbox.is_enabled {
+        let enabled = wait_for_store(node, kind, settings, || store.enabled()).await?;
+        return Ok(enabled.iter().any(|(other, _)| other == kind));
+    }
 
     // The groups of a host that starts or ends right now may be known only in part.
     if refuse_older_hosts(node.runtime(), layout).is_err() {
         sleep(node.runtime(), POLL_EVERY).await;
         refuse_older_hosts(node.runtime(), layout)?;
     }
-    wait_for_store(node, kind, settings, || store.enable(kind)).await
+    wait_for_store(node, kind, settings, || store.enable(kind)).await.map(|()| true)
 }
 
 fn refuse_older_hosts(runtime: &Runtime, own: Layout) -> Result<(), HostError> {
@@ -54,33 +87,39 @@ fn refuse_older_hosts(runtime: &Runtime, own: Layout) -> Result<(), HostError> {
     Ok(())
 }
 
-/// They are linked to the balancer.
+/// Spawns the processes of the outbox, linked to the balancer.
 pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
-    if host.outbox.is_none() {
-        return;
-    }
     let runtime = &host.runtime;
     let helper = |role: &str| SpawnOptions {
         label: Some(format!("{role} of {}", host.kind)),
         link: Some(balancer.pid()),
         ..SpawnOptions::default()
     };
+    if host.store().is_some_and(|store| store.outbox().is_some()) {
+        runtime.spawn_with(helper("janitor"), |_| keep_up(host.clone()));
+    }
+    if host.outbox.is_none() {
+        return;
+    }
 
     let (found, swept) = mpsc::channel(inboxes::SHARE);
     runtime.spawn_with(helper("courier"), |_| inboxes::run(host.clone(), swept));
     runtime.spawn_with(helper("sweep"), |_| sweep::run(host.clone(), found));
-    runtime.spawn_with(helper("janitor"), |_| expiry::run(host.clone()));
 
     let settings = &host.settings.outbox;
-    for (index, effect) in settings.effects.iter().enumerate() {
-        runtime.spawn_with(helper(&format!("effect {}", effect.name)), |_| runner::run(host.clone(), index));
+    for effect in &settings.effects {
+        let name = effect.name;
+        runtime.spawn_with(helper(&format!("effect {name}")), |_| runner::run(host.clone(), name));
+        if effect.rate.is_some() {
+            offer_pacer(host, name);
+        }
     }
     for projection in &settings.projections {
         let role = format!("projection {}", projection.name);
         let projector = runtime.spawn_with(helper(&role), |_| projector::run(host.clone(), *projection));
 
         // Without it, the projection reports that it waits for this node.
-        let _refused = runtime
-            .join_group(projection_group(host.kind, projection.name, projection.version), projector.pid());
+        let group = projection_group(host.kind, projection.name, projection.version, projection.has_sets());
+        let _refused = runtime.join_group(group, projector.pid());
     }
 }

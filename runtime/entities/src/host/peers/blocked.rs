@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 use regatta::cluster::Blocked;
 use regatta::{Pid, ServerRef};
 
-use crate::host::shared::Host;
 use super::peer_server::{self, PeerServer, Question};
+use crate::host::shared::Host;
 use crate::placement::{balancer_name, shard_name};
 
 /// Runs on the node's fallback thread, each second. No process runs, so this does their part.

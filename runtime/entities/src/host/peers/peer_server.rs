@@ -6,9 +6,9 @@ use std::time::Duration;
 use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef};
 use serde::{Deserialize, Serialize};
 
+use super::reach;
 use crate::host::shared::Host;
 use crate::host::shared::waiters::{self, Waiter};
-use super::reach;
 use crate::placement::peer_servers_group;
 use crate::protocol::{Place, RequestId};
 
@@ -106,4 +106,5 @@ impl PeerServer {
     }
 }
 
+/// A host answers from memory, so one that takes longer is lost or blocked.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);

@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use regatta::ClusterNode;
 use regatta::cluster::{NotReady, Report, Reporter};
 
+use super::peer_server::{self, Question, Reply};
+use crate::error::HostError;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::settings::Settings;
-use super::peer_server::{self, Question, Reply};
-use crate::error::HostError;
 use crate::store::{Scope, StoreError, StoreFuture};
 use crate::time::sleep;
 
@@ -141,9 +141,14 @@ impl BackOff {
     }
 }
 
+/// A store that comes up is noticed soon, and one that is down is not flooded.
 const OPEN_EVERY: Duration = Duration::from_millis(500);
+/// A hiccup of the store is over within this time, and moves no shard.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Longer than a busy store takes, and shorter than callers wait by default.
 const PROBE_WITHIN: Duration = Duration::from_secs(3);
+/// One host that reaches the store is enough. Asking all would multiply the load on a store in trouble.
 const WITNESSES_MAX: usize = 3;
+/// A node whose store comes and goes takes shards again after a pause that doubles between these, so that they do not keep moving.
 const PAUSE_MIN: Duration = Duration::from_secs(4);
 const PAUSE_MAX: Duration = Duration::from_secs(64);

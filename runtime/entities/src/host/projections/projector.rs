@@ -1,263 +1,467 @@
-//! Runs a projection, on the host that owns the shard of its name.
-//!
-//! Each step replaces the stored checkpoint only if that is still the one which it began with. So a step counts once, also if
-//! a former owner is still at work, or the outcome of a transaction is unknown.
+//! Runs a projection: advances its sets of tables, and begins a rebuild when one is needed.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use regatta::sometimes;
-use serde::{Deserialize, Serialize};
+use regatta::{Incarnation, sometimes};
 
+use super::step::{Advance, Obstacle, Stepper, first_entity};
+use super::unused::drop_tables;
+use crate::entity::AnyProjection;
 use crate::host::queries::feed;
-use crate::host::queries::scan::state_of;
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{caught, shortened};
-use crate::host::shared::outbox::{POLL_EVERY, READ_BYTES, READ_ROWS};
-use crate::entity::{AnyProjection, StoredState};
-use crate::error::QueryError;
-use crate::outbox::{Cursor, StoredEvent, key_after, keys_from};
-use crate::placement::{projection_group, shard_name, shard_of};
-use crate::protocol::{Refusal, State};
-use crate::record::{decode, encode};
-use crate::store::{Row, Span, Sql, SqlStore, SqlValue, Table};
+use crate::host::shared::outbox::POLL_EVERY;
+use crate::host::shared::rows::READ_ROWS;
+use crate::outbox::{Build, Checkpoint, CheckpointNotes, Cursor, Defect, TableSet, TableSetId};
+use crate::store::SqlStore;
 use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, projection: AnyProjection) {
-    let store = host.store().and_then(|store| store.sql()).expect("the builder has checked the store");
-    let mut projector = Projector {
-        host: &host,
-        store,
-        projection,
-        name: format!("{}/{}", host.kind, projection.name),
-        page_max: READ_ROWS,
-    };
+    let mut projector = Projector::new(&host, projection);
     let concern = Concern::Projection(projection.name);
-    let mut known = None;
+    let mut help_at = host.now();
 
     loop {
-        if host.term(shard_of(projection.name, host.layout.shards)).is_none() {
-            host.concerns.set(concern, None);
-            sleep(&host.runtime, POLL_EVERY / 10).await;
+        if host.runs(&projection) {
+            let _reported = projector.lead().await;
             continue;
         }
 
-        let reason = match caught(projector.step(known.take())).await {
-            Ok(Ok(committed)) => {
-                known = committed;
-                host.concerns.set(concern, None);
-                continue;
-            }
-            Ok(Err(refusal)) => QueryError::from(refusal).to_string(),
-            Err(why) => format!("it {why}"),
-        };
-        host.concerns.set(concern, Some(shortened(&reason).replace(char::is_control, " ")));
-        sleep(&host.runtime, POLL_EVERY).await;
+        host.concerns.set(concern, None);
+        projector.step_down();
+        if host.now() >= help_at {
+            // Only the host that runs it reports.
+            let _obstacle = caught(projector.help()).await;
+            help_at = host.now() + HELP_EVERY;
+        }
+        sleep(&host.runtime, POLL_EVERY / 10).await;
     }
 }
 
-struct Projector<'a> {
+pub(crate) struct Projector<'a> {
     host: &'a Host,
     store: &'a dyn SqlStore,
     projection: AnyProjection,
-    name: String,
-    /// The events or states of one step. It shrinks after a failure, which may be that of a transaction that takes too long.
+    /// The sets of all versions, as they were last read or committed. `None` if they must be read again.
+    sets: Option<Vec<TableSet>>,
+    following: Pace,
+    rebuilding: Pace,
+    /// Whether the last round has found nothing to do, so that the next one may wait for events.
+    is_idle: bool,
+    review_at: Instant,
+    /// No rebuild for a defect begins before this.
+    rests_until: Instant,
+    /// The cursor before an event that cannot be read, and since when it has stood there.
+    stuck: Option<(Cursor, Instant)>,
+    /// The owner that lacked the projection at the last review.
+    owner_without: Option<Incarnation>,
+    look_for_unknown_at: Instant,
+}
+
+/// The set that readers use and the one in a rebuild each have one, so that the trouble of one does not slow the other.
+struct Pace {
+    /// The events or states of one step. It follows the time that steps take.
     page_max: usize,
+    /// Why the last step has failed, and when the next is due.
+    obstacle: Option<(String, Instant)>,
 }
 
-/// How far the tables are. It is stored.
-#[derive(Serialize, Deserialize)]
-struct Checkpoint {
-    version: u32,
-    cursor: Cursor,
-    /// In a rebuild, the shard and the key from which the tables lack all entities.
-    missing: Option<(u32, Vec<u8>)>,
+/// Why a rebuild begins.
+pub(crate) enum Reason {
+    Operator,
+    Found(String),
 }
 
-/// The statements that bring the tables to a checkpoint.
-struct Advance {
-    checkpoint: Checkpoint,
-    statements: Vec<Sql>,
-    events: usize,
-}
-
-impl Projector<'_> {
-    /// Returns the checkpoint that it has committed, if any. The next step need not load that.
-    async fn step(&mut self, known: Option<Vec<u8>>) -> Result<Option<Vec<u8>>, Refusal> {
-        let before = if known.is_some() { known } else { self.load().await? };
-        let Advance { checkpoint, statements, events } = match self.advance(before.as_deref()).await {
-            Err(Refusal::Expired) => {
-                tracing::warn!(
-                    projection = self.name,
-                    "a projection is further behind than the feed reaches"
-                );
-                self.reset("its cursor has expired").await?
-            }
-            advance => advance?,
-        };
-
-        let after = encode(&checkpoint);
-        let guard = match before {
-            Some(before) if before == after && statements.is_empty() => return Ok(None),
-            Some(before) => Sql::new(REPLACE).bind(&self.name).bind(&after[..]).bind(before),
-            None => Sql::new(INSERT).bind(&self.name).bind(&after[..]),
-        };
-        let result = self.store.transact(guard, statements).await;
-        self.page_max = match result {
-            Ok(_) => READ_ROWS.min(self.page_max + self.page_max.div_ceil(8)),
-            Err(_) => self.page_max.div_ceil(4),
-        };
-
-        let is_applied = result?;
-        sometimes!(!is_applied, "another node has advanced a projection");
-        if is_applied {
-            self.host.outbox().figures.projected.add(events);
-        }
-        Ok(is_applied.then_some(after))
-    }
-
-    async fn load(&self) -> Result<Option<Vec<u8>>, Refusal> {
-        let row = self.store.query(Sql::new(LOAD).bind(&self.name), usize::MAX).await?.pop();
-        Ok(row.map(|mut row| match row.remove("checkpoint") {
-            Some(SqlValue::Bytes(bytes)) => bytes,
-            _ => Vec::new(),
-        }))
-    }
-
-    async fn advance(&self, stored: Option<&[u8]>) -> Result<Advance, Refusal> {
-        let Some(stored) = stored else { return self.reset("it has no checkpoint").await };
-        let unreadable =
-            |why| Refusal::Unavailable(format!("its row in `regatta_projections` cannot be read: {why}"));
-        let Checkpoint { version, cursor, missing } = decode(stored).map_err(unreadable)?;
-
-        let own = self.projection.version;
-        match missing {
-            _ if version > own => Err(Refusal::Unavailable(format!(
-                "its tables have version {version}, and this build has {own}; \
-                 upgrade this node, or delete its row in `regatta_projections`"
-            ))),
-            _ if version < own => self.reset("its version was raised").await,
-            _ if cursor.shard_count != self.host.layout.shards => Err(Refusal::Expired),
-            Some((shard, first)) => self.rebuild(cursor, shard, first).await,
-            None => self.follow(cursor).await,
+impl<'a> Projector<'a> {
+    pub(crate) fn new(host: &'a Host, projection: AnyProjection) -> Self {
+        Self {
+            host,
+            store: host.sql_store(),
+            projection,
+            sets: None,
+            following: Pace { page_max: PAGE_FIRST, obstacle: None },
+            rebuilding: Pace { page_max: PAGE_FIRST, obstacle: None },
+            is_idle: false,
+            review_at: host.now(),
+            rests_until: host.now(),
+            stuck: None,
+            owner_without: None,
+            look_for_unknown_at: host.now(),
         }
     }
 
-    async fn reset(&self, why: &str) -> Result<Advance, Refusal> {
-        self.check_hosts()?;
-        tracing::info!(projection = self.name, "rebuilds a projection, because {why}");
-        let cursor = feed::now(self.host, None).await?;
-        let checkpoint =
-            Checkpoint { version: self.projection.version, cursor, missing: Some((0, key_after(&[]))) };
-        Ok(Advance { checkpoint, statements: (self.projection.reset)(), events: 0 })
+    /// One round of the host that runs the projection. It reports why that stands still, and waits if nothing could be done.
+    pub(crate) async fn lead(&mut self) -> Result<(), String> {
+        let result = caught(self.round()).await;
+        let has_stepped = matches!(result, Ok(Ok(true)));
+        let reason = match result {
+            Ok(Ok(_)) => self
+                .following
+                .obstacle
+                .as_ref()
+                .or(self.rebuilding.obstacle.as_ref())
+                .map(|(reason, _)| reason.clone()),
+            Ok(Err(obstacle)) => Some(obstacle.to_string()),
+            Err(why) => Some(format!("it {why}")),
+        };
+        let reason = reason.map(|reason| shortened(&reason).replace(char::is_control, " "));
+        self.host.concerns.set(Concern::Projection(self.projection.name), reason.clone());
+
+        if !has_stepped {
+            self.sets = None;
+            sleep(&self.host.runtime, POLL_EVERY).await;
+        }
+        reason.map_or(Ok(()), Err)
     }
 
-    /// A build without this projection may change a state after it was copied, and emit nothing.
-    fn check_hosts(&self) -> Result<(), Refusal> {
-        let Host { kind, layout, node, runtime, .. } = self.host;
-        let owners = (0..layout.shards).filter_map(|shard| node.whereis_global_pid(&shard_name(kind, shard)));
-        let hosts = runtime.group_members(layout.group(kind)).into_iter().chain(owners);
+    /// The sets of this build, the latest last, as the store has them now.
+    pub(crate) async fn reload(&mut self) -> Result<Vec<TableSet>, Obstacle> {
+        self.sets = None;
+        self.own_sets().await
+    }
 
-        let projectors =
-            runtime.group_members(projection_group(kind, self.projection.name, self.projection.version));
-        let mut others = hosts
-            .filter(|host| projectors.iter().all(|projector| projector.incarnation() != host.incarnation()));
-        match others.find_map(|other| runtime.node_of(other)) {
-            Some(other) => Err(Refusal::Unavailable(format!(
+    /// Begins a rebuild, unless another host has just done so.
+    pub(crate) async fn begin_rebuild(&mut self, reason: Reason) -> Result<(), Obstacle> {
+        let AnyProjection { name, version, tables, .. } = self.projection;
+        let latest = self.own_sets().await?.pop();
+        let rebuild = latest.as_ref().and_then(|latest| latest.id.build).map_or(1, |build| build.rebuild + 1);
+        let build = self.projection.has_sets().then_some(Build { version, rebuild });
+        if build.is_none()
+            && let Some(other) = self.host.host_in_the_way(&self.projection)
+        {
+            return Err(Obstacle::Other(format!(
                 "its rebuild waits until node `{other}` has this version of it"
-            ))),
-            None => Ok(()),
+            )));
         }
+
+        let tables =
+            build.iter().flat_map(|build| tables.iter().map(|table| build.table_name(table))).collect();
+        let before = latest.as_ref().and_then(|latest| latest.checkpoint.as_ref().ok());
+        let resets = before.map_or(0, |before| before.notes.resets.wrapping_add(1));
+        let unknown_owners = self.host.unknown_owners(&self.projection).await?;
+        let checkpoint = Checkpoint {
+            version,
+            cursor: feed::now(self.host, None).await?,
+            missing: Some((0, first_entity())),
+            notes: CheckpointNotes { tables, resets, unknown_owners, ..CheckpointNotes::default() },
+        };
+        // Tables of this name are left over if someone has deleted their row.
+        let mut statements = drop_tables(&checkpoint);
+        let next = TableSet::new(TableSetId { projection: name.to_owned(), build }, checkpoint);
+        statements
+            .extend((self.projection.reset)().into_iter().map(|sql| self.projection.resolve(sql, &next.id)));
+
+        let guard = match latest.filter(|_| build.is_none()) {
+            // The host that runs it changes the row with each step.
+            Some(_) if matches!(reason, Reason::Operator) => next.overwriting(self.host.kind),
+            Some(in_place) => in_place.replacement(self.host.kind, &next),
+            None => next.insertion(self.host.kind),
+        };
+        self.sets = None;
+        if self.store.transact(guard, statements).await? {
+            let why = if let Reason::Found(why) = &reason { why } else { "an operator has asked for it" };
+            tracing::info!(kind = self.host.kind, projection = name, "rebuilds a projection, because {why}");
+            self.host.outbox_figures.rebuilds.add(1);
+        }
+        Ok(())
     }
 
-    /// Adds a page of states. One read has them and the shard's events at the same instant: the events of keys that the tables
-    /// have are applied, and those of the others are a part of their states.
-    async fn rebuild(&self, mut cursor: Cursor, shard: u32, first: Vec<u8>) -> Result<Advance, Refusal> {
-        let heads = &self.host.outbox().heads;
-        heads.refresh(self.host, POLL_EVERY).await?;
-        if first == key_after(&[]) {
-            cursor.set_next(shard, self.host.stored_head(shard).await?);
-        }
-
-        // The shards that are finished are followed, or their events could expire before the others are.
-        let finished: Vec<_> =
-            (0..shard).filter(|it| cursor.next(*it) < heads.of(*it)).take(self.page_max).collect();
-        let mut spans = Vec::from_iter(
-            finished.iter().map(|it| feed::span(*it, cursor.next(*it), self.page_max / finished.len())),
-        );
-        spans.push(feed::span(shard, cursor.next(shard), self.page_max + 1));
-        spans.push(Span::new(
-            Table::Entities,
-            shard,
-            keys_from(first.clone()),
-            self.page_max.div_ceil(4) as u32,
-        ));
-
-        let mut pages = self.host.read(spans, READ_BYTES).await?;
-        let states = pages.pop().unwrap_or_default();
-        let events = pages.pop().unwrap_or_default();
-
-        let mut statements = Vec::new();
-        for (shard, page) in finished.into_iter().zip(pages) {
-            for row in &page.rows {
-                statements.extend(self.event(&feed::pass(&mut cursor, shard, row)?.1)?);
-            }
-        }
-        for row in &events.rows {
-            let (_, event) = feed::pass(&mut cursor, shard, row)?;
-            if event.entity.as_bytes() < &first[..] {
-                statements.extend(self.event(&event)?);
-            }
-        }
-
-        let mut missing = Some((shard, first));
-        if events.is_whole {
-            for row in &states.rows {
-                statements.extend(self.state(row)?);
-                missing = Some((shard, key_after(&row.key)));
-            }
-            if states.is_whole {
-                missing = (shard + 1 < cursor.shard_count).then(|| (shard + 1, key_after(&[])));
-            }
-        }
-        Ok(Advance {
-            checkpoint: Checkpoint { version: self.projection.version, cursor, missing },
-            statements,
-            events: 0,
-        })
+    fn step_down(&mut self) {
+        self.sets = None;
+        self.stuck = None;
+        self.following.obstacle = None;
+        self.rebuilding.obstacle = None;
     }
 
-    async fn follow(&self, cursor: Cursor) -> Result<Advance, Refusal> {
-        let page = feed::read(self.host, None, cursor, true, self.page_max).await?;
-        let mut statements = Vec::new();
-        for (_, event) in &page.events {
-            statements.extend(self.event(event)?);
+    /// Goes on where the host that runs the projection cannot read an event. This build may be a later one.
+    async fn help(&mut self) -> Result<(), Obstacle> {
+        for mut set in self.reload().await? {
+            if set
+                .checkpoint
+                .as_ref()
+                .is_ok_and(|it| it.notes.is_stuck && it.version == self.projection.version)
+            {
+                while let Some(next) = self.step(&set, false).await? {
+                    set = next;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether any set could be advanced.
+    async fn round(&mut self) -> Result<bool, Obstacle> {
+        if self.host.now() >= self.review_at {
+            self.review_at = self.host.now() + POLL_EVERY;
+            self.sets = None;
+            self.note_owner_without().await?;
+            self.note_unknown_owners().await?;
+        }
+        if self.rebuilding.is_due(self.host.now())
+            && let Some(why) = self.reason_to_rebuild().await?
+            && let Err(obstacle) = self.begin_rebuild(Reason::Found(why)).await
+        {
+            self.rebuilding.obstacle = Some((obstacle.to_string(), self.host.now() + POLL_EVERY));
         }
 
-        let checkpoint = Checkpoint { version: self.projection.version, cursor: page.end, missing: None };
-        Ok(Advance { checkpoint, statements, events: page.events.len() })
-    }
-
-    fn event(&self, event: &StoredEvent) -> Result<Vec<Sql>, Refusal> {
-        (self.projection.event)(&event.entity, &event.body).map_err(|why| self.blame(&event.entity, &why))
-    }
-
-    fn state(&self, row: &Row) -> Result<Vec<Sql>, Refusal> {
-        let key = String::from_utf8_lossy(&row.key);
-        let statements = state_of(&row.value).and_then(|state| match state {
-            Some(State { version, bytes }) => {
-                (self.projection.state)(&key, StoredState { version, bytes: &bytes })
+        let sets = self.live_sets().await?;
+        if !sets.iter().any(is_built) {
+            self.following.obstacle = None;
+        }
+        let mut waits = std::mem::replace(&mut self.is_idle, true);
+        let mut has_stepped = false;
+        // The latest first: it may be in a rebuild, which never waits.
+        for set in sets.iter().rev() {
+            let now = self.host.now();
+            if !self.pace(set).is_due(now) {
+                continue;
             }
-            None => Ok(Vec::new()),
-        });
-        statements.map_err(|why| self.blame(&key, &why))
+            let next = match self.step(set, std::mem::take(&mut waits)).await {
+                Ok(next) => next,
+                Err(obstacle) => {
+                    self.sets = None;
+                    let Err(obstacle) = self.meet(set, obstacle).await else { return Ok(true) };
+                    self.pace(set).obstacle = Some((obstacle.to_string(), self.host.now() + POLL_EVERY));
+                    continue;
+                }
+            };
+
+            has_stepped = true;
+            self.is_idle &= next.is_none();
+            // From now on, the earlier set must stay as it is: see `TableSet::current`.
+            if next.as_ref().is_some_and(is_built) {
+                break;
+            }
+        }
+        Ok(has_stepped)
     }
 
-    fn blame(&self, key: &str, why: &str) -> Refusal {
-        Refusal::Unavailable(format!("{} {why}", self.host.the(key)))
+    fn pace(&mut self, set: &TableSet) -> &mut Pace {
+        if is_built(set) { &mut self.following } else { &mut self.rebuilding }
+    }
+
+    async fn reason_to_rebuild(&mut self) -> Result<Option<String>, Obstacle> {
+        let Some(latest) = self.own_sets().await?.pop() else {
+            return Ok(Some("it has no checkpoint".to_owned()));
+        };
+        let remedy = format!("`entity rebuild {} {}`", self.host.kind, self.projection.name);
+        let unreadable = |why| {
+            Obstacle::Other(format!("its row in `regatta_projections` cannot be read: {why}; use {remedy}"))
+        };
+        let checkpoint = latest.checkpoint.map_err(unreadable)?;
+
+        let version = checkpoint.version;
+        let own = self.projection.version;
+        if version > own {
+            let text = format!(
+                "its tables have version {version}, and this build has {own}; upgrade this node, or use {remedy}"
+            );
+            return Err(Obstacle::Other(text));
+        }
+        if version < own {
+            return Ok(Some("its version was raised".to_owned()));
+        }
+
+        if !checkpoint.is_built() {
+            self.rests_until = self.host.now() + REBUILD_PAUSE;
+        }
+        let is_due = |defect: &Defect| {
+            let has_rested = checkpoint.is_built() && self.host.now() >= self.rests_until;
+            // A new set gets rid of an erased key at once, but would be bypassed again.
+            let may_begin = || {
+                self.projection.has_sets() && *defect > Defect::Bypassed
+                    || self.host.host_in_the_way(&self.projection).is_none()
+            };
+            *defect == Defect::Expired || has_rested && may_begin()
+        };
+        Ok(checkpoint.notes.defect.filter(is_due).map(|defect| defect.to_string()))
+    }
+
+    /// The sets that are advanced: the latest, and while that is not built, the latest that is.
+    async fn live_sets(&mut self) -> Result<Vec<TableSet>, Obstacle> {
+        let mut sets = self.own_sets().await?;
+        let rebuilding = sets.pop_if(|latest| !is_built(latest));
+        let built = sets.into_iter().rfind(is_built);
+
+        let can_advance = |set: &TableSet| {
+            set.checkpoint.as_ref().is_ok_and(|it| {
+                it.version == self.projection.version && it.notes.defect != Some(Defect::Expired)
+            })
+        };
+        Ok(built.into_iter().chain(rebuilding).filter(can_advance).collect())
+    }
+
+    /// Returns the set as it is afterwards, if this has advanced it.
+    async fn step(&mut self, set: &TableSet, waits: bool) -> Result<Option<TableSet>, Obstacle> {
+        let Ok(before) = &set.checkpoint else { return Ok(None) };
+        let page_max = self.pace(set).page_max;
+        let stepper = Stepper::new(self.host, &self.projection, before.clone(), page_max);
+        let Advance { checkpoint, statements, events, keys } = stepper.next(waits).await?;
+        if checkpoint == *before && statements.is_empty() {
+            return Ok(None);
+        }
+
+        let next = TableSet::new(set.id.clone(), checkpoint);
+        let guard = set.replacement(self.host.kind, &next);
+        let statements = statements.into_iter().map(|sql| self.projection.resolve(sql, &set.id)).collect();
+        let begun = self.host.now();
+        let result = match keys.len() {
+            0 | 1 => self.store.transact(guard, statements).await,
+            _ => self.store.transact_within(guard, statements, STEP_MAX).await,
+        };
+        self.pace(set).page_max =
+            next_page_max(page_max, keys.len(), result.is_ok().then(|| self.host.now() - begun));
+
+        let is_applied = result.map_err(|error| {
+            let subject =
+                if let [key] = &keys[..] { format!(" for {}", self.host.the(key)) } else { String::new() };
+            let remedy = format!(
+                "mend the cause, or use `entity rebuild {} {}`",
+                self.host.kind, self.projection.name
+            );
+            Obstacle::Other(format!("the store has failed{subject}: {error}; {remedy}"))
+        })?;
+        sometimes!(!is_applied, "another node has advanced a projection");
+        if !is_applied {
+            self.sets = None;
+            self.is_idle = false;
+            return Ok(None);
+        }
+
+        self.host.outbox_figures.projected.add(events);
+        if let Some(known) = self.sets.iter_mut().flatten().find(|known| known.id == set.id) {
+            known.clone_from(&next);
+        }
+        Ok(Some(next))
+    }
+
+    /// Turns an obstacle that a rebuild removes into a defect, and returns any other.
+    async fn meet(&mut self, set: &TableSet, obstacle: Obstacle) -> Result<(), Obstacle> {
+        self.is_idle = false;
+        let name = self.projection.name;
+        let defect = match &obstacle {
+            Obstacle::Other(_) => return Err(obstacle),
+            Obstacle::Expired => Defect::Expired,
+            Obstacle::UnreadableEvent(_) => {
+                // If another host has come further, this is another event.
+                let Ok(Checkpoint { cursor, .. }) = &set.checkpoint else { return Err(obstacle) };
+                self.stuck.take_if(|(stuck, _)| stuck != cursor);
+                let since = self.stuck.get_or_insert_with(|| (cursor.clone(), self.host.now())).1;
+                if self.host.now() < since + STUCK_MAX {
+                    self.amend(set, |checkpoint| checkpoint.notes.is_stuck = true).await?;
+                    return Err(Obstacle::Other(format!(
+                        "{obstacle}; unless another host reads it, the projection is rebuilt"
+                    )));
+                }
+                Defect::EventSkipped
+            }
+        };
+
+        tracing::warn!(kind = self.host.kind, projection = name, "a projection needs a rebuild: {obstacle}");
+        self.amend(set, |checkpoint| checkpoint.add_defect(defect)).await
+    }
+
+    /// An owner without the projection leaves a mark only when it is gone, and release 0.1.3 may leave none.
+    async fn note_owner_without(&mut self) -> Result<(), Obstacle> {
+        let found =
+            self.host.owner_without(self.projection.name, self.projection.version).map(|(owner, _)| owner);
+        // Twice, because the groups of a node that starts or leaves are known one after the other.
+        if std::mem::replace(&mut self.owner_without, found) != found || found.is_none() {
+            return Ok(());
+        }
+        for set in self.live_sets().await? {
+            self.amend(&set, |checkpoint| checkpoint.add_defect(Defect::Bypassed)).await?;
+        }
+        Ok(())
+    }
+
+    /// An earlier release leaves no mark. If it has had the projection, it has dropped the checkpoint's notes.
+    async fn note_unknown_owners(&mut self) -> Result<(), Obstacle> {
+        if self.host.now() < self.look_for_unknown_at {
+            return Ok(());
+        }
+        self.look_for_unknown_at = self.host.now() + UNKNOWN_LOOK_EVERY;
+        let now = self.host.unknown_owners(&self.projection).await?;
+        // While shards are still being claimed, nothing is known. Beside a host of that release, nothing can be.
+        if now.is_none() && self.host.older_host().is_none() {
+            return Ok(());
+        }
+
+        for set in self.live_sets().await? {
+            let compare = |checkpoint: &mut Checkpoint| {
+                let before = std::mem::replace(&mut checkpoint.notes.unknown_owners, now);
+                if before.zip(now).is_some_and(|(before, now)| before != now) {
+                    checkpoint.add_defect(Defect::Bypassed);
+                }
+            };
+            self.amend(&set, compare).await?;
+        }
+        Ok(())
+    }
+
+    async fn amend(&mut self, set: &TableSet, change: impl FnOnce(&mut Checkpoint)) -> Result<(), Obstacle> {
+        let Ok(mut checkpoint) = set.checkpoint.clone() else { return Ok(()) };
+        change(&mut checkpoint);
+        let next = TableSet::new(set.id.clone(), checkpoint);
+        if next.stored != set.stored {
+            self.sets = None;
+            self.store.transact(set.replacement(self.host.kind, &next), Vec::new()).await?;
+        }
+        Ok(())
+    }
+
+    async fn own_sets(&mut self) -> Result<Vec<TableSet>, Obstacle> {
+        if self.sets.is_none() {
+            let mut sets = TableSet::load(self.store, self.host.kind).await?;
+            sets.retain(|set| set.id.projection == self.projection.name);
+            self.sets = Some(sets);
+        }
+        Ok(self.sets.iter().flatten().filter(|set| self.projection.owns(&set.id)).cloned().collect())
     }
 }
 
-const LOAD: &str = "SELECT checkpoint FROM regatta_projections WHERE name = $1";
-const INSERT: &str = "INSERT INTO regatta_projections VALUES ($1, $2) ON CONFLICT DO NOTHING";
-const REPLACE: &str = "UPDATE regatta_projections SET checkpoint = $2 WHERE name = $1 AND checkpoint = $3";
+impl Pace {
+    /// Whether the next step may be taken. It forgets the obstacle of the last one then.
+    fn is_due(&mut self, now: Instant) -> bool {
+        self.obstacle.take_if(|(_, due_at)| *due_at <= now);
+        self.obstacle.is_none()
+    }
+}
+
+fn is_built(set: &TableSet) -> bool {
+    set.checkpoint.as_ref().is_ok_and(Checkpoint::is_built)
+}
+
+/// The size of the next page, after a step with so many events or states. `took` is `None` if it has failed.
+fn next_page_max(page_max: usize, count: usize, took: Option<Duration>) -> usize {
+    match took {
+        // A failure may be that of a transaction that takes too long. And a page of one shows whose statement fails.
+        None => page_max.min(count.max(1)).div_ceil(4),
+        Some(took) if took > STEP_AIM && count > 0 => {
+            (count as f64 * STEP_AIM.div_duration_f64(took)).ceil() as usize
+        }
+        Some(took) if took <= STEP_AIM / 2 && PAGE_GROWS_FROM * count >= page_max => {
+            READ_ROWS.min(2 * page_max)
+        }
+        Some(_) => page_max,
+    }
+}
+
+/// Small, because nothing is known yet of what an event costs.
+const PAGE_FIRST: usize = 16;
+/// A page grows only if it was at least one of so many parts full. A page of states never holds more than a quarter.
+const PAGE_GROWS_FROM: usize = 4;
+/// On SQLite, entities wait for a step. This is still long against the sync of its commit.
+const STEP_AIM: Duration = Duration::from_millis(200);
+/// A step that can be split is given up after this.
+const STEP_MAX: Duration = Duration::from_secs(1);
+/// How often a host that does not run the projection looks whether that is stuck.
+const HELP_EVERY: Duration = Duration::from_secs(2);
+/// By then, each other host has tried.
+const STUCK_MAX: Duration = Duration::from_secs(3);
+/// Defects that keep coming leave the tables complete for at least this long.
+const REBUILD_PAUSE: Duration = Duration::from_secs(2);
+/// It reads a row of each shard.
+const UNKNOWN_LOOK_EVERY: Duration = Duration::from_secs(5);

@@ -6,9 +6,9 @@ use regatta::server::{Codec, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server};
 use tokio::sync::Semaphore;
 
-use crate::host::shared::Host;
 use super::feed;
 use super::scan::scan;
+use crate::host::shared::Host;
 use crate::outbox::Cursor;
 use crate::placement::query_servers_group;
 use crate::protocol::{EventPage, Found, Hint, Query, Refusal};
@@ -72,9 +72,7 @@ impl Server for QueryServer {
     }
 
     async fn cast(&mut self, hint: Hint, _: &mut Context) -> Next {
-        if let Some(outbox) = &self.host.outbox {
-            outbox.take(hint);
-        }
+        self.host.take_hint(hint);
         Next::Continue
     }
 }
@@ -92,12 +90,16 @@ async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
         Query::Now { key } => at(feed::now(host, key.as_deref()).await?),
         Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),
         Query::Events { key, cursor, waits } => {
-            Found::Events(feed::read(host, key.as_deref(), cursor, waits, EVENTS_MAX).await?)
+            let mut page = feed::read(host, key.as_deref(), cursor, waits, EVENTS_MAX).await?;
+            page.events.retain(|(_, event)| !event.is_mark());
+            Found::Events(page)
         }
     })
 }
 
 /// Each reader of the feed has one query under way.
 const QUERIES_MAX: usize = 10_000;
+/// As many as one read of the store has.
 const EVENTS_MAX: usize = 1_024;
+/// A scan loads through the connections that start entities, and must leave room for those.
 const SCANS_MAX: usize = 4;

@@ -61,6 +61,7 @@ async fn keys(host: &Host, store: &dyn AnyStore, after: &str, max: u32) -> Resul
     Ok(keys)
 }
 
+/// With at most so many states and bytes, a page fits into a message with the default limits.
 const PAGE_MAX: u32 = 1_000;
 const PAGE_BYTES: usize = 256 << 10;
 /// A slow store gives a short page before the caller gives up.

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::try_join;
 use regatta::Pid;
 use regatta::cluster::ConfirmName;
 
 use crate::host::shared::Host;
+use crate::host::shared::care::Care;
 use crate::host::shared::concerns::{Concern, LASTS};
 use crate::host::shared::term::{Channels, Claimed, Term};
-use crate::placement::{mix, shard_name};
-use crate::record::decode_floor;
-use crate::store::{Epoch, StoreError};
+use crate::outbox::{Mark, StoredEvent};
+use crate::placement::shard_name;
+use crate::record::{Owner, ProjectionVersions, ShardRecord, encode};
+use crate::store::{Epoch, StoreError, Table};
 use crate::time::sleep;
 
 #[derive(Clone)]
@@ -27,6 +30,10 @@ pub(crate) struct Claims {
     /// The last epoch, plus one for each claim since.
     explained: Option<u64>,
     overtaken_at: Option<Instant>,
+    /// Those since the last term began. Each may have raised the epoch.
+    tries: u64,
+    /// That of the first term. Later terms keep it, because their previous owner is this node, which has not ended.
+    care: Option<Option<Care>>,
 }
 
 impl Opener {
@@ -43,10 +50,14 @@ impl Opener {
         let mut pause = PAUSE_MIN;
         loop {
             claims.explained = claims.explained.map(|epoch| epoch.saturating_add(1));
+            claims.tries += 1;
             if let Ok(claimed) = self.host.noted(Concern::Writes, self.try_claim().await) {
                 self.host.figures.claims.add(1);
                 self.look_for_rival(claims, claimed.epoch);
-                return Arc::new(Term::new(self.host.clone(), self.channels.clone(), self.shard, claimed));
+                if let Some(term) = self.begin(claims, claimed).await {
+                    claims.tries = 0;
+                    return term;
+                }
             }
             self.pause(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -55,9 +66,53 @@ impl Opener {
 
     /// Waits for half to all of this time, so that shards and nodes do not claim in step.
     pub(crate) async fn pause(&self, time: Duration) {
-        let runtime = &self.host.runtime;
-        let random = mix(runtime.incarnation().raw() ^ runtime.new_reference().raw());
-        sleep(runtime, time * (512 + random % 512) as u32 / 1_024).await;
+        sleep(&self.host.runtime, self.host.jittered(time, 2)).await;
+    }
+
+    /// Notes the new owner in the shard's record, before any entity changes. `None` if that was not committed.
+    async fn begin(&self, claims: &mut Claims, mut claimed: Claimed) -> Option<Arc<Term>> {
+        let host = &self.host;
+        let Epoch(epoch) = claimed.epoch;
+        let projections: ProjectionVersions =
+            host.settings.outbox.projections.iter().map(|it| (it.name.to_owned(), it.version)).collect();
+        let previous = claimed.record.notes.owner.take();
+        let follows_unknown = match &previous {
+            // After a crash, a gap may also be the claim of a node that has ended before it could note that.
+            Some(previous) => previous.has_released && epoch > previous.epoch + claims.tries,
+            None => epoch > claims.tries,
+        };
+        claimed.record.notes.owner = Some(Owner {
+            epoch,
+            has_released: false,
+            after_unknown: if follows_unknown {
+                epoch
+            } else {
+                previous.as_ref().map_or(0, |it| it.after_unknown)
+            },
+            has_outbox: host.outbox.is_some(),
+            projections: projections.clone(),
+        });
+        if previous.as_ref().is_some_and(|previous| previous.has_outbox) {
+            host.got_tables.notify_one();
+        }
+
+        let is_released = !follows_unknown && previous.as_ref().is_none_or(|previous| previous.has_released);
+        let care = claims.care.unwrap_or_else(|| (!is_released).then(|| Care::from_now(host)));
+        let term = Arc::new(Term::new(host.clone(), self.channels.clone(), self.shard, claimed, care));
+        if host.store().is_none() {
+            return Some(term);
+        }
+
+        let lacks_any =
+            |had: &ProjectionVersions| projections.iter().any(|(name, own)| had.get(name) < Some(own));
+        let mark = previous.map(|previous| previous.projections).filter(lacks_any).map(|had| {
+            let mark = StoredEvent::of_mark(&Mark::OwnerHad(had), host.now_us());
+            term.write(Table::Events, Vec::new(), Some(encode(&mark)))
+        });
+
+        // Set first: if the commit takes effect although it fails, the next try finds this node as the previous owner.
+        claims.care = Some(care);
+        term.commit_record(Vec::from_iter(mark)).await.then_some(term)
     }
 
     /// One foreign claim can be a late one of the previous owner. Several are those of another cluster.
@@ -77,20 +132,30 @@ impl Opener {
     }
 
     async fn try_claim(&self) -> Result<Claimed, StoreError> {
-        let Some(store) = self.host.store() else {
-            return Ok(Claimed { epoch: Epoch(0), floor_us: 0, head: 0 });
-        };
-        let epoch = store.claim(self.host.kind, self.shard).await?;
-
-        let floor = store.load(self.host.kind, self.shard, "").await?;
-        let unreadable =
-            |why| StoreError::new(format!("the record of shard {} cannot be read: {why}", self.shard));
-        let floor_us = floor.map_or(Ok(0), |bytes| decode_floor(&bytes)).map_err(unreadable)?;
-        let head = if self.host.outbox.is_some() { self.host.stored_head(self.shard).await? } else { 0 };
-        Ok(Claimed { epoch, floor_us, head })
+        if self.host.store().is_none() {
+            return Ok(Claimed { epoch: Epoch(0), record: ShardRecord::default(), head: 0 });
+        }
+        claim_in_store(&self.host, self.host.kind, self.shard, self.host.has_tables).await
     }
 }
 
+/// Claims a shard of any kind, and reads what its owner must know.
+pub(crate) async fn claim_in_store(
+    host: &Host,
+    kind: &'static str,
+    shard: u32,
+    has_tables: bool,
+) -> Result<Claimed, StoreError> {
+    let store = host.store().expect("the caller has checked that there is one");
+    let epoch = store.claim(kind, shard).await?;
+
+    let read_head = async { if has_tables { host.stored_head(kind, shard).await } else { Ok(0) } };
+    let (record, head) = try_join(host.shard_record(kind, shard), read_head).await?;
+    Ok(Claimed { epoch, record, head })
+}
+
+/// The votes take one round trip. After this long, the balancer decides anew who should ask.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(2);
+/// The pause between two claims doubles from the first of these to the second.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);

@@ -2,7 +2,7 @@
 //!
 //! It never waits. While it has no term, it tells callers so, and they wait on their own nodes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
@@ -11,6 +11,8 @@ use regatta::server::{Codec, LocalOnly, ServerOptions};
 use regatta::{Context, ExitReason, Next, Pid, Received, ReplyTo, Server, ServerRef, sometimes};
 use tokio::sync::oneshot;
 
+use super::opener::{Claims, Opener, PAUSE_MIN};
+use super::release::Release;
 use crate::host::handlers::activation::{Activate, Activation};
 use crate::host::shared::Host;
 use crate::host::shared::blockers::Blockers;
@@ -18,7 +20,6 @@ use crate::host::shared::concerns::Concern;
 use crate::host::shared::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
 use crate::host::shared::term::Term;
 use crate::host::shared::waiters::ListedCall;
-use super::opener::{Claims, Opener, PAUSE_MIN};
 use crate::placement::{shard_name, shard_of};
 use crate::protocol::{Answer, Ask, Place, is_key};
 
@@ -34,6 +35,9 @@ pub(crate) struct Shard {
     hand: usize,
     /// Once it closes: when it ends, even if entities have jobs.
     closes_by: Option<Instant>,
+    release: Option<Arc<Release>>,
+    /// The keys that take no jobs, each for as long as its holder exists.
+    held: Vec<(String, Weak<()>)>,
 }
 
 struct Slot {
@@ -62,6 +66,16 @@ pub(crate) enum KeyRequest {
     /// Its process, if it is in memory.
     Find(String, oneshot::Sender<Option<(Pid, Arc<ActiveEntity>)>>),
     Work(String, Work, Responder),
+    /// Keeps jobs from the entity, and stops it once it has none. Then only the store has its state.
+    Hold(String, Hold),
+}
+
+pub(crate) struct Hold {
+    pub(crate) holder: Weak<()>,
+    /// Whether to kill a process that still has jobs.
+    pub(crate) kills: bool,
+    /// Gets whether the entity is held and has stopped.
+    pub(crate) is_held: oneshot::Sender<bool>,
 }
 
 impl Server for Shard {
@@ -88,6 +102,8 @@ impl Server for Shard {
             entities: IndexMap::new(),
             hand: 0,
             closes_by: None,
+            release: None,
+            held: Vec::new(),
         })
     }
 
@@ -143,7 +159,7 @@ impl Shard {
 
     /// Returns whether this node has the shard of the request's key.
     pub(crate) async fn send(host: &Host, request: KeyRequest) -> bool {
-        let (KeyRequest::Find(key, _) | KeyRequest::Work(key, ..)) = &request;
+        let (KeyRequest::Find(key, _) | KeyRequest::Work(key, ..) | KeyRequest::Hold(key, _)) = &request;
         let shard = Self::named(host, shard_of(key, host.layout.shards));
         let notice = Notice::KeyRequest(Arc::new(Mutex::new(Some(request))));
         host.runtime.cast(&shard, LocalOnly(notice)).await.is_ok()
@@ -159,8 +175,32 @@ impl Shard {
             Some(KeyRequest::Work(key, work, responder)) => {
                 self.dispatch(&key, work, None, responder, ctx).await
             }
+            Some(KeyRequest::Hold(key, Hold { holder, kills, is_held })) => {
+                let _gone = is_held.send(self.hold(key, holder, kills));
+            }
             None => {}
         }
+    }
+
+    fn hold(&mut self, key: String, holder: Weak<()>, kills: bool) -> bool {
+        self.held.retain(|(_, holder)| holder.strong_count() > 0);
+        let index = self.entities.get_index_of(&*key);
+        match self.held.iter().find(|(held, _)| *held == key) {
+            Some((_, other)) if !other.ptr_eq(&holder) => return false,
+            Some(_) => {}
+            None => self.held.push((key, holder)),
+        }
+
+        let Some(index) = index else { return true };
+        let slot = &self.entities[index];
+        if slot.entity.jobs() == 0 {
+            self.stop(index);
+            return true;
+        }
+        if kills {
+            self.host.runtime.kill(slot.pid);
+        }
+        false
     }
 
     async fn dispatch(
@@ -204,7 +244,7 @@ impl Shard {
             Work::Wake => Ticket::of_wake(&slot.entity),
             Work::Once(once) => Some(Ticket::new(&slot.entity, once.id.len() + once.body.len())),
             Work::Deliver(delivery) => Some(Ticket::new(&slot.entity, delivery.bytes)),
-            Work::Show | Work::Delete | Work::Unpark(_) | Work::Migrate(_) => {
+            Work::WakeInTurn | Work::Show | Work::Delete | Work::Migrate(_) => {
                 Some(Ticket::new(&slot.entity, 0))
             }
         };
@@ -231,6 +271,9 @@ impl Shard {
         let is_open = self.closes_by.is_none() && self.term.as_ref().is_some_and(|term| !term.is_over());
         if !is_open {
             return Err(self.host.concerns.text(Concern::Writes).map_or(Answer::Moving, Answer::Store));
+        }
+        if self.held.iter().any(|(held, holder)| held == key && holder.strong_count() > 0) {
+            return Err(Answer::Moving);
         }
         // The reader of inboxes has a separate bound, so a flood of calls does not keep messages out.
         let is_full = self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max;
@@ -294,6 +337,7 @@ impl Shard {
     }
 
     fn sweep(&mut self) {
+        self.held.retain(|(_, holder)| holder.strong_count() > 0);
         for index in (0..self.entities.len()).rev() {
             let slot = &mut self.entities[index];
             slot.idle_sweeps = if slot.entity.jobs() == 0 { slot.idle_sweeps + 1 } else { 0 };
@@ -311,9 +355,23 @@ impl Shard {
             now + CLOSE_WITHIN
         });
 
+        let term = self.term.as_ref().filter(|term| !term.is_over() && self.host.store().is_some());
+        let release = term.map(|term| {
+            &*self.release.get_or_insert_with(|| Release::begin(term, ServerRef::from_pid(ctx.pid())))
+        });
+
         let is_busy = self.entities.values().any(|slot| slot.entity.jobs() > 0);
         sometimes!(is_busy, "a shard is handed over while it has calls");
-        if is_busy && now < closes_by { Next::Continue } else { Next::Stop(ExitReason::Shutdown) }
+        if is_busy && now < closes_by {
+            return Next::Continue;
+        }
+        match release {
+            Some(release) if !release.is_done() => {
+                release.drained.notify_one();
+                Next::Continue
+            }
+            _ => Next::Stop(ExitReason::Shutdown),
+        }
     }
 
     fn end_term(&mut self) {
@@ -362,6 +420,9 @@ const SWEEPS: u8 = 4;
 const ENTITY_SHARE: u64 = 16;
 /// How long a key that the store has refused is not tried again, so that it does not slow every batch.
 const REFUSED_PAUSE: Duration = Duration::from_millis(500);
+/// The oldest of so many is old enough, and the search stays short.
 const ROOM_TRIES: usize = 8;
+/// Half of the time that a caller has by default, so the calls that wait for the next owner still succeed.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+/// About one commit.
 const CLOSE_LOOK_EVERY: Duration = Duration::from_millis(2);

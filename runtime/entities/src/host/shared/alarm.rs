@@ -9,10 +9,10 @@ use std::time::Duration;
 use regatta::Context;
 use regatta::server::LocalOnly;
 
-use crate::host::shards::shard::{Notice, Shard};
 use super::Host;
 use super::concerns::Concern;
 use super::job::ActiveEntity;
+use crate::host::shards::shard::{Notice, Shard};
 use crate::placement::shard_of;
 use crate::time::{sleep, unix_us_in};
 
@@ -59,10 +59,13 @@ pub(crate) fn set(entity: &ActiveEntity, due_us: u64) {
     }
 }
 
+/// An idle host then costs its store two queries a second.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// Until the next look has returned, and its entities are loaded.
 const LOOK_AHEAD: Duration = Duration::from_millis(600);
 /// Shards are claimed in bursts.
 const GATHER: Duration = Duration::from_millis(10);
+/// The keys of one look. Each may start an entity, so more would arrive as a burst.
 const PAGE: u32 = 1_024;
+/// The keys of a full page stay due until their commits, so an earlier look would find them again.
 const NEXT_PAGE_AFTER: Duration = Duration::from_millis(50);

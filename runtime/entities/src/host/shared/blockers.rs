@@ -9,7 +9,6 @@ use regatta::Pid;
 
 use super::Host;
 
-
 /// The keys that have blocked nodes.
 #[derive(Default)]
 pub(crate) struct Blockers {
@@ -89,11 +88,14 @@ fn label(kind: &str, key: &str) -> String {
     label
 }
 
+/// The runtime cuts the label of a process at this length.
 const LABEL_BYTES_MAX: usize = 255;
+/// Far more keys than a node has workers to block.
 const KEYS_MAX: usize = 256;
 /// For how long after the last report a key is refused: after its first block, and after a later one.
 const REFUSED_SHORT: Duration = Duration::from_secs(5);
 const REFUSED_LONG: Duration = Duration::from_secs(600);
+/// Longer than the long refusal, so that a key which blocks again after it is known.
 const REMEMBERED: Duration = Duration::from_secs(3_600);
 
 #[cfg(test)]

@@ -35,9 +35,22 @@ pub(crate) enum Concern {
     Backlog,
     /// Stored effects have no function.
     Orphans,
+    /// Messages or effects wait, and this host has no outbox.
+    NoOutbox,
+    /// Messages or effects wait for a kind that no node hosts.
+    Unhosted,
+    OverdueMessage,
+    OverdueEffect,
+    Paused,
+    /// The request ids of a shard are near their bound.
+    RequestIds,
     /// Each with its name.
     Effect(&'static str),
+    /// The projection stands still.
     Projection(&'static str),
+    /// It goes on, but lags or may differ from the entities.
+    ProjectionBehind(&'static str),
+    OldTables,
 }
 
 pub(crate) struct Concerns {
@@ -62,8 +75,15 @@ impl Concerns {
 
     /// Notes trouble that is over at once. It counts until it has not come back for a while.
     pub(crate) fn occurred(&self, concern: Concern, text: String, now: Instant) {
-        let lasts = if matches!(concern, Concern::Timer | Concern::Effect(_)) { RETRY_LASTS } else { LASTS };
+        let lasts = if concern == Concern::Timer { RETRY_LASTS } else { LASTS };
         self.raise(concern, text, Some(now + lasts));
+    }
+
+    /// Clears a concern whose text names this remedy, because an operator has applied it.
+    pub(crate) fn remedied(&self, concern: Concern, remedy: &str) {
+        if self.text(concern).is_some_and(|text| text.contains(remedy)) {
+            self.set(concern, None);
+        }
     }
 
     pub(crate) fn expire(&self, now: Instant) {
@@ -110,11 +130,15 @@ impl Concerns {
             Concern::Message => format!("a message fails, and is tried again: {text}"),
             Concern::Effect(name) => format!("the effect `{name}` fails: {text}"),
             Concern::Projection(name) => format!("the projection `{kind}/{name}` stands still: {text}"),
+            Concern::ProjectionBehind(name) => {
+                format!("the projection `{kind}/{name}` {text}")
+            }
             _ => text.to_owned(),
         }
     }
 }
 
+/// Several looks of `check` and of a scraper then see an intermittent problem.
 pub(crate) const LASTS: Duration = Duration::from_secs(10);
-/// Until the timer or the effect has been tried again.
+/// Until the timer has been tried again.
 const RETRY_LASTS: Duration = Duration::from_secs(70);

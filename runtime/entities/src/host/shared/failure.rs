@@ -75,4 +75,5 @@ fn message(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref().copied()).unwrap_or("without a message")
 }
 
+/// A reason is stored with its work and shown in findings, so a panic with a large text must not fill those.
 const REASON_BYTES_MAX: usize = 1_024;

@@ -1,7 +1,7 @@
 //! The head of each shard's feed as this host knows it, so that all its readers wait together and read only where there is news.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, Notify, Semaphore, futures::Notified};
@@ -16,6 +16,7 @@ pub(crate) struct Heads {
     any_raised: Notify,
     /// When the store was last asked, and how that ended.
     polled: Mutex<Option<(Instant, Result<(), StoreError>)>>,
+    has_asked_for_hints: AtomicBool,
     /// A turn to read events.
     pub(crate) reads: Semaphore,
 }
@@ -32,6 +33,7 @@ impl Heads {
             shards: (0..shards).map(|_| Head::default()).collect(),
             any_raised: Notify::new(),
             polled: Mutex::default(),
+            has_asked_for_hints: AtomicBool::new(false),
             reads: Semaphore::new(READS_MAX),
         }
     }
@@ -61,13 +63,13 @@ impl Heads {
 
     /// Asks the store, unless another reader began to do so less than `age` before this call.
     pub(crate) async fn refresh(&self, host: &Host, age: Duration) -> Result<(), StoreError> {
+        self.ask_for_hints(host);
         let called_at = host.now();
         let mut polled = self.polled.lock().await;
         match &*polled {
             Some((at, Ok(()))) if *at + age > called_at => return Ok(()),
             Some((at, Err(error))) if *at > called_at => return Err(error.clone()),
-            Some(_) => {}
-            None => ask_for_hints(host),
+            _ => {}
         }
 
         let begun = host.now();
@@ -91,17 +93,17 @@ impl Heads {
         }
         Ok(())
     }
-}
 
-/// Hosts that have never had a reader get none.
-fn ask_for_hints(host: &Host) {
-    if let Some(Err(error)) = host
-        .query_server
-        .get()
-        .map(|query_server| host.runtime.join_group(readers_group(host.kind), *query_server))
-    {
-        tracing::warn!(kind = host.kind, %error, "readers on this host get events only when it polls the store");
+    /// Hosts that have never had a reader get none. The first build of a projection reads before there is a query server.
+    fn ask_for_hints(&self, host: &Host) {
+        if let Some(query_server) = host.query_server.get()
+            && !self.has_asked_for_hints.swap(true, SeqCst)
+            && let Err(error) = host.runtime.join_group(readers_group(host.kind), *query_server)
+        {
+            tracing::warn!(kind = host.kind, %error, "readers on this host get events only when it polls the store");
+        }
     }
 }
 
+/// Enough to keep the store's connections busy. More readers would only hold more pages.
 const READS_MAX: usize = 8;

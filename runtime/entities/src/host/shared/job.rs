@@ -8,13 +8,12 @@ use regatta::ReplyTo;
 use tokio::sync::oneshot;
 use tracing::Span;
 
-use crate::host::operator::parked::Unpark;
-use crate::host::shards::shard::Shard;
 use super::figures::Count;
 use super::spans;
 use super::term::Term;
 use super::waiters::ListedCall;
 use crate::entity::Event;
+use crate::host::shards::shard::Shard;
 use crate::outbox::StoredMessage;
 use crate::protocol::{Answer, Attempt};
 use crate::store::{Change, Write};
@@ -33,6 +32,10 @@ pub(crate) struct ActiveEntity {
     pub(crate) alarm_us: AtomicU64,
     /// Its changes that are not committed yet.
     pub(crate) uncommitted: AtomicU32,
+    /// The same for its writes to the outbox.
+    pub(crate) uncommitted_rows: Count,
+    /// Whether a timer of it waits for its [turn](super::care::in_turn).
+    pub(crate) awaits_turn: AtomicBool,
     refusal: OnceLock<Box<Refused>>,
 }
 
@@ -52,22 +55,31 @@ impl ActiveEntity {
             is_waking: false.into(),
             alarm_us: 0.into(),
             uncommitted: 0.into(),
+            uncommitted_rows: Count::default(),
+            awaits_turn: false.into(),
             refusal: OnceLock::new(),
         }
     }
 
-    /// Commits these writes after all earlier outcomes of the entity. Returns whether the store has accepted all of that.
-    pub(crate) async fn commit(self: &Arc<Self>, writes: Vec<Write>) -> bool {
+    /// Commits these after all earlier outcomes of the entity. Returns whether the store has accepted all of that.
+    pub(crate) async fn commit(self: &Arc<Self>, change: Option<Change>, writes: Vec<Write>) -> bool {
+        self.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
+        self.uncommitted_rows.add(writes.len());
         let (responder, answer) = Responder::channel();
         let outcome = Outcome {
             ticket: Ticket::new(self, bytes_of(&writes)),
             responder,
             answer: Answer::Reply(Vec::new()),
-            change: None,
+            change,
             events: Vec::new(),
             writes,
         };
         self.term.channels.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+    }
+
+    /// Waits for the commit of all earlier outcomes of the entity. Returns whether the store has accepted them.
+    pub(crate) async fn flush(self: &Arc<Self>) -> bool {
+        self.commit(None, Vec::new()).await
     }
 
     pub(crate) fn refuse_changes(&self, reason: String, at: Instant) {
@@ -213,6 +225,8 @@ pub(crate) enum Work {
     Call(Attempt),
     /// Handle the timers that are due.
     Wake,
+    /// The same, when it is the turn of a timer that needs care.
+    WakeInTurn,
     /// Reply with the record, for an operator.
     Show,
     /// Delete the record, for an operator.
@@ -221,8 +235,6 @@ pub(crate) enum Work {
     Once(Box<Once>),
     /// Handle these stored messages.
     Deliver(Delivery),
-    /// Retry or drop a parked message, for an operator.
-    Unpark(Box<Unpark>),
     /// Store the state in this version, or in a later one.
     Migrate(u32),
 }
@@ -230,7 +242,7 @@ pub(crate) enum Work {
 impl Work {
     /// Whether it runs code of the program.
     pub(crate) const fn has_handler(&self) -> bool {
-        !matches!(self, Self::Show | Self::Delete | Self::Unpark(_))
+        !matches!(self, Self::Show | Self::Delete)
     }
 }
 
@@ -244,6 +256,10 @@ pub(crate) struct Once {
 pub(crate) struct Delivery {
     /// The term in which they were read.
     pub(crate) term: Arc<Term>,
+    /// Its revision when the read began.
+    pub(crate) revision: u64,
+    /// Whether it is one message that needs care.
+    pub(crate) needs_care: bool,
     /// In the order of the keys of their rows.
     pub(crate) messages: Vec<(Vec<u8>, StoredMessage)>,
     pub(crate) bytes: usize,

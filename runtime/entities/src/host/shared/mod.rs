@@ -2,6 +2,7 @@
 
 pub(crate) mod alarm;
 pub(crate) mod blockers;
+pub(crate) mod care;
 pub(crate) mod concerns;
 pub(crate) mod failure;
 pub(crate) mod figures;
@@ -9,6 +10,7 @@ pub(crate) mod heads;
 pub(crate) mod job;
 pub(crate) mod outbox;
 pub(crate) mod outbox_figures;
+pub(crate) mod rows;
 pub(crate) mod settings;
 pub(crate) mod spans;
 pub(crate) mod stuck;
@@ -16,29 +18,34 @@ pub(crate) mod term;
 pub(crate) mod usage;
 pub(crate) mod waiters;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use regatta::{ClusterNode, Pid, Runtime};
+use regatta::{ClusterNode, NodeName, Pid, Runtime};
 use tokio::sync::Notify;
 
 use self::blockers::Blockers;
+use self::care::Turns;
 use self::concerns::{Concern, Concerns, LASTS};
-use self::figures::Figures;
+use self::figures::{Count, Figures};
 use self::outbox::Outbox;
+use self::outbox_figures::OutboxFigures;
 use self::settings::Settings;
 use self::stuck::Waiting;
 use self::term::Term;
 use self::usage::Busiest;
 use self::waiters::Waiters;
-use crate::placement::Layout;
+use crate::placement::{Layout, mix, operation_servers_group};
+use crate::record::WorkId;
 use crate::store::StoreError;
 use crate::store::erased::AnyStore;
 
 pub(crate) struct Host {
     pub(crate) kind: &'static str,
+    /// The same, for writes.
+    pub(crate) shared_kind: Arc<str>,
     pub(crate) layout: Layout,
     pub(crate) settings: Settings,
     pub(crate) node: ClusterNode,
@@ -55,17 +62,38 @@ pub(crate) struct Host {
     pub(crate) waiters: Waiters,
     pub(crate) blockers: Blockers,
     pub(crate) busiest: Busiest,
+    /// The current bound on the rows of a batch. Only the committer changes it.
+    pub(crate) batch_rows: Count,
+    pub(crate) turns: Turns,
+    /// Whether the kind has an outbox in the store. It keeps that if a later build has none.
+    pub(crate) has_tables: bool,
+    /// Tells that it has got one since this host has started.
+    pub(crate) got_tables: Notify,
     pub(crate) outbox: Option<Outbox>,
+    pub(crate) outbox_figures: OutboxFigures,
+    other_kinds: Mutex<BTreeSet<&'static str>>,
     store_recovered_at: Mutex<Option<Instant>>,
     failure_logged_at: Mutex<Option<Instant>>,
 }
 
 impl Host {
-    pub(crate) fn new(kind: &'static str, layout: Layout, settings: Settings, node: &ClusterNode) -> Self {
+    pub(crate) fn new(
+        kind: &'static str,
+        layout: Layout,
+        settings: Settings,
+        node: &ClusterNode,
+        has_tables: bool,
+    ) -> Self {
         let runtime = node.runtime().clone();
         Self {
             kind,
+            shared_kind: kind.into(),
             layout,
+            batch_rows: Count::default(),
+            turns: Turns::default(),
+            has_tables,
+            got_tables: Notify::new(),
+            outbox_figures: OutboxFigures::default(),
             outbox: settings.outbox.is_enabled.then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
             settings,
             node: node.clone(),
@@ -80,6 +108,7 @@ impl Host {
             waiting: Waiting::default(),
             waiters: Waiters::default(),
             blockers: Blockers::default(),
+            other_kinds: Mutex::default(),
             store_recovered_at: Mutex::default(),
             failure_logged_at: Mutex::default(),
         }
@@ -91,6 +120,23 @@ impl Host {
 
     pub(crate) fn now(&self) -> Instant {
         self.runtime.clock().now()
+    }
+
+    /// The wall clock.
+    pub(crate) fn now_us(&self) -> u64 {
+        self.runtime.clock().unix_us()
+    }
+
+    /// This time, less a random part of up to one `parts`-th of it, so that what has failed together is not tried together.
+    pub(crate) fn jittered(&self, time: Duration, parts: u32) -> Duration {
+        let random = mix(self.runtime.incarnation().raw() ^ self.runtime.new_reference().raw());
+        time - time.mul_f64(random as f64 / u64::MAX as f64) / parts
+    }
+
+    /// An id that follows from nothing.
+    pub(crate) fn new_work_id(&self) -> WorkId {
+        let number = self.runtime.new_reference().raw();
+        WorkId::from_number(u128::from(self.runtime.incarnation().raw()) << u64::BITS | u128::from(number))
     }
 
     pub(crate) fn terms(&self) -> Vec<Arc<Term>> {
@@ -105,6 +151,13 @@ impl Host {
     /// An entity in a sentence.
     pub(crate) fn the(&self, key: &str) -> String {
         format!("the {} `{}`", self.kind, key.escape_debug())
+    }
+
+    /// An entity as an argument at the prompt.
+    pub(crate) fn argument(&self, key: &str) -> String {
+        let entity = format!("{}/{}", self.kind, key.escape_debug());
+        let is_plain = entity.chars().all(|char| char.is_alphanumeric() || "/-_.@:".contains(char));
+        if is_plain { entity } else { format!("'{entity}'") }
     }
 
     /// Notes how an operation of the store has ended.
@@ -126,6 +179,31 @@ impl Host {
 
     pub(crate) fn occurred(&self, concern: Concern, text: String) {
         self.concerns.occurred(concern, text, self.now());
+    }
+
+    /// The advice with which the finding of a timer ends.
+    pub(crate) fn timer_remedy(&self, key: &str) -> String {
+        format!("see `entity waiting {}`", self.argument(key))
+    }
+
+    /// Ends the finding of a timer of this key, which would otherwise last until the timer's next try.
+    pub(crate) fn note_timers_changed(&self, key: &str) {
+        self.concerns.remedied(Concern::Timer, &self.timer_remedy(key));
+    }
+
+    /// Whether another node takes shards of the kind.
+    pub(crate) fn has_other_hosts(&self) -> bool {
+        let balancers = self.runtime.group_members(self.layout.group(self.kind));
+        balancers.iter().any(|balancer| balancer.incarnation() != self.runtime.incarnation())
+    }
+
+    /// A host of the kind with release 0.1.3 or an earlier one, which has no operation server.
+    pub(crate) fn older_host(&self) -> Option<NodeName> {
+        let servers = self.runtime.group_members(operation_servers_group(self.kind));
+        let mut balancers = self.runtime.group_members(self.layout.group(self.kind)).into_iter();
+        let older = balancers
+            .find(|balancer| servers.iter().all(|server| server.incarnation() != balancer.incarnation()))?;
+        self.runtime.node_of(older)
     }
 
     /// Counts what an entity could not handle, and logs one failure a second.

@@ -37,4 +37,23 @@ pub(crate) struct OutboxSettings {
     pub(crate) message_attempts: u32,
     pub(crate) feed_age_max: Duration,
     pub(crate) feed_events_max: u64,
+    pub(crate) bytes_max: Option<usize>,
+    pub(crate) request_bytes_max: u64,
+    pub(crate) overdue_after: Duration,
 }
+
+impl Settings {
+    /// For one handler.
+    pub(crate) fn outbox_bytes_max(&self) -> usize {
+        self.outbox.bytes_max.unwrap_or(self.state_bytes_max.saturating_mul(OUTBOX_STATES))
+    }
+}
+
+impl OutboxSettings {
+    pub(crate) fn effect(&self, name: &str) -> Option<&AnyEffect> {
+        self.effects.iter().find(|effect| effect.name == name)
+    }
+}
+
+/// PostgreSQL commits 4 MiB of short messages in about half a second.
+const OUTBOX_STATES: usize = 4;

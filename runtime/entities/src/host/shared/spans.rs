@@ -8,7 +8,6 @@ use tracing::{Span, info_span};
 
 use super::Host;
 
-
 /// What runs in a span.
 #[derive(Clone, Copy)]
 pub(crate) enum Activity<'a> {

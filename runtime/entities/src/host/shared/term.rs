@@ -1,29 +1,56 @@
 //! The time in which a shard is open on this node under one epoch.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use tokio::sync::{Notify, mpsc};
+use parking_lot::Mutex;
+use regatta::Pid;
+use tokio::sync::{Notify, RwLock, mpsc};
 
 use super::Host;
-use super::job::{Outcome, Ticket};
+use super::care::Care;
+use super::job::{ActiveEntity, Outcome, Ticket};
 use crate::entity::Event;
-use crate::store::Epoch;
+use crate::outbox::StoredEffect;
+use crate::record::{ShardNotes, ShardRecord};
+use crate::store::{Change, Epoch, Table, Write};
 
-/// The time in which a shard is open on this node under one epoch.
 pub(crate) struct Term {
     pub(crate) host: Arc<Host>,
     pub(crate) shard: u32,
     pub(crate) epoch: Epoch,
-    /// See [`encode_floor`](crate::record::encode_floor).
+    /// With `notes`, the [record of the shard](ShardRecord). Whenever that is written, the committer takes both as they are then.
     pub(crate) floor_us: AtomicU64,
+    pub(crate) notes: Mutex<ShardNotes>,
     /// The number of the next event. Only the committer changes it.
     pub(crate) head: AtomicU64,
     /// The number of the next message.
     pub(crate) sent: AtomicU64,
+    /// Set if the previous owner has not released the shard.
+    pub(crate) care: Option<Care>,
+    /// An operation holds this for writing from its read of rows to its commit. Effects and the expiry hold it for reading
+    /// while they commit.
+    pub(crate) edits: RwLock<()>,
+    /// Grows with each commit of an operation. A message or an effect that was read before that must be read again.
+    revision: AtomicU64,
+    /// The attempts of effects, by the keys of their rows.
+    pub(crate) attempts: Mutex<BTreeMap<Vec<u8>, RunningAttempt>>,
     pub(crate) channels: Channels,
+    is_closing: AtomicBool,
     is_over: AtomicBool,
     ended: Notify,
+}
+
+/// An attempt of an effect whose outcome is not committed yet.
+pub(crate) struct RunningAttempt {
+    pub(crate) name: &'static str,
+    pub(crate) effect: StoredEffect,
+    pub(crate) process: Option<Pid>,
+    /// When it passes its timeout.
+    pub(crate) ends_us: u64,
+    /// The new key of its row, once the shard was released.
+    pub(crate) moved_to: Option<Vec<u8>>,
 }
 
 /// Where the outcomes of jobs go. The jobs in them count against the host's limit of bytes.
@@ -36,23 +63,45 @@ pub(crate) struct Channels {
 /// What the store has of a shard when it is claimed.
 pub(crate) struct Claimed {
     pub(crate) epoch: Epoch,
-    pub(crate) floor_us: u64,
+    pub(crate) record: ShardRecord,
     pub(crate) head: u64,
 }
 
 impl Term {
-    pub(crate) fn new(host: Arc<Host>, channels: Channels, shard: u32, claimed: Claimed) -> Self {
+    pub(crate) fn new(
+        host: Arc<Host>,
+        channels: Channels,
+        shard: u32,
+        claimed: Claimed,
+        care: Option<Care>,
+    ) -> Self {
         Self {
             host,
             shard,
             epoch: claimed.epoch,
-            floor_us: claimed.floor_us.into(),
+            floor_us: claimed.record.floor_us.into(),
+            notes: claimed.record.notes.into(),
             head: claimed.head.into(),
             sent: 0.into(),
+            care,
+            edits: RwLock::default(),
+            revision: 0.into(),
+            attempts: Mutex::default(),
             channels,
+            is_closing: false.into(),
             is_over: false.into(),
             ended: Notify::new(),
         }
+    }
+
+    /// From now on, no attempt of an effect begins.
+    pub(crate) fn close(&self) {
+        self.is_closing.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether it neither closes nor is over.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.is_closing.load(Ordering::SeqCst) && !self.is_over()
     }
 
     /// From now on, nothing of this term is sent to the store.
@@ -68,5 +117,35 @@ impl Term {
     /// Waits for the end. Only one task may.
     pub(crate) async fn ended(&self) {
         self.ended.notified().await;
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn revise(&self) {
+        self.revision.fetch_add(1, Ordering::SeqCst);
+    }
+
+    /// A write to a row of this shard.
+    pub(crate) fn write(&self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) -> Write {
+        Write::new(table, self.host.shared_kind.clone(), self.shard, key, value.map(Into::into))
+    }
+
+    /// Commits writes that belong to no entity. Returns whether the store has accepted them.
+    pub(crate) async fn commit(self: &Arc<Self>, writes: Vec<Write>) -> bool {
+        Arc::new(ActiveEntity::new(self.clone(), "".into())).commit(None, writes).await
+    }
+
+    /// The same, together with the record of the shard.
+    pub(crate) async fn commit_record(self: &Arc<Self>, writes: Vec<Write>) -> bool {
+        Arc::new(ActiveEntity::new(self.clone(), "".into())).commit(Some(self.record()), writes).await
+    }
+
+    /// The change that stores the record of the shard.
+    pub(crate) fn record(&self) -> Change {
+        let record =
+            ShardRecord { floor_us: self.floor_us.load(Ordering::SeqCst), notes: self.notes.lock().clone() };
+        Change { key: "".into(), record: Some(record.encode().into()), due_us: None }
     }
 }

@@ -11,7 +11,6 @@ use regatta::attach::KeyUsage;
 
 use super::job::ActiveEntity;
 
-
 /// What one entity has done in a window.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Usage {
@@ -128,6 +127,7 @@ pub(crate) fn row_of<'a>(rows: &'a mut Vec<KeyUsage>, kind: &str, key: &str) -> 
     &mut rows[index]
 }
 
+/// Longer than `top` takes from one look to the next, and short enough to show what happens now.
 const WINDOW: Duration = Duration::from_secs(5);
 /// In each of the two lists of a window.
 pub(crate) const KEYS_MAX: usize = 10;

@@ -1,5 +1,6 @@
-//! Keeps the tables within their bounds: counts the backlog, and deletes the events and request ids that have expired.
+//! Deletes the events and the request ids that have expired, and keeps the notes of each shard within their bounds.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,80 +9,57 @@ use futures_util::future::{join, join_all};
 
 use crate::host::shared::Host;
 use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::{POLL_EVERY, READ_BYTES, READ_ROWS};
+use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
 use crate::host::shared::term::Term;
-use crate::outbox::{StoredEffect, StoredEvent, StoredRequest, keys_from};
+use crate::outbox::{StoredEvent, StoredRequest, keys_from};
 use crate::record::decode;
 use crate::store::{Row, Span, Table, Write};
-use crate::time::sleep;
 
-pub(crate) async fn run(host: Arc<Host>) {
-    let tidy = async {
-        loop {
-            sleep(&host.runtime, TIDY_EVERY).await;
-            look_for_orphans(&host).await;
-            join(delete_expired(&host, Table::Events), delete_expired(&host, Table::Requests)).await;
-        }
-    };
-    join(count_backlog(&host), tidy).await;
-}
+/// The bytes of request ids that were last committed, by shard.
+pub(crate) type NotedBytes = BTreeMap<u32, u64>;
 
-/// A large backlog takes long to count, so it is counted less often.
-async fn count_backlog(host: &Host) {
-    let outbox = host.outbox();
-    let backlog = &outbox.figures.backlog;
-    let max = host.settings.outbox.backlog_max;
+pub(crate) async fn expire(host: &Host, noted: &mut NotedBytes) {
+    join(delete_expired(host, Table::Events), delete_expired(host, Table::Requests)).await;
 
-    loop {
-        let begun = host.now();
-        let before = backlog.value();
-        if let Ok(count) = host.noted(Concern::Reads, host.outbox_store().backlog(max).await) {
-            // What this host has sent during the count stays in the figure.
-            backlog.add(count as usize);
-            backlog.subtract(before as usize);
-            let text = || {
-                format!(
-                    "{max} or more messages and effects wait, so `{}` takes no calls that add one",
-                    host.kind
-                )
-            };
-            host.concerns.set(Concern::Backlog, (count >= max).then(text));
-        }
-
-        // Counting takes a hundredth of the time, or a tenth while calls wait for it.
-        let took = host.now() - begun;
-        sleep(&host.runtime, (10 * took).clamp(POLL_EVERY / 50, 4 * POLL_EVERY)).await;
-        tokio::select! {
-            biased;
-            () = outbox.recount.notified() => {}
-            () = sleep(&host.runtime, (90 * took).clamp(POLL_EVERY, 10 * POLL_EVERY)) => {}
+    let first_day = first_day_kept(host);
+    let erased_before_us = host.now_us().saturating_sub(ERASURES_KEPT.as_micros() as u64);
+    let terms = host.terms();
+    let before = std::mem::take(noted);
+    let mut changed = Vec::new();
+    for term in &terms {
+        let mut notes = term.notes.lock();
+        notes.request_bytes.retain(|day, _| *day >= first_day);
+        let bytes = notes.request_bytes.values().sum();
+        noted.insert(term.shard, bytes);
+        if notes.forget_erasures_before(erased_before_us)
+            || bytes != before.get(&term.shard).copied().unwrap_or_default()
+        {
+            changed.push(term);
         }
     }
+    report_request_bytes(host, noted);
+    join_all(changed.into_iter().map(|term| term.commit_record(Vec::new()))).await;
 }
 
-/// Reports effects for which this build has no function. Their rows lie between those of the names that it knows.
-async fn look_for_orphans(host: &Host) {
-    let mut bounds = vec![Vec::new(), vec![u8::MAX]];
-    for effect in &host.settings.outbox.effects {
-        bounds.extend([0, u64::MAX].map(|due_us| StoredEffect::first_key(effect.name, due_us)));
-    }
-    bounds.sort();
-
-    let gaps = |term: Arc<Term>| {
-        bounds
-            .chunks(2)
-            .map(move |gap| Span::new(Table::Effects, term.shard, gap[0].clone()..gap[1].clone(), 1))
-    };
-    let Ok(pages) = host.read(host.terms().into_iter().flat_map(gaps).collect(), 1).await else { return };
-    let name = pages.iter().flat_map(|page| &page.rows).find_map(|row| StoredEffect::name_of(&row.key));
-    let text = |name: &str| {
+fn report_request_bytes(host: &Host, noted: &NotedBytes) {
+    host.outbox_figures.request_bytes.set(noted.values().sum());
+    let max = host.settings.outbox.request_bytes_max;
+    let fullest = noted
+        .iter()
+        .max_by_key(|(_, bytes)| **bytes)
+        .filter(|(_, bytes)| **bytes >= max - max / WARNING_SHARE);
+    let text = fullest.map(|(shard, bytes)| {
         format!(
-            "effects `{}` of `{}` wait, and have no function on this host",
-            name.escape_debug(),
+            "the request ids of shard {shard} of `{}` take {bytes} bytes, and from {max} on it refuses calls with a new id; \
+             raise `request_bytes_max`",
             host.kind
         )
-    };
-    host.concerns.set(Concern::Orphans, name.map(text));
+    });
+    host.concerns.set(Concern::RequestIds, text);
+}
+
+fn first_day_kept(host: &Host) -> u32 {
+    StoredRequest::day(host.now_us()).saturating_sub(1)
 }
 
 /// Deletes from the front of each open shard, until it meets a row that has not expired.
@@ -107,7 +85,11 @@ async fn delete_expired(host: &Host, table: Table) {
             }
 
             let writes = deletions(&term, table, expired);
-            commits.push(async move { writes.is_empty() || term.commit(writes).await });
+            commits.push(async move {
+                // An erasure must not write an event again that this has deleted.
+                let _no_edit = term.edits.read().await;
+                writes.is_empty() || term.commit(writes).await
+            });
         }
 
         // Going on behind rows that have stayed would leave a gap.
@@ -121,7 +103,7 @@ async fn delete_expired(host: &Host, table: Table) {
 fn has_expired(term: &Term, table: Table, row: &Row) -> bool {
     let now_us = term.host.runtime.clock().unix_us();
     if table == Table::Requests {
-        return row.key < StoredRequest::key(StoredRequest::day(now_us).saturating_sub(1), "", "");
+        return row.key < StoredRequest::prefix(first_day_kept(&term.host), "");
     }
 
     let settings = &term.host.settings.outbox;
@@ -144,4 +126,7 @@ fn deletions(term: &Term, table: Table, expired: &[Row]) -> Vec<Write> {
     writes
 }
 
-const TIDY_EVERY: Duration = Duration::from_secs(5);
+/// Longer than a reply to an erased key can be under way, even with all attempts of a message.
+const ERASURES_KEPT: Duration = Duration::from_secs(3_600);
+/// The finding comes while one of so many parts of the bound is left.
+const WARNING_SHARE: u64 = 5;

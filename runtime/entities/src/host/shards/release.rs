@@ -1,0 +1,141 @@
+//! Gives a shard up in order, so that its next owner need not take [care](crate::host::shared::care), and repeats no effect.
+//!
+//! Calls must not wait for an attempt of an effect. So the release puts the row of a running attempt off until its timeout. The
+//! attempt goes on here, and its outcome goes to the next owner. Only the last host keeps its shard until the attempts have ended.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use regatta::server::{LocalOnly, ServerOptions};
+use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
+use tokio::sync::Notify;
+
+use super::shard::{Notice, Shard};
+use crate::host::shared::term::Term;
+use crate::store::Table;
+use crate::time::{sleep, unix_us_in};
+
+/// What a shard that closes and its releaser tell each other.
+#[derive(Default)]
+pub(crate) struct Release {
+    /// The entities of the shard have no jobs, or have had their time.
+    pub(crate) drained: Notify,
+    is_done: AtomicBool,
+}
+
+impl Release {
+    pub(crate) fn begin(term: &Arc<Term>, shard: ServerRef<Shard>) -> Arc<Self> {
+        term.close();
+        let release = Arc::<Self>::default();
+        let runtime = &term.host.runtime;
+        let label = Some(format!("releaser of shard {} of {}", term.shard, term.host.kind));
+        let releaser = Releaser { term: term.clone(), release: release.clone(), shard };
+        let pid = runtime
+            .spawn_server::<Releaser>(ServerOptions { label, ..ServerOptions::default() }, releaser)
+            .pid();
+
+        // A new process has room in its mailbox.
+        let _sent = runtime.try_cast(&ServerRef::<Releaser>::from_pid(pid), ());
+        release
+    }
+
+    /// Whether the shard may end.
+    pub(crate) fn is_done(&self) -> bool {
+        self.is_done.load(Ordering::SeqCst)
+    }
+}
+
+/// It is a server, because a node that leaves waits for the handlers of its servers.
+struct Releaser {
+    term: Arc<Term>,
+    release: Arc<Release>,
+    shard: ServerRef<Shard>,
+}
+
+impl Server for Releaser {
+    type Args = Self;
+    type Call = ();
+    type Reply = ();
+    type Cast = ();
+
+    const HAS_SPANS: bool = false;
+
+    async fn init(releaser: Self, _: &mut Context) -> Result<Self, ExitReason> {
+        Ok(releaser)
+    }
+
+    async fn call(&mut self, (): (), _: ReplyTo<Self>, _: &mut Context) -> Next {
+        Next::Continue
+    }
+
+    async fn cast(&mut self, (): (), ctx: &mut Context) -> Next {
+        let term = &self.term;
+        let host = &term.host;
+        tokio::select! {
+            biased;
+            () = self.release.drained.notified() => {}
+            () = self.until(|| term.is_over()) => {}
+        }
+        self.until(|| term.is_over() || term.attempts.lock().is_empty() || host.has_other_hosts()).await;
+
+        tokio::select! {
+            biased;
+            () = commit_release(term) => {}
+            () = sleep(&host.runtime, COMMIT_WITHIN) => {}
+        }
+        self.release.is_done.store(true, Ordering::SeqCst);
+        let _closes_by_itself = ctx.cast(&self.shard, LocalOnly(Notice::Close)).await;
+
+        self.until(|| term.attempts.lock().values().all(|attempt| attempt.moved_to.is_none())).await;
+        Next::Stop(ExitReason::Normal)
+    }
+}
+
+impl Releaser {
+    async fn until(&self, holds: impl Fn() -> bool) {
+        while !holds() {
+            sleep(&self.term.host.runtime, LOOK_EVERY).await;
+        }
+    }
+}
+
+/// An operator may have ended it.
+impl Drop for Releaser {
+    fn drop(&mut self) {
+        self.release.is_done.store(true, Ordering::SeqCst);
+    }
+}
+
+async fn commit_release(term: &Arc<Term>) {
+    let _edit = term.edits.write().await;
+    if let Some(owner) = &mut term.notes.lock().owner {
+        owner.has_released = true;
+    }
+
+    // The next owner would take a later time for that of a clock that is ahead.
+    let latest_us = unix_us_in(&term.host.runtime, PUT_OFF_MAX);
+    let mut writes = Vec::new();
+    // An owner of release 0.1.3 takes no outcome, so it had better try again at once.
+    let can_hand_over = term.host.older_host().is_none();
+    for (key, attempt) in term.attempts.lock().iter_mut().filter(|_| can_hand_over) {
+        let due_us = latest_us.min(attempt.ends_us.saturating_add(OUTCOME_TIME.as_micros() as u64));
+        let moved = attempt.effect.key(attempt.name, due_us);
+        if moved != *key {
+            writes.push(term.write(Table::Effects, key.clone(), None));
+            writes.push(term.write(Table::Effects, moved.clone(), Some(attempt.effect.encode())));
+        }
+        // Also if the commit fails, because it may take effect. Otherwise the next owner finds no such row, and tries again.
+        attempt.moved_to = Some(moved);
+    }
+    term.commit_record(writes).await;
+}
+
+/// Short against an attempt of an effect.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Callers wait for this, and a release that is lost only makes the next owner take care.
+const COMMIT_WITHIN: Duration = Duration::from_secs(1);
+/// For the outcome of an attempt to reach the next owner, which may not have the shard yet.
+pub(crate) const OUTCOME_TIME: Duration = Duration::from_secs(5);
+/// Below twice the longest pause of an effect.
+const PUT_OFF_MAX: Duration = Duration::from_secs(100);

@@ -1,0 +1,171 @@
+//! Finds a stored message, effect or timer that ends its node, before it has ended all of them.
+//!
+//! If a shard was not released, its owner may have died of work that waits in it. So that work runs one item at a time on
+//! each node, and each attempt is committed before it begins. The next owner then sees which attempt has no outcome:
+//! see [`Interruptions`]. New work runs as usual.
+
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use futures_util::future::{Either, join, select};
+use regatta::actor::RegisterError;
+use regatta::{Incarnation, Pid};
+use tokio::sync::{Mutex, MutexGuard};
+
+use super::Host;
+use super::term::Term;
+use crate::record::Interruptions;
+use crate::time::sleep;
+
+/// Which work of a term needs care.
+#[derive(Clone, Copy)]
+pub(crate) struct Care {
+    claimed_us: u64,
+    until: Instant,
+}
+
+/// Has the careful work of a host take turns.
+#[derive(Default)]
+pub(crate) struct Turns {
+    queue: Mutex<()>,
+    /// For the whole attempt of work that was interrupted again and again.
+    suspects: Mutex<()>,
+}
+
+/// The right to be the only careful work of the node. The kinds of a node share it through a local name.
+struct Turn<'a> {
+    host: &'a Host,
+    holder: Pid,
+    _queue: MutexGuard<'a, ()>,
+}
+
+impl Care {
+    pub(crate) fn from_now(host: &Host) -> Self {
+        Self { claimed_us: host.now_us(), until: host.now() + CARE_TIME }
+    }
+}
+
+impl Term {
+    /// Whether work that has waited since this time must be run [in turn](in_turn), as a [`noted_attempt`].
+    pub(crate) fn needs_care(&self, since_us: u64, interruptions: Interruptions) -> bool {
+        let has_waited = |care: Care| {
+            // A time in the future was set by a clock that is ahead.
+            self.host.now() < care.until && (since_us <= care.claimed_us || since_us > self.host.now_us())
+        };
+        interruptions.count() > 0 || self.care.is_some_and(has_waited)
+    }
+}
+
+impl Host {
+    /// The interruptions of stored work, with that of its open attempt if the node of that is gone.
+    pub(crate) fn interruptions(&self, stored: Interruptions) -> Interruptions {
+        let is_running = |node| {
+            let node = Incarnation::from_raw(node);
+            node == self.runtime.incarnation() || self.runtime.node_of(Pid::new(node, 0)).is_some()
+        };
+        stored.closed(is_running)
+    }
+
+    /// Counts and logs an interruption that the store does not have yet. `work` names the work, with its entity.
+    pub(crate) fn note_interruption(&self, stored: Interruptions, work: impl FnOnce() -> String) {
+        let interruptions = self.interruptions(stored).count();
+        if interruptions > stored.count() {
+            self.outbox_figures.interrupted.add(1);
+            tracing::warn!(kind = self.kind, interruptions, "a node has ended while it ran {}", work());
+        }
+    }
+}
+
+/// Runs careful work, up to its commit, when its turn has come.
+///
+/// `work` is told whether it has the turn. If the time of care ends first, all that waits runs at once, and must note no attempt.
+pub(crate) async fn in_turn<F: Future>(
+    term: &Term,
+    interruptions: Interruptions,
+    work: impl FnOnce(bool) -> F,
+) -> F::Output {
+    let host = &term.host;
+    let mut suspect = None;
+    if interruptions.count() > 1 {
+        suspect = Some(host.turns.suspects.lock().await);
+    }
+
+    let turn = if interruptions.count() > 0 {
+        // If something else ends each node right after its claims, this is not blamed for it again.
+        sleep(&host.runtime, host.jittered(SUSPECT_PAUSE, 2)).await;
+        Some(Turn::take(host).await)
+    } else {
+        let left = term.care.map_or(Duration::ZERO, |care| care.until.saturating_duration_since(host.now()));
+        tokio::select! {
+            biased;
+            turn = Turn::take(host) => Some(turn),
+            () = sleep(&host.runtime, left) => None,
+        }
+    };
+
+    let work = work(turn.is_some());
+
+    // Work that hangs must not keep the other work waiting.
+    let give_way = async {
+        sleep(&host.runtime, TURN_MAX).await;
+        drop(turn);
+        sleep(&host.runtime, SUSPECT_TURN_MAX).await;
+        drop(suspect);
+    };
+    match select(pin!(work), pin!(give_way)).await {
+        Either::Left((output, _)) => output,
+        Either::Right(((), work)) => work.await,
+    }
+}
+
+/// Runs a handler after `note` has committed that it begins. `None` if that has failed.
+pub(crate) async fn noted_attempt<T, N: Future<Output = bool>>(
+    host: &Host,
+    interruptions: Interruptions,
+    note: impl Fn(Interruptions) -> N,
+    handler: impl Future<Output = T>,
+) -> Option<T> {
+    let node = host.runtime.incarnation().raw();
+    if !note(interruptions.begun(node)).await {
+        return None;
+    }
+
+    let handler = pin!(handler);
+    Some(match select(handler, pin!(sleep(&host.runtime, SUDDEN))).await {
+        Either::Left((output, _)) => output,
+        // The outcome must be committed after this note, so both are awaited.
+        Either::Right(((), handler)) => join(note(interruptions.waiting(node)), handler).await.1,
+    })
+}
+
+impl<'a> Turn<'a> {
+    async fn take(host: &'a Host) -> Self {
+        let queue = host.turns.queue.lock().await;
+        let holder = *host.peer_server.get().expect("it starts before any shard");
+        // Any other error means that the host has ended.
+        while matches!(host.runtime.register(TURN_NAME, holder), Err(RegisterError::Taken { .. })) {
+            sleep(&host.runtime, TURN_POLL).await;
+        }
+        Self { host, holder, _queue: queue }
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.host.runtime.unregister(TURN_NAME, self.holder);
+    }
+}
+
+/// What has ended a node was under way, so it is at the front of its shard. A backlog behind it need not be slowed.
+const CARE_TIME: Duration = Duration::from_secs(10);
+/// An attempt that has waited this long has survived its start.
+const SUDDEN: Duration = Duration::from_millis(20);
+/// Enough for two commits on a busy store.
+const TURN_MAX: Duration = Duration::from_millis(200);
+/// Slow work can then finish, before other work that was interrupted with it ends the node again.
+const SUSPECT_TURN_MAX: Duration = Duration::from_secs(30);
+/// Long against the time in which callers repeat their calls.
+const SUSPECT_PAUSE: Duration = Duration::from_secs(2);
+/// Shorter than a commit, so that the kinds of a node alternate.
+const TURN_POLL: Duration = Duration::from_millis(1);
+const TURN_NAME: &str = "entity-turn";

@@ -1,0 +1,39 @@
+//! Counts the messages and effects of all kinds in the store.
+
+use crate::host::shared::Host;
+use crate::host::shared::concerns::Concern;
+use crate::host::shared::outbox::POLL_EVERY;
+use crate::time::sleep;
+
+/// A large backlog takes long to count, so it is counted less often.
+pub(crate) async fn count_backlog(host: &Host) {
+    let outbox = host.outbox();
+    let backlog = &host.outbox_figures.backlog;
+    let max = host.settings.outbox.backlog_max;
+
+    loop {
+        let begun = host.now();
+        let before = backlog.value();
+        if let Ok(count) = host.noted(Concern::Reads, host.outbox_store().backlog(max).await) {
+            // What this host has sent during the count stays in the figure.
+            backlog.add(count as usize);
+            backlog.subtract(before as usize);
+            let text = || {
+                format!(
+                    "{max} or more messages and effects wait, so `{}` takes no calls that add one; see `entity waiting`, or raise `backlog_max`",
+                    host.kind
+                )
+            };
+            host.concerns.set(Concern::Backlog, (count >= max).then(text));
+        }
+
+        // Counting takes a hundredth of the time, or a tenth while calls wait for it.
+        let took = host.now() - begun;
+        sleep(&host.runtime, (10 * took).clamp(POLL_EVERY / 50, 4 * POLL_EVERY)).await;
+        tokio::select! {
+            biased;
+            () = outbox.recount.notified() => {}
+            () = sleep(&host.runtime, (90 * took).clamp(POLL_EVERY, 10 * POLL_EVERY)) => {}
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Work that no build handles: effects without a function, and the rows of kinds that no node hosts.
+
+use std::collections::BTreeSet;
+
+use crate::host::operator::editor::Editor;
+use crate::host::shared::Host;
+use crate::host::shared::concerns::Concern;
+use crate::operation::Successor;
+use crate::outbox::{StoredEffect, key_after, keys_under};
+use crate::store::{Row, Span, StoreError, Table};
+
+/// Gives each of these effects that has no function its result, once its deadline has passed.
+pub(crate) async fn give_up_orphans(host: &Host, rows: &[(u32, Row)]) {
+    let result = |row: &Row| {
+        let name =
+            StoredEffect::name_of(&row.key).filter(|name| host.settings.outbox.effect(name).is_none())?;
+        let effect = StoredEffect::decode(&row.value).ok()?;
+        effect.notes.deadline_us.filter(|deadline_us| *deadline_us < host.now_us())?;
+        let reason = "its deadline has passed while no host had a function for it".to_owned();
+        Some(Successor::of_result(effect, name, Err(reason), host))
+    };
+
+    for rows in rows.chunk_by(|one, other| one.0 == other.0) {
+        let overdue: Vec<_> = rows.iter().filter(|(_, row)| result(row).is_some()).collect();
+        let (Some((shard, first)), Some((_, last))) = (overdue.first(), overdue.last()) else { continue };
+        let Some(term) = host.term(*shard) else { continue };
+
+        let editor = Editor::of_term(host, term);
+        let replace = |row: &Row| {
+            let next = result(row)
+                .map(|next| next.writes(&row.key, |table, key, value| editor.write(table, key, value)));
+            next.unwrap_or_default()
+        };
+        // After a failure, the next pass finds them again.
+        if let Ok(count) = editor.edit(Table::Effects, first.key.clone()..key_after(&last.key), replace).await
+        {
+            host.outbox_figures.effect_failures.add(count as usize);
+            tracing::warn!(kind = host.kind, count, "effects without a function have passed their deadline");
+        }
+    }
+}
+
+/// The kinds that had no host at the last look.
+#[derive(Default)]
+pub(crate) struct UnhostedKinds(BTreeSet<&'static str>);
+
+impl UnhostedKinds {
+    /// Reports a kind for which messages or effects wait, and that has had no host at two looks. The owner of shard 0 does this.
+    pub(crate) async fn look(&mut self, host: &Host) {
+        if host.term(0).is_none() {
+            self.0.clear();
+            host.concerns.set(Concern::Unhosted, None);
+            return;
+        }
+        // Others report a store that fails.
+        let Ok(found) = self.find(host).await else { return };
+        let text = found.map(|kind| {
+            format!(
+                "messages or effects of `{kind}` wait, and no node hosts that kind; host it, \
+                 or see `entity waiting {kind}` and use `entity cancel {kind} --all`"
+            )
+        });
+        host.concerns.set(Concern::Unhosted, text);
+    }
+
+    async fn find(&mut self, host: &Host) -> Result<Option<&'static str>, StoreError> {
+        let mut kinds = host.stored_kinds().await?;
+        kinds.retain(|kind| !host.is_hosted(kind.name));
+        let before = std::mem::replace(&mut self.0, kinds.iter().map(|kind| kind.name).collect());
+
+        for kind in kinds.into_iter().filter(|kind| before.contains(kind.name)) {
+            for table in [Table::Messages, Table::Effects] {
+                let first_rows = (0..kind.shards).map(|shard| Span::new(table, shard, keys_under(&[]), 1));
+                if host
+                    .read_kind(kind.name, first_rows.collect(), 1)
+                    .await?
+                    .iter()
+                    .any(|page| !page.rows.is_empty())
+                {
+                    return Ok(Some(kind.name));
+                }
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,107 @@
+//! The record of a shard itself, under the empty key.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use super::trailer::{self, NO_CAUSES};
+use crate::placement::bytes_hash;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ShardRecord {
+    /// The latest stamp of a request in any deleted record. An entity without a record has forgotten those up to it.
+    pub(crate) floor_us: u64,
+    pub(crate) notes: ShardNotes,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct ShardNotes {
+    /// `None` in a new store, and after release 0.1.3 or an earlier one has written the record.
+    pub(crate) owner: Option<Owner>,
+    /// The effect types that an operator has paused for the whole kind. Only shard 0 has them.
+    pub(crate) paused: BTreeSet<String>,
+    /// The bytes of the stored request ids of each day. After a crash, it lacks those of the last seconds.
+    pub(crate) request_bytes: BTreeMap<u32, u64>,
+    /// The latest erasures, the oldest first.
+    erasures: VecDeque<Erasure>,
+}
+
+/// The last host that has noted its claim.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Owner {
+    pub(crate) epoch: u64,
+    /// Whether it has given the shard up in order.
+    pub(crate) has_released: bool,
+    /// The last epoch that has followed a claim by release 0.1.3 or an earlier one, which note nothing.
+    pub(crate) after_unknown: u64,
+    pub(crate) has_outbox: bool,
+    /// Those that it had.
+    pub(crate) projections: ProjectionVersions,
+}
+
+/// The version of each projection, by its name.
+pub(crate) type ProjectionVersions = BTreeMap<String, u32>;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Erasure {
+    /// The key itself may be what had to be erased.
+    key_hash: u64,
+    at_us: u64,
+}
+
+impl ShardRecord {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        trailer::append(super::encode(&self.floor_us), NO_CAUSES, &self.notes)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let (floor_us, rest) = super::take(bytes)?;
+        Ok(Self { floor_us, notes: trailer::read::<(), _>(rest).1 })
+    }
+}
+
+impl ShardNotes {
+    pub(crate) fn note_erasure(&mut self, key: &str, at_us: u64) {
+        self.erasures.push_back(Erasure { key_hash: bytes_hash(key.as_bytes()), at_us });
+        if self.erasures.len() > ERASURES_MAX {
+            self.erasures.pop_front();
+        }
+    }
+
+    /// Whether the key was erased after it had asked for something at this time.
+    pub(crate) fn was_erased_since(&self, key: &str, asked_us: u64) -> bool {
+        let mut later = self.erasures.iter().filter(|erasure| erasure.at_us >= asked_us);
+        later.any(|erasure| erasure.key_hash == bytes_hash(key.as_bytes()))
+    }
+
+    /// Returns whether there were any.
+    pub(crate) fn forget_erasures_before(&mut self, at_us: u64) -> bool {
+        let count = self.erasures.len();
+        self.erasures.retain(|erasure| erasure.at_us >= at_us);
+        self.erasures.len() < count
+    }
+}
+
+/// They only catch replies that were under way during an erasure, and each deletion of an entity writes them again.
+const ERASURES_MAX: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_record_of_an_earlier_release_is_read_and_the_notes_stay_as_they_are() {
+        let mut record = ShardRecord { floor_us: 9, notes: ShardNotes::default() };
+        assert_eq!(ShardRecord::decode(&[1, 9]).as_ref(), Ok(&record));
+        assert_eq!(record.encode(), [1, 9]);
+
+        let projections = [("p".to_owned(), 4)].into();
+        record.notes.owner =
+            Some(Owner { epoch: 3, has_released: true, after_unknown: 2, has_outbox: true, projections });
+        record.notes.paused.insert("e".to_owned());
+        record.notes.request_bytes.insert(5, 6);
+        let stored = [1, 9, 2, 1, 3, 1, 2, 1, 1, 1, b'p', 4, 1, 1, b'e', 1, 5, 6, 0];
+        assert_eq!(record.encode(), stored);
+        assert_eq!(ShardRecord::decode(&stored), Ok(record));
+    }
+}

@@ -10,7 +10,7 @@
 //! | `deadlocks`, `diff` | `deadlocks`, `diff` |
 //! | `operate` | those that change something on one node |
 //! | `forget` | `forget` |
-//! | `entity`, `parked` | `entity` |
+//! | `entity/` | `entity` |
 
 mod check;
 mod console;
@@ -21,7 +21,6 @@ mod entries;
 mod forget;
 pub(crate) mod nodes;
 mod operate;
-mod parked;
 pub(crate) mod processes;
 mod syntax;
 

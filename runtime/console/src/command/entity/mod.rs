@@ -1,5 +1,7 @@
 //! `entity`: works with entities by key.
 
+mod parked;
+
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
@@ -7,8 +9,8 @@ use regatta::attach::{
     EntityAction, EntityReport, EntityView, EntryTable, InspectEntities, KeyUsage, OperateEntity,
 };
 
+use self::parked::Unpark;
 use super::nodes::per_second;
-use super::parked::{self, Unpark};
 use super::processes::Limit;
 use crate::inquiry::{Inquiry, Result};
 use crate::json::Json;

@@ -3,7 +3,7 @@
 use clap::Args;
 use regatta::attach::{EntityAction, EntityView, OperateEntity, ParkedMessage};
 
-use super::entity::{Key, host_of};
+use super::{Key, host_of};
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
 use crate::table::{Table, row};

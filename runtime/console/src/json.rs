@@ -7,6 +7,8 @@ use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
+use crate::payload;
+
 /// A request or reply in both forms. It is displayed as JSON on one line.
 #[derive(Debug, Clone)]
 pub struct Json {
@@ -49,6 +51,12 @@ impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
+}
+
+/// CBOR as a text and as a part of a JSON document. Other bytes are shown in hexadecimal.
+pub(crate) fn as_json(cbor: &[u8]) -> (String, Value) {
+    let bytes = || (payload::to_hex(cbor), payload::to_hex(cbor).into());
+    Json::from_cbor(cbor).map_or_else(bytes, |json| (json.to_string(), json.to_value()))
 }
 
 /// Any value as JSON. Unlike a [`Value`], it keeps the order of fields, and takes what JSON lacks: bytes become a list,

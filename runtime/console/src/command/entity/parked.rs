@@ -3,7 +3,8 @@
 use clap::Args;
 use regatta::attach::{EntityAction, EntityView, OperateEntity, ParkedMessage};
 
-use super::{Key, host_of};
+use super::hosts::host_of;
+use super::key::Key;
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
 use crate::table::{Table, row};

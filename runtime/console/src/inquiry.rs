@@ -83,7 +83,7 @@ impl Inquiry {
         tokio::time::timeout(time, self.interrupted.clone().changed()).await.is_err()
     }
 
-    fn is_interrupted(&self) -> bool {
+    pub(crate) fn is_interrupted(&self) -> bool {
         self.interrupted.has_changed().unwrap_or(true)
     }
 

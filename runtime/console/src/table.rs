@@ -28,6 +28,10 @@ pub enum Value {
 }
 
 impl Value {
+    pub(crate) const fn from_micros(micros: u64) -> Self {
+        Self::Nanos(micros.saturating_mul(1_000))
+    }
+
     fn json(&self) -> serde_json::Value {
         match self {
             Self::None => json!(null),

@@ -95,7 +95,7 @@ pub enum Further {
     #[command(flatten)]
     Operation(Operation),
     Forget(ForgetNodes),
-    /// Show, list, call, stop or delete entities by key.
+    /// Work with entities by key, their waiting work and their projections.
     #[command(subcommand)]
     Entity(EntityCommand),
 }

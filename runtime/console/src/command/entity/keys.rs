@@ -2,7 +2,7 @@
 
 use regatta::attach::{EntityView, InspectEntities, KeyUsage};
 
-use super::hosts::host_of;
+use super::hosts::Hosts;
 use super::key::Key;
 use crate::command::nodes::per_second;
 use crate::inquiry::{Inquiry, Result};
@@ -12,14 +12,14 @@ use crate::table::{Table, row};
 
 pub(super) async fn list(inquiry: &Inquiry, prefix: &str, after: Option<&str>, limit: u32) -> Result {
     let mut request = Key::or_kind(prefix).request(EntityView::Keys);
-    let host = host_of(inquiry, &request.kind).await?;
+    let hosts = Hosts::of(inquiry, &request.kind).await?;
     request.after = after.unwrap_or_default().to_owned();
 
     let mut table = Table::default();
     let mut more = true;
     while more && table.rows.len() < limit as usize {
         request.max = limit - table.rows.len() as u32;
-        let page = inquiry.ask(host, &request).await?;
+        let page = inquiry.ask(hosts.node(), &request).await?;
         more = page.more && !page.keys.is_empty();
         for key in page.keys {
             request.after.clone_from(&key);

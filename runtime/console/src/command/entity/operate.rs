@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use regatta::attach::{EntityAction, OperateEntity};
+use regatta::attach::{EntityAction, OperateEntity, WorkType};
 
-use super::key::Key;
+use super::hosts::{Hosts, cannot_list_work};
+use super::key::{Key, quoted};
+use super::waiting::Search;
 use crate::inquiry::{Inquiry, Result};
 use crate::json::as_json;
 use crate::response::Response;
@@ -45,7 +47,48 @@ impl OnEntity {
         };
 
         let mut table = Table::default();
-        row!(table, action = verb, entity = entity, node = node);
-        Ok(Response { table, lines: vec![line], summary, ..Response::default() })
+        row!(table, action = verb, entity = entity, node = node.as_str());
+        let mut response = Response { table, lines: vec![line], summary, ..Response::default() };
+        if action == EntityAction::Delete {
+            self.warn_of_waiting_work(inquiry, &node, &mut response).await;
+        }
+        Ok(response)
+    }
+
+    /// A deletion leaves messages and effects, which may act later. The deletion is done, so nothing here is a failure.
+    async fn warn_of_waiting_work(&self, inquiry: &Inquiry, node: &str, response: &mut Response) {
+        let name = self.entity.to_string();
+        let word = quoted(&name);
+        let mut search = Search::new(&self.entity, None, false);
+        let found =
+            match search.first_pages(inquiry, &mut Hosts::only(node, &self.entity.kind), PAGES_MAX).await {
+                Ok(found) => found,
+                Err(failure) if cannot_list_work(&failure) => return,
+                Err(failure) => {
+                    let cause = failure.error;
+                    response.lines.push(format!(
+                        "warning: messages or effects may still wait: {cause}; see `entity waiting {word}`"
+                    ));
+                    return;
+                }
+            };
+
+        // Timers go with the entity, but a dry run still finds them.
+        let count = found.iter().filter(|item| item.work() != WorkType::Timer).count();
+        response.summary.insert("waiting", count.into());
+        response.summary.insert("more", search.has_more.into());
+        let what_waits = match (count, search.has_more) {
+            (0, false) => return,
+            (0, true) => "messages or effects may still wait".to_owned(),
+            (1, false) => "1 message or effect still waits".to_owned(),
+            (_, false) => format!("{count} messages or effects still wait"),
+            (_, true) => format!("{count} or more messages or effects still wait"),
+        };
+        response.lines.push(format!(
+"warning: {what_waits}; cancel with `entity cancel {word} --all`, or remove everything with `entity erase {word}`"
+));
     }
 }
+
+/// The pages of waiting work that are counted after a deletion. The warning needs no exact number of a long backlog.
+const PAGES_MAX: usize = 10;

@@ -51,6 +51,18 @@ tests:
       - { series: 'regatta_entities_abandoned_total{node="well", kind="cart"}', values: 0x28 9x11 }
       - { series: 'regatta_entities_failures_total{node="sick", kind="cart"}', values: 0+9x40 }
       - { series: 'regatta_entities_failures_total{node="well", kind="cart"}', values: 0x28 9x11 }
+      - { series: 'regatta_outbox_oldest_message_seconds{node="sick", kind="cart"}', values: 0+60x40 }
+      - { series: 'regatta_outbox_oldest_message_seconds{node="well", kind="cart"}', values: 1x28 90 150 1x9 }
+      - { series: 'regatta_outbox_oldest_effect_seconds{node="sick", kind="cart"}', values: 0+60x40 }
+      - { series: 'regatta_outbox_oldest_effect_seconds{node="well", kind="cart"}', values: 59x40 }
+      - { series: 'regatta_outbox_parked{node="sick", kind="cart"}', values: 1x40 }
+      - { series: 'regatta_outbox_parked{node="well", kind="cart"}', values: 0x28 1 1 0x9 }
+      - { series: 'regatta_outbox_interrupted_total{node="sick", kind="cart"}', values: 0x24 1x15 }
+      - { series: 'regatta_outbox_interrupted_total{node="well", kind="cart"}', values: 1x40 }
+      - { series: 'regatta_outbox_projection_lag_seconds{node="sick", kind="cart", projection="totals"}', values: 0+60x40 }
+      - { series: 'regatta_outbox_projection_lag_seconds{node="well", kind="cart", projection="totals"}', values: 1x28 90 150 1x9 }
+      - { series: 'regatta_outbox_projection_incomplete{node="sick", kind="cart", projection="totals"}', values: 1x40 }
+      - { series: 'regatta_outbox_projection_incomplete{node="well", kind="cart", projection="totals"}', values: 0x20 1x10 0x8 }
     promql_expr_test:
       - expr: count by (alertname, node) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -75,3 +87,9 @@ tests:
           - { labels: '{alertname="RegattaEntitiesFenced", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaEntitiesBehind", node="sick"}', value: 1 }
           - { labels: '{alertname="RegattaEntitiesFailing", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaMessagesWaiting", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaEffectsWaiting", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaWorkParked", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaAttemptsInterrupted", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaProjectionBehind", node="sick"}', value: 1 }
+          - { labels: '{alertname="RegattaProjectionIncomplete", node="sick"}', value: 1 }

@@ -153,3 +153,50 @@ groups:
         annotations:
           summary: "Calls or timers of {{ $labels.kind }} on {{ $labels.node }} keep failing"
           description: "The log names the keys and the causes."
+
+      - alert: RegattaMessagesWaiting
+        expr: regatta_outbox_oldest_message_seconds >= 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Durable messages to {{ $labels.kind }} on {{ $labels.node }} wait for more than a minute"
+          description: "`regatta attach NODE entity waiting {{ $labels.kind }} --only messages` shows which and why. Mend the cause and use `entity retry --now`, or use `entity cancel`."
+
+      - alert: RegattaEffectsWaiting
+        expr: regatta_outbox_oldest_effect_seconds >= 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Effects of {{ $labels.kind }} on {{ $labels.node }} wait for more than a minute"
+          description: "`regatta attach NODE entity waiting {{ $labels.kind }} --only effects` shows which and why. Use `entity resume` if they are paused, and otherwise `entity retry --now` or `entity cancel`."
+
+      - alert: RegattaWorkParked
+        expr: regatta_outbox_parked > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages, effects or timers of {{ $labels.kind }} on {{ $labels.node }} wait for an operator"
+          description: "`regatta attach NODE entity waiting {{ $labels.kind }}` has the reasons. Mend the cause and use `entity retry --now`, or use `entity cancel`."
+
+      - alert: RegattaAttemptsInterrupted
+        expr: increase(regatta_outbox_interrupted_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.node }} has found work of {{ $labels.kind }} during which a node has ended"
+          description: "If nodes keep ending, that work may be the cause. `regatta attach NODE entity waiting {{ $labels.kind }}` shows it, and `entity cancel` deletes it."
+
+      - alert: RegattaProjectionBehind
+        expr: regatta_outbox_projection_lag_seconds >= 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The projection {{ $labels.projection }} of {{ $labels.kind }} lags by more than a minute"
+          description: "`regatta attach NODE entity projections {{ $labels.kind }}` shows its trouble. If it has none, its statements or its database are too slow."
+
+      - alert: RegattaProjectionIncomplete
+        expr: regatta_outbox_projection_incomplete > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The tables of the projection {{ $labels.projection }} of {{ $labels.kind }} are incomplete"
+          description: "`regatta attach NODE entity projections {{ $labels.kind }}` tells why. Unless a rebuild is under way, use `entity rebuild {{ $labels.kind }} {{ $labels.projection }}`."

@@ -129,8 +129,8 @@ fn rules_and_dashboard_name_only_metrics_that_exist() {
     let mut exported: BTreeSet<&str> =
         exposition.lines().filter_map(|line| Some(line.split_once('{')?.0)).collect();
 
-    // A test of `regatta-entities` compares that page with a node that hosts entities.
-    let entities = read("ENTITIES.md");
+    // Tests of `regatta-entities` compare these pages with a node that hosts entities.
+    let entities = read("ENTITIES.md") + &read("OUTBOX.md");
     exported.extend(entities.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)));
 
     for file in ["alerts.yml", "alerts.test.yml", "dashboard.json"] {

@@ -85,8 +85,8 @@ impl OnEntity {
             (_, true) => format!("{count} or more messages or effects still wait"),
         };
         response.lines.push(format!(
-"warning: {what_waits}; cancel with `entity cancel {word} --all`, or remove everything with `entity erase {word}`"
-));
+            "warning: {what_waits}; cancel with `entity cancel {word} --all`, or remove everything with `entity erase {word}`"
+        ));
     }
 }
 

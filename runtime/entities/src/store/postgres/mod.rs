@@ -9,15 +9,19 @@
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
+//! | `locks` | finds the rows of a commit that another session has locked |
+//! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements` | runs the SQL of a program |
 //! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
 
 mod database;
 mod history;
+mod horizon;
 mod hosts;
 #[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
+mod locks;
 mod outbox;
 mod outbox_sql;
 mod session;
@@ -26,13 +30,11 @@ mod statements;
 #[cfg(feature = "postgres-tls")]
 mod tls;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use parking_lot::Mutex;
 use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::{FromSql, ToSql};
@@ -40,11 +42,13 @@ use tokio_postgres::{Config, NoTls, Row, Socket};
 
 use self::database::Database;
 use self::history::{History, Mark};
+use self::horizon::Horizon;
 use self::line::Line;
+use self::locks::Locked;
 use self::sql::{Query, Settings};
 use self::statements::Pool;
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, SqlStore};
+use super::{OutboxStore, SqlStore, Write};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
@@ -76,8 +80,8 @@ pub struct Postgres {
 struct Shared {
     database: Arc<Database>,
     history: History,
-    /// Keys whose rows were locked when they were last written. A commit asks before it waits for them again.
-    locked: Mutex<BTreeSet<Arc<str>>>,
+    horizon: Horizon,
+    locked: Locked,
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
     projections: Pool,
@@ -110,7 +114,8 @@ impl Postgres {
         let shared = Shared {
             database,
             history: History::default(),
-            locked: Mutex::default(),
+            horizon: Horizon::default(),
+            locked: Locked::default(),
             is_lax: false.into(),
             projections: Pool::new(),
             queries: Pool::new(),
@@ -136,13 +141,14 @@ impl Postgres {
         self
     }
 
-    /// Commits with a statement that may have further parameters, for `writes` to the outbox.
+    /// Commits with a statement that may have further `parameters`, for `writes` to the outbox.
     async fn commit_by(
         &self,
         query: Query,
         kind: &'static str,
         mut commits: Vec<Commit>,
-        writes: &[&(dyn ToSql + Sync)],
+        writes: &[Write],
+        parameters: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<u32>, StoreError> {
         let history = &self.shared.history;
         let mark = history.mark(kind);
@@ -155,14 +161,14 @@ impl Postgres {
             columns.add(commit);
         }
         let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
-        let is_check = columns.keys.is_empty() && writes.is_empty();
+        let is_check = columns.keys.is_empty() && parameters.is_empty();
         let rows = if is_check {
             self.commits.query(Query::Check, &fence).await?
         } else {
             let values =
-                [&fence[..], &[&columns.homes, &columns.keys, &columns.records, &columns.dues], writes]
+                [&fence[..], &[&columns.homes, &columns.keys, &columns.records, &columns.dues], parameters]
                     .concat();
-            self.write(query, kind, &values, &columns).await?
+            self.write(query, kind, &values, &columns, writes).await?
         };
 
         let mut accepted: Vec<i32> = only(&rows, 0)?;
@@ -184,40 +190,24 @@ impl Postgres {
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
 
-    /// Fails with the keys whose rows another session has locked, if there are any.
-    async fn refuse_locked(&self, kind: &'static str, columns: &Columns<'_>) -> Result<(), StoreError> {
-        let rows = self.commits.query(Query::Locked, &[&kind, &columns.homes, &columns.keys]).await?;
-        let keys: Vec<Arc<str>> = texts(&rows)?.into_iter().map(Arc::from).collect();
-
-        let mut locked = self.shared.locked.lock();
-        locked.retain(|key| !columns.keys.contains(&key.as_bytes()));
-        locked.extend(keys.iter().cloned());
-        while locked.len() > LOCKED_MAX {
-            locked.pop_first();
-        }
-
-        match keys[..] {
-            [] => Ok(()),
-            _ => Err(StoreError::new("another session has locked its row; see `pg_locks`").because_of(keys)),
-        }
-    }
-
-    /// Waits only briefly for a lock, and then looks whether it is that of a key. One of a claim is waited for again.
+    /// Waits only briefly for a lock, and then looks whether it is that of a row. One of a claim is waited for again.
     async fn write(
         &self,
         query: Query,
         kind: &'static str,
         values: &[&(dyn ToSql + Sync)],
         columns: &Columns<'_>,
+        writes: &[Write],
     ) -> Result<Vec<Row>, StoreError> {
-        let was_locked = self.shared.locked.lock().iter().any(|key| columns.keys.contains(&key.as_bytes()));
-        if was_locked {
-            self.refuse_locked(kind, columns).await?;
+        if self.shared.locked.has_any(columns, writes) {
+            self.refuse_locked(kind, columns, writes).await?;
         }
 
         for _ in 1..LOCK_WAITS {
             match self.commits.query(query, values).await {
-                Err(trouble) if trouble.is_lock_timeout() => self.refuse_locked(kind, columns).await?,
+                Err(trouble) if trouble.is_lock_timeout() => {
+                    self.refuse_locked(kind, columns, writes).await?;
+                }
                 result => return Ok(result?),
             }
         }
@@ -270,7 +260,7 @@ impl Store for Postgres {
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        self.commit_by(Query::Commit, kind, commits, &[]).await
+        self.commit_by(Query::Commit, kind, commits, &[], &[]).await
     }
 
     async fn due(
@@ -310,7 +300,7 @@ impl Store for Postgres {
 
     fn concerns(&self) -> Vec<String> {
         let lax = self.shared.is_lax.load(Relaxed).then(|| LAX.to_owned());
-        self.shared.history.concern().into_iter().chain(lax).collect()
+        self.shared.history.concern().into_iter().chain(lax).chain(self.shared.horizon.concern()).collect()
     }
 
     fn outbox(&self) -> Option<&dyn OutboxStore> {
@@ -365,4 +355,3 @@ const LAX: &str =
     "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
 /// How often a commit waits for a lock.
 const LOCK_WAITS: u32 = 10;
-const LOCKED_MAX: usize = 256;

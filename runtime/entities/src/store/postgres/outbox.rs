@@ -48,8 +48,14 @@ impl OutboxStore for Postgres {
                 &column(&writes, |write| &write.key[..]),
                 &column(&writes, |write| write.value.as_deref()),
             ];
-            self.commit_by(Query::Outbox(OutboxQuery::Commit { puts, deletes }), kind, commits, &columns)
-                .await
+            self.commit_by(
+                Query::Outbox(OutboxQuery::Commit { puts, deletes }),
+                kind,
+                commits,
+                &writes,
+                &columns,
+            )
+            .await
         })
     }
 
@@ -71,6 +77,8 @@ impl OutboxStore for Postgres {
         Box::pin(async move {
             let max = i64::try_from(max).unwrap_or(i64::MAX);
             let rows = self.counts.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
+            // Every host with an outbox counts regularly, so this needs no task of its own.
+            self.shared.horizon.look(&self.counts).await;
             Ok(only::<i64>(&rows, 0)?.cast_unsigned())
         })
     }
@@ -121,6 +129,6 @@ impl Postgres {
     }
 }
 
-fn column<'a, T, V>(items: &'a [T], field: impl Fn(&'a T) -> V) -> Vec<V> {
+pub(super) fn column<'a, T, V>(items: &'a [T], field: impl Fn(&'a T) -> V) -> Vec<V> {
     items.iter().map(field).collect()
 }

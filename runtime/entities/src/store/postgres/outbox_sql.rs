@@ -2,6 +2,7 @@
 
 use tokio_postgres::types::Type;
 
+use super::horizon::HORIZON;
 use super::sql::{self, Query};
 use crate::store::Table;
 
@@ -12,9 +13,11 @@ pub(super) enum OutboxQuery {
     Enable,
     Enabled,
     Commit { puts: Tables, deletes: Tables },
+    Locked(Tables),
     Read(Tables),
     LastEvents,
     Backlog,
+    Horizon,
 }
 
 /// A set of tables. Each table in a statement costs time even without a row, so there is a statement for each set.
@@ -37,7 +40,8 @@ impl OutboxQuery {
         const NUMBERS: Type = Type::INT4_ARRAY;
         const BYTES: Type = Type::BYTEA_ARRAY;
         match self {
-            Self::Format | Self::Migrate | Self::Enabled => Vec::new(),
+            Self::Format | Self::Migrate | Self::Enabled | Self::Horizon => Vec::new(),
+            Self::Locked(_) => vec![NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES],
             Self::Enable => vec![Type::TEXT],
             Self::Commit { .. } => {
                 [&*Query::Commit.types(), &[NUMBERS, NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES, BYTES]]
@@ -71,9 +75,11 @@ impl OutboxQuery {
                 let parts: String = puts.iter().map(put).chain(deletes.iter().map(delete)).collect();
                 sql::commit(&format!("{WRITES}{parts}"))
             }
+            Self::Locked(tables) => locked(tables),
             Self::Read(tables) => read(tables),
             Self::LastEvents => LAST_EVENTS.to_owned(),
             Self::Backlog => BACKLOG.to_owned(),
+            Self::Horizon => HORIZON.to_owned(),
         }
     }
 }
@@ -95,7 +101,7 @@ fn migrate() -> String {
             IF FOUND THEN
                 {tables}
                 CREATE TABLE regatta_outboxes (kind text COLLATE "C" PRIMARY KEY);
-                CREATE TABLE regatta_projections (name text PRIMARY KEY, checkpoint bytea NOT NULL);
+                {PROJECTIONS};
             END IF;
         END $$"#
     )
@@ -125,6 +131,23 @@ fn delete(table: Table) -> String {
     )
 }
 
+/// Returns the places of the rows that exist and cannot be locked, from 0.
+fn locked(tables: Tables) -> String {
+    let is_locked = |table: Table| {
+        let name = table.name();
+        let number = table as i32;
+        let row = format!(
+            "SELECT true FROM {name} WHERE kind = wanted.kind AND shard = wanted.shard AND key = wanted.key"
+        );
+        format!("WHEN {number} THEN ({row}) AND ({row} FOR UPDATE SKIP LOCKED) IS NULL ")
+    };
+    let cases: String = tables.iter().map(is_locked).collect();
+    format!(
+        "SELECT place - 1 FROM unnest($1, $2, $3, $4) WITH ORDINALITY AS wanted (target, kind, shard, key, place)
+         WHERE CASE target {cases}END"
+    )
+}
+
 /// Returns each row with the place of its span, from 1. A row with the place 0 says that the server lacks the mark.
 fn read(tables: Tables) -> String {
     let select = |table: Table| {
@@ -149,6 +172,9 @@ fn read(tables: Tables) -> String {
     )
 }
 
+/// A replay creates this table too.
+pub(super) const PROJECTIONS: &str =
+    "CREATE TABLE regatta_projections (name text PRIMARY KEY, checkpoint bytea NOT NULL)";
 const WRITES: &str = ", writes AS (
     SELECT * FROM unnest($10, $11, $12, $13, $14, $15) AS asked (fence, target, kind, shard, key, value)
     WHERE fence IN (SELECT shard FROM owned)

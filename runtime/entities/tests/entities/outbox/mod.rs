@@ -2,5 +2,6 @@
 
 pub(crate) mod contract;
 mod hosts;
+mod locks;
 mod processes;
 mod released;

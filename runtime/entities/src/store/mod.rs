@@ -22,6 +22,7 @@ mod simulated;
 mod sql;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+mod values;
 
 pub(crate) use contract::Scope;
 pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
@@ -31,9 +32,12 @@ pub use postgres::Postgres;
 pub use shared::SharedStore;
 #[cfg(feature = "simulated")]
 pub use simulated::Simulated;
-pub use sql::{Sql, SqlRow, SqlStore, SqlValue};
+pub use sql::{Sql, SqlRow, SqlStore};
 #[cfg(feature = "sqlite")]
 pub use sqlite::Sqlite;
 /// The client of [`Postgres`], for its configuration.
 #[cfg(feature = "postgres")]
 pub use tokio_postgres;
+#[cfg(feature = "json")]
+pub use values::json::Json;
+pub use values::value::SqlValue;

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use regatta::server::Codec;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::contract::{Store, StoreError};
 use super::outbox::StoreFuture;
+use super::values::decode;
+use super::values::value::SqlValue;
 
 /// One SQL statement with its parameters, which are `$1`, `$2` and so on in every store.
 ///
@@ -45,7 +45,7 @@ impl Sql {
         Self { text: text.into(), values: Vec::new() }
     }
 
-    /// Adds the next parameter. For other types than those of [`SqlValue`], cast it: `CAST($1 AS uuid)`.
+    /// Adds the next parameter. [`SqlValue`] lists the types, which need no cast.
     pub fn bind(mut self, value: impl Into<SqlValue>) -> Self {
         self.values.push(value.into());
         self
@@ -61,48 +61,9 @@ impl Sql {
             return Err(StoreError::new(format!("the query has more than {ROWS_MAX} rows; give it a LIMIT")));
         }
 
-        let decoded = rows.iter().map(|row| Codec::Cbor.decode(&Codec::Cbor.encode(row)?));
-        decoded.collect::<Result<_, _>>().map_err(|error| {
+        rows.into_iter().map(decode::row).collect::<Result<_, _>>().map_err(|error| {
             StoreError::new(format!("a row is no `{}`: {error}", std::any::type_name::<T>()))
         })
-    }
-}
-
-/// A parameter, or the value of a column.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(untagged)]
-#[non_exhaustive]
-pub enum SqlValue {
-    /// `NULL`.
-    Null,
-    /// A truth value. SQLite returns it as an integer.
-    Bool(bool),
-    /// An integer.
-    Integer(i64),
-    /// A floating-point number.
-    Real(f64),
-    /// A text. PostgreSQL cannot store a zero byte in one, so it gets U+FFFD instead.
-    Text(String),
-    /// Bytes.
-    Bytes(#[serde(with = "serde_bytes")] Vec<u8>),
-}
-
-macro_rules! values_from {
-    ($($source:ty => $variant:ident),*) => {$(
-        impl From<$source> for SqlValue {
-            fn from(value: $source) -> Self {
-                Self::$variant(value.into())
-            }
-        }
-    )*};
-}
-
-values_from!(bool => Bool, i32 => Integer, u32 => Integer, i64 => Integer, f64 => Real);
-values_from!(&str => Text, &String => Text, String => Text, &[u8] => Bytes, Vec<u8> => Bytes);
-
-impl<T: Into<Self>> From<Option<T>> for SqlValue {
-    fn from(value: Option<T>) -> Self {
-        value.map_or(Self::Null, Into::into)
     }
 }
 

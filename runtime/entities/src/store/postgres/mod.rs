@@ -11,10 +11,11 @@
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
 //! | `locks` | finds the rows of a commit that another session has locked |
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
-//! | `statements` | runs the SQL of a program |
+//! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
 //! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
 
 mod database;
+mod escape;
 mod history;
 mod horizon;
 mod hosts;
@@ -29,6 +30,7 @@ mod sql;
 mod statements;
 #[cfg(feature = "postgres-tls")]
 mod tls;
+mod values;
 
 use std::fmt;
 use std::ops::Range;

@@ -4,6 +4,8 @@ use rusqlite::types::ValueRef;
 use rusqlite::{CachedStatement, Connection, TransactionBehavior};
 
 use super::{Sqlite, run};
+use crate::store::values::calendar::{time_text, unix_us};
+use crate::store::values::value::uuid_text;
 use crate::store::{Sql, SqlRow, SqlStore, SqlValue, StoreError, StoreFuture};
 
 impl SqlStore for Sqlite {
@@ -58,20 +60,22 @@ fn prepare<'a>(db: &'a Connection, sql: &Sql) -> Result<CachedStatement<'a>, Sto
 
     // For SQLite, `$2` is a name, and is the first parameter if it comes first.
     for (number, value) in (1..).zip(&sql.values) {
-        statement.raw_bind_parameter(format!("${number}").as_str(), to_sqlite(value))?;
+        bind(&mut statement, &format!("${number}"), value)?;
     }
     Ok(statement)
 }
 
-fn to_sqlite(value: &SqlValue) -> ValueRef<'_> {
-    match value {
-        SqlValue::Null => ValueRef::Null,
-        SqlValue::Bool(truth) => ValueRef::Integer((*truth).into()),
-        SqlValue::Integer(number) => ValueRef::Integer(*number),
-        SqlValue::Real(number) => ValueRef::Real(*number),
-        SqlValue::Text(text) => ValueRef::Text(text.as_bytes()),
-        SqlValue::Bytes(bytes) => ValueRef::Blob(bytes),
-    }
+fn bind(statement: &mut CachedStatement<'_>, name: &str, value: &SqlValue) -> Result<(), StoreError> {
+    Ok(match value {
+        SqlValue::Null => statement.raw_bind_parameter(name, ValueRef::Null),
+        SqlValue::Bool(truth) => statement.raw_bind_parameter(name, truth),
+        SqlValue::Integer(number) => statement.raw_bind_parameter(name, number),
+        SqlValue::Real(number) => statement.raw_bind_parameter(name, number),
+        SqlValue::Text(text) | SqlValue::Json(text) => statement.raw_bind_parameter(name, text),
+        SqlValue::Bytes(bytes) => statement.raw_bind_parameter(name, bytes),
+        SqlValue::Uuid(id) => statement.raw_bind_parameter(name, uuid_text(*id)),
+        SqlValue::Timestamp(time) => statement.raw_bind_parameter(name, time_text(unix_us(*time))?),
+    }?)
 }
 
 fn from_sqlite(value: ValueRef<'_>) -> SqlValue {

@@ -1,5 +1,6 @@
 //! A store in memory, with the faults of a database behind a network.
 
+mod cost;
 mod outbox;
 #[cfg(feature = "sqlite")]
 mod statements;
@@ -15,13 +16,17 @@ use parking_lot::{Mutex, MutexGuard};
 use regatta::{Bytes, fault_point, sometimes};
 use tokio::time::sleep;
 
+use self::cost::Cost;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 use super::{OutboxStore, Write};
 use crate::placement::mix;
 
 /// A store in memory for tests whose nodes run in one process. In a scenario, get it from `Setup::shared`.
 ///
-/// Each operation takes 2 ms of tokio's time. With `fault_points`, which `regatta explore` sets, operations are also refused,
+/// Each operation takes 2 ms of tokio's time, and 1 ms more for every 50 records, rows or statements that it writes. As in
+/// PostgreSQL, a commit fails without an effect after 4 s, and a projection's transaction after 10 s.
+///
+/// With `fault_points`, which `regatta explore` sets, operations are also refused,
 /// take effect although they fail, or take effect long after they have failed.
 ///
 /// With the feature `sqlite`, it runs the SQL of projections, in a database in memory.
@@ -90,9 +95,18 @@ impl Simulated {
         self.tables.lock().ignores_epochs = true;
     }
 
-    /// The way to the store, the operation, and the way back.
+    /// An operation whose size does not matter.
     async fn exchange<T>(
         &self,
+        act: impl FnOnce(&mut Tables) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.exchange_at(Cost::default(), act).await
+    }
+
+    /// The way to the store, the operation, and the way back.
+    async fn exchange_at<T>(
+        &self,
+        cost: Cost,
         act: impl FnOnce(&mut Tables) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         sleep(ONE_WAY).await;
@@ -100,6 +114,7 @@ impl Simulated {
             return Err(StoreError::new("the simulated store is away"));
         }
 
+        cost.pay().await?;
         let result = act(&mut self.advance());
         sleep(ONE_WAY).await;
         if fault_point!("the store's reply is lost") {

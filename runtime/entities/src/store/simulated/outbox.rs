@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use regatta::{Bytes, fault_point};
 
+use super::cost::Cost;
 use super::{Late, Simulated, Tables};
 use crate::store::{Commit, OutboxStore, Row, Span, StoreFuture, Table, Write};
 
@@ -33,7 +34,8 @@ impl OutboxStore for Simulated {
         commits: Vec<Commit>,
         writes: Vec<Write>,
     ) -> StoreFuture<'_, Vec<u32>> {
-        Box::pin(self.exchange(move |tables| {
+        let records: usize = commits.iter().map(|commit| commit.changes.len()).sum();
+        Box::pin(self.exchange_at(Cost::of_commit(records + writes.len()), move |tables| {
             if fault_point!("a commit reaches the store late") {
                 return Err(tables.delay(Late::Commit(kind, commits, writes)));
             }

@@ -1,14 +1,24 @@
 //! The statements of a program, in an SQLite database in memory.
 
+use std::time::Duration;
+
 use rusqlite::Connection;
 
+use super::cost::Cost;
 use super::{Simulated, Tables};
 use crate::store::sqlite::statements::{PROJECTIONS, query, transact};
 use crate::store::{Sql, SqlRow, SqlStore, StoreError, StoreFuture};
 
 impl SqlStore for Simulated {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
-        Box::pin(self.exchange(move |tables| transact(tables.database()?, &guard, &statements)))
+        self.transact_within(guard, statements, Duration::MAX)
+    }
+
+    fn transact_within(&self, guard: Sql, statements: Vec<Sql>, limit: Duration) -> StoreFuture<'_, bool> {
+        Box::pin(self.exchange_at(Cost::of_transaction(statements.len(), limit), move |tables| {
+            // Only the simulated time counts, so that a run does not depend on the machine.
+            transact(tables.database()?.transaction()?, &guard, &statements, |_| Ok(()))
+        }))
     }
 
     fn query(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {

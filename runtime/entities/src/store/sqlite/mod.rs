@@ -1,6 +1,8 @@
 //! A store in one SQLite file. `outbox` has the tables of format 2, and `statements` runs those of a program.
+//! `pacer` keeps them from taking all of the writer's time.
 
 mod outbox;
+mod pacer;
 pub(super) mod statements;
 
 use std::ops::Range;
@@ -11,6 +13,7 @@ use std::time::{Duration, Instant};
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
 use tokio::sync::Mutex;
 
+use self::pacer::Pacer;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 use super::{OutboxStore, SqlStore};
 
@@ -21,6 +24,8 @@ use super::{OutboxStore, SqlStore};
 /// Each commit is synced to the disk. The file has one writer at a time: a process that is suspended within a commit keeps
 /// all others from writing, and from taking over its shards, until it goes on or is killed.
 ///
+/// A projection's transaction of 25 ms or more is followed by a pause of the same length, in which others can write.
+///
 /// Clones share their connections. See the [crate](crate) for an example.
 #[derive(Debug, Clone)]
 pub struct Sqlite {
@@ -30,6 +35,7 @@ pub struct Sqlite {
     reader: Arc<Mutex<Connection>>,
     /// Nor do they wait for the queries of the program.
     queries: Arc<Mutex<Connection>>,
+    pacer: Arc<Pacer>,
 }
 
 impl Sqlite {
@@ -54,7 +60,13 @@ impl Sqlite {
                 return Err(StoreError::new("the store must be a file, which all nodes share"));
             }
             let queries = Arc::new(connect(path)?.into());
-            Ok(Self { id, writer: Arc::new(writer.into()), reader: Arc::new(reader.into()), queries })
+            Ok(Self {
+                id,
+                writer: Arc::new(writer.into()),
+                reader: Arc::new(reader.into()),
+                queries,
+                pacer: Arc::default(),
+            })
         };
         open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
     }

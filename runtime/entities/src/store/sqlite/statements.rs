@@ -1,7 +1,9 @@
 //! The statements of a program, in SQLite.
 
+use std::time::{Duration, Instant};
+
 use rusqlite::types::ValueRef;
-use rusqlite::{CachedStatement, Connection, TransactionBehavior};
+use rusqlite::{CachedStatement, Connection, Transaction, TransactionBehavior};
 
 use super::{Sqlite, run};
 use crate::store::values::calendar::{time_text, unix_us};
@@ -10,7 +12,22 @@ use crate::store::{Sql, SqlRow, SqlStore, SqlValue, StoreError, StoreFuture};
 
 impl SqlStore for Sqlite {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
-        Box::pin(async { run(&self.writer, move |db| Ok(transact(db, &guard, &statements))).await? })
+        self.transact_within(guard, statements, Duration::MAX)
+    }
+
+    fn transact_within(&self, guard: Sql, statements: Vec<Sql>, limit: Duration) -> StoreFuture<'_, bool> {
+        let work = move |db: &mut Connection| {
+            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            // The wait for another process does not count.
+            let began = Instant::now();
+            let may_go_on = |done| match began.elapsed() {
+                taken if done > 0 && taken > limit => Err(too_slow(done, statements.len(), limit)),
+                _ => Ok(()),
+            };
+            let result = transact(transaction, &guard, &statements, may_go_on);
+            Ok((result, began.elapsed()))
+        };
+        Box::pin(async { self.pacer.run(run(&self.writer, work)).await? })
     }
 
     fn query(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
@@ -18,17 +35,19 @@ impl SqlStore for Sqlite {
     }
 }
 
+/// Before each statement, `may_go_on` gets the number of those that have run. Any error rolls the transaction back.
 pub(in crate::store) fn transact(
-    db: &mut Connection,
+    transaction: Transaction<'_>,
     guard: &Sql,
     statements: &[Sql],
+    may_go_on: impl Fn(usize) -> Result<(), StoreError>,
 ) -> Result<bool, StoreError> {
-    let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
     if prepare(&transaction, guard)?.raw_execute()? == 0 {
         return Ok(false);
     }
 
-    for sql in statements {
+    for (done, sql) in statements.iter().enumerate() {
+        may_go_on(done)?;
         // As in PostgreSQL, it may return rows.
         prepare(&transaction, sql)?.raw_query().mapped(|_| Ok(())).collect::<Result<(), _>>()?;
     }
@@ -76,6 +95,13 @@ fn bind(statement: &mut CachedStatement<'_>, name: &str, value: &SqlValue) -> Re
         SqlValue::Uuid(id) => statement.raw_bind_parameter(name, uuid_text(*id)),
         SqlValue::Timestamp(time) => statement.raw_bind_parameter(name, time_text(unix_us(*time))?),
     }?)
+}
+
+fn too_slow(done: usize, all: usize, limit: Duration) -> StoreError {
+    StoreError::new(format!(
+        "the transaction was rolled back at its limit of {limit:?}, after {done} of {all} statements; \
+         make them faster, as with an index"
+    ))
 }
 
 fn from_sqlite(value: ValueRef<'_>) -> SqlValue {

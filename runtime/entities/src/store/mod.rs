@@ -16,6 +16,8 @@ pub(crate) mod erased;
 mod outbox;
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(all(feature = "simulated", feature = "sqlite"))]
+mod replay;
 mod shared;
 #[cfg(feature = "simulated")]
 mod simulated;
@@ -29,6 +31,10 @@ pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 pub use outbox::{OutboxStore, Row, Span, StoreFuture, Table, Write};
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;
+#[cfg(all(feature = "postgres", feature = "simulated", feature = "sqlite"))]
+pub use replay::difference::Difference;
+#[cfg(all(feature = "simulated", feature = "sqlite"))]
+pub use replay::recording::{Recording, RecordingError};
 pub use shared::SharedStore;
 #[cfg(feature = "simulated")]
 pub use simulated::Simulated;

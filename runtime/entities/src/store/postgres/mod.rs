@@ -12,6 +12,7 @@
 //! | `locks` | finds the rows of a commit that another session has locked |
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
+//! | `replay` | repeats the SQL of a simulated store |
 //! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
 
 mod database;
@@ -25,6 +26,8 @@ mod line;
 mod locks;
 mod outbox;
 mod outbox_sql;
+#[cfg(all(feature = "simulated", feature = "sqlite"))]
+mod replay;
 mod session;
 mod sql;
 mod statements;

@@ -29,7 +29,8 @@ use crate::placement::mix;
 /// With `fault_points`, which `regatta explore` sets, operations are also refused,
 /// take effect although they fail, or take effect long after they have failed.
 ///
-/// With the feature `sqlite`, it runs the SQL of projections, in a database in memory.
+/// With the feature `sqlite`, it runs the SQL of projections, in a database in memory. That accepts statements which PostgreSQL
+/// refuses, so `record` them and replay them there.
 ///
 /// ```
 /// use regatta_entities::store::{Simulated, Store};
@@ -59,6 +60,8 @@ struct Tables {
     rows: outbox::Rows,
     #[cfg(feature = "sqlite")]
     database: Option<rusqlite::Connection>,
+    #[cfg(feature = "sqlite")]
+    log: super::replay::log::Log,
     /// The number of operations so far.
     now: u64,
     /// Operations that have failed, each with the number of the one before which it takes effect.

@@ -5,3 +5,4 @@ mod hosts;
 mod locks;
 mod processes;
 mod released;
+mod sql;

@@ -4,7 +4,7 @@
 //! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios/entities --seeds 0..1000
 //! ```
 //!
-//! Without a path, `explore` runs the files of the generators: `entities`, and `transfers` for the outbox.
+//! Without a path, `explore` runs the files of the generators: `entities`, `transfers` for the outbox, and `operations` for its day two.
 //!
 //! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that. The same holds for
 //! `DELETE_APART` and `GLOBAL_SEQUENCE`: see `simulated/sabotage.rs`.
@@ -19,6 +19,7 @@ mod simulated {
     pub(crate) mod bad_day;
     mod drills;
     pub(crate) mod generator;
+    pub(crate) mod operations;
     mod promises;
     pub(crate) mod punctual;
     mod sabotage;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
     behaviours.add("punctual", simulated::punctual::measure);
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
+    simulated::operations::add(&mut behaviours);
     simulated::rig::add(&mut behaviours);
     simulated::transfers::add(&mut behaviours);
     behaviours.add_generator("entities", simulated::generator::scenario);

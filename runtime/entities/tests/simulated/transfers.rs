@@ -131,7 +131,7 @@ expect = [{{ id = "linearizable", history = "payer" }}, {{ id = "books", history
     )
 }
 
-fn strike(random: &mut Random) -> String {
+pub(super) fn strike(random: &mut Random) -> String {
     let fault = pick(
         random,
         &[

@@ -25,12 +25,14 @@ pub(super) async fn attempts(rig: Rig) {
     same!(take_counts(&attempts), [3, 1], "the attempts of an effect share a key, and no others do");
     rig.reports("the effect `mail` fails: for the pad `third`: no mail for third").await;
 
-    for _ in 0..7 {
-        tell(&pads.with_timeout(ms(20)), "many", Do::Mail(Mail::Takes(ms(1_500)))).await;
+    let keys = ["a", "a", "a", "b", "b", "b", "b"];
+    for key in keys {
+        tell(&pads.with_timeout(ms(20)), key, Do::Mail(Mail::Takes(ms(1_500)))).await;
     }
     sleep(ms(1_300)).await;
     same!(attempts.lock().len(), 3, "effects keep their concurrency");
-    has_notes(&pads, "many", "1,1,1,1,1,1,1", 3_300).await;
+    has_notes(&pads, "b", "1,1,1,1", 4_800).await;
+    has_notes(&pads, "a", "1,1,1", 0).await;
     same!(take_counts(&attempts), [7, 7], "the attempts of an effect share a key, and no others do");
 
     tell(&pads, "lost", Do::Mail(Mail::Takes(ms(100)))).await;

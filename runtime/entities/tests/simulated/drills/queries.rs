@@ -150,7 +150,10 @@ pub(super) async fn projections(rig: Rig) {
     run("ALTER TABLE notes RENAME TO away").await.expect("it runs");
     tell(&pads, "k", note(1)).await;
     sleep(ms(100)).await;
-    rig.reports("the projection `pad/notes` stands still: the store has failed: no such table").await;
+    rig.reports(
+        "the projection `pad/notes` stands still: the store has failed for the pad `k`: no such table",
+    )
+    .await;
     run("ALTER TABLE away RENAME TO notes").await.expect("it runs");
     sleep(ms(1_100)).await;
     has_rows(&rig, 1, 801).await;
@@ -202,6 +205,6 @@ pub(super) async fn rebuilds(rig: Rig) {
         tell(&pads, key, note("second")).await;
         sleep(ms(200)).await;
     }
-    has_rows(&rig, 2, 800).await;
-    rig.reports("effects `mail` of `pad` wait, and have no function").await;
+    // One more for the result of the mail, which has no function on this host and is given up at its deadline.
+    has_rows(&rig, 2, 801).await;
 }

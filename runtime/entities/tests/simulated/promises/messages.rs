@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_console::{Command, Console};
-use regatta_entities::store::{OutboxStore, Simulated, StoreId};
-use regatta_entities::{Cause, Entities, EntitiesBuilder};
+use regatta_console::Command;
+use regatta_entities::store::{OutboxStore, Simulated, Store, StoreId};
+use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity};
 use tokio::time::sleep;
 
 use crate::Counter;
@@ -19,7 +19,7 @@ pub(super) async fn misuse(mut rig: Rig) {
     for (order, reason) in [
         (Do::NotePicky("x".to_owned()), "sends to a pad whose key has 0 bytes"),
         (send(&"k".repeat(513), [Do::Read]), "whose key has 513 bytes"),
-        (send("b", vec![Do::Read; 10_000]), "more into the outbox than `state_bytes_max`"),
+        (send("b", vec![Do::Read; 40_000]), "more into the outbox than `outbox_bytes_max`"),
         (note("x".repeat(256 << 10)), "emits an event of 262149 bytes"),
         (Do::Mail(Mail::FailsUntil(0)), "the effect `mail`, which has no function"),
         (Do::SendToCounter, "sends to `counter`, which has no outbox in its store"),
@@ -62,28 +62,28 @@ pub(super) async fn parking(rig: Rig) {
 
     sleep(ms(1_500)).await;
     rig.reports("a message fails, and is tried again").await;
-    has_text(&prompt(&rig, "entity parked pad").await, "no such message is parked");
+    has_text(&rig.prompt("entity parked pad").await, "no such message is parked");
     sleep(ms(4_500)).await;
     is_mended.store(true, Relaxed);
     sleep(ms(12_000)).await;
     rig.reports("see `entity parked pad`").await;
     same!(
-        prompt(&rig, "entity parked pad --limit 30").await.matches("0 bytes").count(),
+        rig.prompt("entity parked pad --limit 30").await.matches("0 bytes").count(),
         23,
         "parked messages are listed"
     );
-    has_text(&prompt(&rig, "entity parked pad/k --limit 1").await, "and more");
+    has_text(&rig.prompt("entity parked pad/k --limit 1").await, "and more");
 
     has_text(&Command::parse("entity drop pad/k").err(), "--from");
-    has_text(&prompt(&rig, "entity drop pad/k --from pad/c").await, "no such message is parked");
-    has_text(&prompt(&rig, "entity drop pad/k --from pad/a --dry-run").await, "nothing was changed");
+    has_text(&rig.prompt("entity drop pad/k --from pad/c").await, "no such message is parked");
+    has_text(&rig.prompt("entity drop pad/k --from pad/a --dry-run").await, "nothing was changed");
     has_notes(&pads, "k", "a1,c1", 0).await;
-    prompt(&rig, "entity drop pad/k --from pad/b").await;
+    rig.prompt("entity drop pad/k --from pad/b").await;
     has_notes(&pads, "k", "a1,c1,b2", 1_200).await;
 
-    prompt(&rig, "entity drop pad/k --from pad/d --all").await;
-    join_all([(); 2].map(|()| prompt(&rig, "entity retry pad/k"))).await;
-    prompt(&rig, "entity retry pad --limit 30").await;
+    rig.prompt("entity drop pad/k --from pad/d --all").await;
+    join_all([(); 2].map(|()| rig.prompt("entity retry pad/k"))).await;
+    rig.prompt("entity retry pad --limit 30").await;
     sleep(ms(12_000)).await;
     has_notes(&pads, "k", "a1,c1,b2,a2,a3", 0).await;
     same!(rig.store.backlog(9).await, Ok(0), "a message that was handled leaves no row");
@@ -118,6 +118,61 @@ pub(super) async fn neighbours(rig: Rig) {
     }
 }
 
+/// Each call leads to two messages for its entity, which together take twice as long.
+pub(super) async fn hot_receiver(rig: Rig) {
+    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    let buy = async |_| {
+        for _ in 0..12 {
+            tell(&pads, "show", Do::Bounce(ms(2))).await;
+        }
+    };
+    join_all((0..64).map(buy)).await;
+
+    let backlog = rig.store.backlog(9_999).await.expect("it is there");
+    always!(backlog <= 4 * 64, "calls do not starve the messages of their entity", "{backlog} of 1,536 wait");
+}
+
+pub(super) async fn fan_out(rig: Rig) {
+    // The receivers have no host, so their messages stay to be counted.
+    rig.store.open(Counter::KIND, 4).await.expect("it opens");
+    rig.store.enable(Counter::KIND).await.expect("it opens");
+    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    tell(&pads, "author", Do::FanOut(0..10_000, 10_000)).await;
+    same!(rig.store.backlog(u64::MAX).await, Ok(10_000), "one handler can send to many");
+
+    // More than one handler may send, and each page more than a batch has room for.
+    tell(&pads, "star", Do::FanOut(0..45_000, 9_000)).await;
+    for _ in 0..10 {
+        tell(&pads.with_timeout(ms(500)), "bystander", Do::Read).await;
+        sleep(ms(150)).await;
+    }
+    // Beside the bystander, the sender has had a small share of the store.
+    sleep(ms(1_500)).await;
+    same!(rig.store.backlog(u64::MAX).await, Ok(55_000), "an entity can send to any number in pages");
+}
+
+pub(super) async fn request_ids(rig: Rig) {
+    let pads = rig.host::<Pad>(|it| it.outbox().request_bytes_max(2_000)).await.with_timeout(ms(300));
+    let mut taken = 0;
+    while taken < 99 && pads.call_once("k", &taken.to_string(), Do::Read).await.is_ok() {
+        taken += 1;
+    }
+    always!((10..25).contains(&taken), "the ids of requests keep their bound", "{taken}");
+
+    let refused = pads
+        .call_once("k", "new", Do::Read)
+        .await
+        .map_err(|error| (error.cause().clone(), error.may_have_happened()));
+    same!(refused, Err((Cause::Overloaded, false)), "above their bound, a new id is refused");
+    same!(
+        pads.call_once("k", "0", note("other")).await.map_err(|error| error.cause().clone()),
+        Err(Cause::IdReused),
+        "no id is forgotten early"
+    );
+    sleep(ms(5_100)).await;
+    rig.reports("raise `request_bytes_max`").await;
+}
+
 pub(super) async fn backlog(rig: Rig) {
     let pads = rig.host::<Pad>(|it| it.outbox().backlog_max(20)).await;
     tell(&pads, "a", send("relay", [Do::Sleep(ms(3_000)), send("end", [note("relayed")])])).await;
@@ -143,12 +198,4 @@ pub(super) async fn backlog(rig: Rig) {
     tell(&hasty, "a", send("slow", [Do::Read])).await;
     sleep(ms(100)).await;
     rig.is_at_rest().await;
-}
-
-async fn prompt(rig: &Rig, command: &str) -> String {
-    let node = &rig.nodes[0];
-    Console::new(node.attach(), node.name())
-        .run(&Command::parse(command).expect("a command"))
-        .await
-        .to_string()
 }

@@ -3,14 +3,17 @@
 //! Each has a file in `tests/scenarios/promises`, with its nodes and its seeds. The seed decides settings and operations.
 
 mod cycles;
+mod effects;
 mod limits;
 mod messages;
 mod moving;
 mod operator;
 mod placement;
+mod projections;
 mod scans;
 mod state;
 mod timers;
+mod waiting;
 
 use super::rig::Body;
 
@@ -36,6 +39,28 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "backlog" => |rig| Box::pin(messages::backlog(rig)),
         "scans" => |rig| Box::pin(scans::pages(rig)),
         "moving" => |rig| Box::pin(moving::exports(rig)),
+        "hot-receiver" => |rig| Box::pin(messages::hot_receiver(rig)),
+        "fan-out" => |rig| Box::pin(messages::fan_out(rig)),
+        "request-ids" => |rig| Box::pin(messages::request_ids(rig)),
+        "turns" => |rig| Box::pin(effects::turns(rig)),
+        "rate" => |rig| Box::pin(effects::rate(rig)),
+        "pauses" => |rig| Box::pin(effects::pauses(rig)),
+        "leave" => |rig| Box::pin(effects::leave(rig)),
+        "restore" => |rig| Box::pin(effects::restore(rig)),
+        "retry" => |rig| Box::pin(waiting::retry(rig)),
+        "cancel" => |rig| Box::pin(waiting::cancel(rig)),
+        "pause" => |rig| Box::pin(waiting::pause(rig)),
+        "overdue" => |rig| Box::pin(waiting::overdue(rig)),
+        "orphans" => |rig| Box::pin(waiting::orphans(rig)),
+        "erase" => |rig| Box::pin(waiting::erase(rig)),
+        "after-import" => |rig| Box::pin(projections::after_import(rig)),
+        "after-rollback" => |rig| Box::pin(projections::after_rollback(rig)),
+        "older-build" => |rig| Box::pin(projections::beside_an_older_build(rig)),
+        "rollout" => |rig| Box::pin(projections::rollout(rig)),
+        "unreadable-event" => |rig| Box::pin(projections::unreadable_event(rig)),
+        "removals" => |rig| Box::pin(projections::removals(rig)),
+        "readers" => |rig| Box::pin(projections::readers(rig)),
+        "broken" => |rig| Box::pin(projections::broken(rig)),
         _ => return None,
     })
 }

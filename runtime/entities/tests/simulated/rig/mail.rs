@@ -1,13 +1,14 @@
-//! The function of the effect `mail`, which notes its attempts.
+//! The functions of the effects, which note their attempts.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use regatta_entities::{EffectAttempt, EntitiesBuilder};
 use tokio::time::{Instant, sleep};
 
-use super::pad::{Mail, Pad};
+use super::pad::{Mail, Pad, Text, Webhook};
 
 /// The idempotency key of each attempt, and when it began.
 pub(crate) type Attempts = Arc<Mutex<Vec<(String, Instant)>>>;
@@ -21,11 +22,39 @@ pub(crate) fn with_mail(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> E
                 Mail::FailsUntil(number) if attempt.number() < number => {
                     return Err(format!("no mail for {}", attempt.key()));
                 }
-                Mail::FailsUntil(_) => {}
+                Mail::Pauses(pause) if attempt.number() == 1 => {
+                    attempt.retry_after(pause);
+                    return Err("try later".to_owned());
+                }
+                Mail::GivesUp => {
+                    attempt.give_up();
+                    return Err("no such address".to_owned());
+                }
+                Mail::FailsUntil(_) | Mail::Pauses(_) => {}
                 Mail::Takes(time) => sleep(time).await,
             }
             Ok(attempt.number())
         }
+    })
+}
+
+/// The attempts of these have the key of their entity in the place of their own.
+pub(crate) fn with_webhooks(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
+    let attempts = attempts.clone();
+    builder.effect(move |Webhook(time), attempt: EffectAttempt| {
+        attempts.lock().push((attempt.key().to_owned(), Instant::now()));
+        async move {
+            sleep(time).await;
+            Ok::<_, Infallible>(())
+        }
+    })
+}
+
+pub(crate) fn with_texts(builder: EntitiesBuilder<Pad>, attempts: &Attempts) -> EntitiesBuilder<Pad> {
+    let attempts = attempts.clone();
+    builder.effect(move |Text, attempt: EffectAttempt| {
+        attempts.lock().push((attempt.idempotency_key().to_owned(), Instant::now()));
+        async { Ok::<_, Infallible>(()) }
     })
 }
 

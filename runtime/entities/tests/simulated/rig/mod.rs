@@ -1,4 +1,4 @@
-//! The nodes and the store of a drill or a test, and what an operator sees of them. `purse` and `pad` are their entities.
+//! The nodes and the store of a drill or a test, and what an operator sees of them. `purse`, `pad` and `jar` are their entities.
 
 /// An `always!` that shows both values.
 macro_rules! same {
@@ -9,6 +9,7 @@ macro_rules! same {
     }};
 }
 
+pub(crate) mod jar;
 pub(crate) mod mail;
 pub(crate) mod pad;
 pub(crate) mod purse;
@@ -20,6 +21,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use regatta::attach::{EntityReport, EntityView, GetHealth, Health, InspectEntities, Request};
 use regatta::{ClusterNode, always};
+use regatta_console::{Command, Console};
 use regatta_entities::store::Simulated;
 use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity, EntityError};
 use regatta_harness::behaviour::{Behaviours, Inbox, Random, Setup};
@@ -176,6 +178,36 @@ impl Rig {
             texts.extend(concerns.filter(|concern| concern.kind == "entities").map(|concern| concern.text));
         }
         texts.join("; ")
+    }
+
+    /// What the prompt on node 0 shows for a command, with single spaces.
+    pub(crate) async fn prompt(&self, command: &str) -> String {
+        let node = &self.nodes[0];
+        let shown =
+            Console::new(node.attach(), node.name()).run(&Command::parse(command).expect("a command")).await;
+        shown.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// Demands that the prompt shows these texts.
+    pub(crate) async fn shows(&self, command: &str, texts: &[&str]) {
+        let shown = self.prompt(command).await;
+        let missing = texts.iter().find(|text| !shown.contains(**text));
+        always!(missing.is_none(), "the prompt tells what is so", "`{command}` lacks {missing:?}: {shown}");
+    }
+
+    /// A gauge of the outbox, summed over all nodes.
+    pub(crate) async fn outbox_gauge(&self, name: &str) -> u64 {
+        let mut sum = 0;
+        for node in 0..self.nodes.len() {
+            sum += self
+                .health(node)
+                .await
+                .gauges
+                .get(&format!("regatta_outbox_{name}"))
+                .copied()
+                .unwrap_or_default();
+        }
+        sum
     }
 
     /// What the owner of a key says about it.

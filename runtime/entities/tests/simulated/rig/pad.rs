@@ -1,12 +1,13 @@
 //! An entity that notes what happens to it, and uses its outbox on request.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use regatta::always;
 use regatta_entities::{
-    Effect, Emits, Entities, Entity, EntityContext, Feed, QueryError, Start, StoredReply,
+    Effect, Emits, Entities, Entity, EntityContext, Feed, QueryError, Rate, Start, StoredReply,
 };
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
@@ -33,6 +34,17 @@ pub(crate) enum Do {
     SendToCounter,
     AskCounter,
     Mail(Mail),
+    MailWithKey(String),
+    /// Requests so many effects, each of which takes this long.
+    Webhooks(u32, Duration),
+    /// Requests so many effects that have a rate.
+    Texts(u32),
+    /// Sends a message to each of these numbered counters, so many at a time.
+    FanOut(Range<u32>, u32),
+    /// Has this done by a timer, after a second.
+    Later(Box<Do>),
+    /// Takes this long, and has another key send two messages back that each take as long.
+    Bounce(Duration),
     /// Sets a timer of a second, which notes its data.
     Remind(Option<String>),
     Sleep(Duration),
@@ -43,6 +55,27 @@ pub(crate) enum Do {
 pub(crate) enum Mail {
     FailsUntil(u32),
     Takes(Duration),
+    /// The first attempt asks for this pause.
+    Pauses(Duration),
+    GivesUp,
+}
+
+/// Takes this long.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Webhook(pub(crate) Duration);
+
+impl Effect for Webhook {
+    const NAME: &'static str = "webhook";
+    type Output = ();
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Text;
+
+impl Effect for Text {
+    const NAME: &'static str = "text";
+    const RATE: Option<Rate> = Some(Rate::per_second(50));
+    type Output = ();
 }
 
 impl Effect for Mail {
@@ -75,6 +108,22 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
             Do::SendToCounter => ctx.send::<Counter>("k", crate::Operation::Read),
             Do::AskCounter => ctx.ask::<Counter>("k", crate::Operation::Read),
             Do::Mail(mail) => ctx.effect(mail),
+            Do::MailWithKey(key) => ctx.effect_with_key(Mail::FailsUntil(2), key),
+            Do::Webhooks(count, time) => (0..count).for_each(|_| ctx.effect(Webhook(time))),
+            Do::Texts(count) => (0..count).for_each(|_| ctx.effect(Text)),
+            Do::FanOut(keys, page) => {
+                let rest = keys.end.min(keys.start + page)..keys.end;
+                (keys.start..rest.start)
+                    .for_each(|key| ctx.send::<Counter>(&key.to_string(), crate::Operation::Read));
+                if !rest.is_empty() {
+                    ctx.send::<Self>(ctx.key(), Do::FanOut(rest, page));
+                }
+            }
+            Do::Later(order) => ctx.set_timer_with(LATER, ms(1_000), order),
+            Do::Bounce(time) => {
+                sleep(time).await;
+                ctx.send::<Self>("wall", send(ctx.key(), [Do::Sleep(time), Do::Sleep(time)]));
+            }
             Do::Remind(Some(text)) => ctx.set_timer_with("remind", ms(1_000), text),
             Do::Remind(None) => ctx.set_timer("remind", ms(1_000)),
             Do::Sleep(time) => sleep(time).await,
@@ -87,6 +136,12 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
         if let Some((order, notes)) = reply.of::<Self>() {
             self.note(format!("{:?} says {notes} to {order:?}", ctx.sender()), ctx);
         }
+        if let Some(order) = reply.of_cancelled::<Self>() {
+            self.note(format!("cancelled {order:?}"), ctx);
+        }
+        if let Some((Webhook(_), Err(error))) = reply.of_effect() {
+            self.note(format!("webhook cancelled: {}", error.is_cancelled()), ctx);
+        }
         if let Some((_, result)) = reply.of_effect::<Mail>() {
             self.note(
                 result.map_or_else(|error| error.reason().to_owned(), |attempt| attempt.to_string()),
@@ -95,7 +150,11 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
         }
     }
 
-    async fn timer(&mut self, _: &str, ctx: &mut EntityContext<'_>) {
+    async fn timer(&mut self, name: &str, ctx: &mut EntityContext<'_>) {
+        if name == LATER {
+            self.call(ctx.timer_data().expect("it has an order"), ctx).await;
+            return;
+        }
         self.note(ctx.timer_data().unwrap_or_else(|| "no data".to_owned()), ctx);
     }
 }
@@ -161,3 +220,6 @@ pub(crate) async fn drain(feed: &mut Feed<Pad>) -> Result<String, QueryError> {
 pub(crate) async fn events(pads: &Entities<Pad>, start: Start) -> Result<String, QueryError> {
     drain(&mut pads.feed(start).await?).await
 }
+
+pub(crate) const LATER: &str = "later";
+pub(crate) const HOUR: Duration = Duration::from_secs(3_600);

@@ -175,7 +175,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Messages, effects or timers of {{ $labels.kind }} on {{ $labels.node }} wait for an operator"
+          summary: "Messages or effects of {{ $labels.kind }} on {{ $labels.node }} wait for an operator"
           description: "`regatta attach NODE entity waiting {{ $labels.kind }}` has the reasons. Mend the cause and use `entity retry --now`, or use `entity cancel`."
 
       - alert: RegattaAttemptsInterrupted

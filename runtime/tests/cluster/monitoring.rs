@@ -130,7 +130,7 @@ fn rules_and_dashboard_name_only_metrics_that_exist() {
         exposition.lines().filter_map(|line| Some(line.split_once('{')?.0)).collect();
 
     // Tests of `regatta-entities` compare these pages with a node that hosts entities.
-    let entities = read("ENTITIES.md") + &read("OUTBOX.md");
+    let entities = read("ENTITIES.md") + &read("OUTBOX.md") + &read("PROJECTIONS.md");
     exported.extend(entities.lines().filter_map(|line| Some(line.strip_prefix("| `")?.split_once('`')?.0)));
 
     for file in ["alerts.yml", "alerts.test.yml", "dashboard.json"] {

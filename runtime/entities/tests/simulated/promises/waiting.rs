@@ -64,6 +64,8 @@ pub(super) async fn retry(rig: Rig) {
     let notes = pads.call("order", Do::Read).await.expect("a reply");
     same!(BTreeSet::from_iter(notes.split(',')), ["2", "message", "timer"].into(), "work is retried at once");
     rig.shows("entity waiting pad", &["nothing waits"]).await;
+    sleep(ms(15_100)).await;
+    same!(rig.concerns().await, "", "the remedy of a finding clears it");
 }
 
 pub(super) async fn cancel(rig: Rig) {

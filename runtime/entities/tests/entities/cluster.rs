@@ -2,7 +2,10 @@
 //!
 //! Each node is this test program, started again with the settings of a node. The test is a client of the cluster.
 
+use std::fs::{self, File};
+use std::io::Write;
 use std::net::{SocketAddr, UdpSocket};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -16,6 +19,7 @@ use super::postgres::Server;
 use super::world::until;
 
 const DATABASE: &str = "ENTITIES_TEST_DATABASE";
+const NOTES: &str = "ENTITIES_TEST_NOTES";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Program {
@@ -38,6 +42,28 @@ pub(crate) async fn serve(host: impl AsyncFnOnce(&ClusterNode, Postgres) -> Resu
     host(&node, Postgres::new(&url).expect("settings")).await.expect("the node hosts");
     assert!(left.await.is_complete());
     true
+}
+
+/// Files of lines, through which a test and its nodes tell each other things. A line outlasts `kill -9`.
+#[derive(Clone)]
+pub(crate) struct Notes(PathBuf);
+
+impl Notes {
+    /// Those of the test that has started this process.
+    pub(crate) fn of_node() -> Self {
+        Self(std::env::var_os(NOTES).expect("this is a node").into())
+    }
+
+    pub(crate) fn add(&self, file: &str, line: &str) {
+        let mut file = File::options().create(true).append(true).open(self.0.join(file)).expect("it opens");
+        // In one write, so that the lines of several processes do not mix.
+        file.write_all(format!("{line}\n").as_bytes()).expect("it is written");
+    }
+
+    pub(crate) fn lines(&self, file: &str) -> Vec<String> {
+        let text = fs::read_to_string(self.0.join(file)).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
 }
 
 pub(crate) struct Cluster {
@@ -77,6 +103,10 @@ impl Cluster {
         let cluster = Self { nodes, database, identities, addresses, client, program };
         cluster.until_even(3).await;
         cluster
+    }
+
+    pub(crate) fn notes(&self) -> Notes {
+        Notes(self.identities.path().to_owned())
     }
 
     pub(crate) fn spawn(&mut self, node: usize) {
@@ -139,6 +169,7 @@ impl Node {
         let child = Command::new(std::env::current_exe().expect("this program"))
             .args(["--exact", program.test, "--ignored", "--nocapture"])
             .env(DATABASE, database.url())
+            .env(NOTES, identities.path())
             .env("REGATTA_IDENTITY", identities.path().join(format!("n{node}")))
             .env("REGATTA_ADDRESS", addresses[node].to_string())
             .env("REGATTA_SEEDS", format!("{},{},{}", addresses[0], addresses[1], addresses[2]))

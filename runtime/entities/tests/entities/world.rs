@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use futures_util::future::join_all;
 use regatta::attach::{GetHealth, Health};
@@ -36,6 +36,20 @@ pub(crate) fn run_within(time: Duration, test: impl Future<Output = ()>) {
 pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
     while !holds().await {
         tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// As [`until`], for a check that is costly. If it keeps failing, so does the test, with the last reason.
+pub(crate) async fn until_ok<T>(mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + 2 * LONG;
+    let mut pause = Duration::from_millis(50);
+    loop {
+        match check().await {
+            Ok(value) => return value,
+            Err(reason) => assert!(Instant::now() < deadline, "{reason}"),
+        }
+        tokio::time::sleep(pause).await;
+        pause = SHORT.min(2 * pause);
     }
 }
 

@@ -173,7 +173,7 @@ async fn store(url: &str) -> Postgres {
     store
 }
 
-async fn session(url: &str) -> Client {
+pub(super) async fn session(url: &str) -> Client {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.expect("it connects");
     tokio::spawn(connection);
     client

@@ -1,8 +1,17 @@
 //! The outbox with real stores and nodes. Its drills and its faults are in `simulated`.
 
 pub(crate) mod contract;
+mod wallets;
+
+mod crashes;
+mod erasure;
 mod hosts;
+mod identity;
+mod isolation;
 mod locks;
 mod processes;
+mod rate;
 mod released;
+mod rights;
+mod rollout;
 mod sql;

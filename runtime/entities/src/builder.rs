@@ -1,6 +1,6 @@
 //! Starting to host a kind of entities.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use std::time::Duration;
 use regatta::ClusterNode;
 
 use crate::caller::{Entities, call_with_json};
-use crate::entity::{AnyEffect, AnyProjection, Effect, EffectAttempt, Entity, Projection};
+use crate::entity::{AnyEffect, AnyProjection, Declaration, Effect, EffectAttempt, Entity, Projection};
 use crate::error::HostError;
-use crate::host::{self, OutboxSettings, Settings};
+use crate::host::{self, Activate, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
 use crate::store::{Store, StoreError};
 use crate::time::FOREVER;
@@ -235,14 +235,76 @@ impl<E: Entity> EntitiesBuilder<E> {
     /// # Errors
     /// [`HostError`].
     pub async fn host(self, node: &ClusterNode) -> Result<Entities<E>, HostError> {
-        let kind = E::KIND;
-        let shards = self.settings.shards;
-        if !(1..=SHARDS_MAX).contains(&shards) {
-            return Err(HostError::BadShards(shards));
+        let kind = self.into_any();
+        kind.check()?;
+        kind.prepare(node).await?.start().await?;
+        Ok(Entities::new(node.runtime()))
+    }
+
+    pub(crate) fn into_any(self) -> AnyKind {
+        AnyKind {
+            name: E::KIND,
+            entity: TypeId::of::<E>(),
+            declaration: E::declaration(),
+            activate: host::activate::<E>,
+            settings: self.settings,
+        }
+    }
+}
+
+/// An [`EntitiesBuilder`] of any type.
+pub(crate) struct AnyKind {
+    pub(crate) name: &'static str,
+    entity: TypeId,
+    declaration: Option<Declaration>,
+    activate: Activate,
+    settings: Settings,
+}
+
+impl AnyKind {
+    pub(crate) fn is_of<E: Entity>(&self) -> bool {
+        self.entity == TypeId::of::<E>()
+    }
+
+    /// Lets a builder change its settings.
+    pub(crate) fn changed<E>(self, change: impl FnOnce(EntitiesBuilder<E>) -> EntitiesBuilder<E>) -> Self {
+        Self {
+            settings: change(EntitiesBuilder { settings: self.settings, entity: PhantomData }).settings,
+            ..self
+        }
+    }
+
+    /// Takes the function of an effect, if the entity lists that. One of the level below lists nothing, and may request any.
+    pub(crate) fn with_listed_effect(mut self, of_type: TypeId, effect: AnyEffect) -> Self {
+        if self.declaration.is_none_or(|declared| declared.effects.contains(&of_type)) {
+            let effects = &mut self.settings.outbox.effects;
+            effects.retain(|earlier| earlier.name != effect.name);
+            effects.push(effect);
+        }
+        self
+    }
+
+    /// Finds the mistakes that need no look at the store or the cluster.
+    pub(crate) fn check(&self) -> Result<(), HostError> {
+        let Settings { shards, store, outbox, .. } = &self.settings;
+        if !(1..=SHARDS_MAX).contains(shards) {
+            return Err(HostError::BadShards(*shards));
         }
 
-        self.check_store()?;
+        let store = store.as_deref();
+        if outbox.is_enabled && store.and_then(|store| store.outbox()).is_none() {
+            return Err(StoreError::no_outbox().into());
+        }
+        if !outbox.projections.is_empty() && store.and_then(|store| store.sql()).is_none() {
+            return Err(StoreError::no_sql().into());
+        }
+        self.mistake().map_or(Ok(()), |text| Err(HostError::Declaration(text)))
+    }
 
+    /// Opens the store, and waits until the node is ready.
+    pub(crate) async fn prepare(self, node: &ClusterNode) -> Result<Prepared, HostError> {
+        let kind = self.name;
+        let shards = self.settings.shards;
         let mut layout = Layout { shards, store: None };
         if let Some(store) = &self.settings.store {
             let opened =
@@ -259,20 +321,27 @@ impl<E: Entity> EntitiesBuilder<E> {
         if let Some(text) = layout.disagreement(node.runtime(), kind) {
             return Err(HostError::Disagreement(text));
         }
-        host::start(node, kind, layout, self.settings, host::activate::<E>).await?;
-        Ok(Entities::new(node.runtime()))
+        Prepared::new(node, kind, layout, self.settings, self.activate).await
     }
 
-    fn check_store(&self) -> Result<(), StoreError> {
-        let store = self.settings.store.as_deref();
+    fn mistake(&self) -> Option<String> {
+        let Declaration { effect_names, clash, .. } = self.declaration?;
+        let kind = self.name;
         let outbox = &self.settings.outbox;
-        if outbox.is_enabled && store.and_then(|store| store.outbox()).is_none() {
-            return Err(StoreError::no_outbox());
+        if !outbox.is_enabled {
+            return Some(format!(
+                "`{kind}` is a typed entity, and needs an outbox; host it with a `Service`"
+            ));
         }
-        if !outbox.projections.is_empty() && store.and_then(|store| store.sql()).is_none() {
-            return Err(StoreError::no_sql());
+        if let Some(name) = effect_names.iter().find(|name| outbox.effect(name).is_none()) {
+            return Some(format!(
+                "`{kind}` lists the effect `{name}`, which has no function; call `effect` on its `Service`"
+            ));
         }
-        Ok(())
+        clash.map(|name| {
+            format!("the request `{name}` of `{kind}` could be taken for its earlier form; choose a name that this lacks, \
+                 and first deploy `deny_unknown_fields` if it is a struct of optional fields")
+        })
     }
 }
 

@@ -24,7 +24,7 @@ use crate::time::{FOREVER, sleep};
 
 /// Calls the entities of type `E`, wherever they are. Clones are cheap; keep one rather than making it for each call.
 ///
-/// See the [crate](crate) for an example.
+/// See [`Entity`] for an example. For typed entities, use a [`Client`](crate::typed::Client).
 pub struct Entities<E> {
     router: Arc<Router>,
     pub(crate) timeout: Duration,
@@ -118,6 +118,15 @@ impl<E: Entity> Entities<E> {
         self.router.send(key, &mut sending, self.timeout).await.map(drop)
     }
 
+    pub(crate) fn into_router(self) -> Arc<Router> {
+        self.router
+    }
+
+    /// The router must be one of this kind.
+    pub(crate) const fn with_router(router: Arc<Router>, timeout: Duration) -> Self {
+        Self { router, timeout, entity: PhantomData }
+    }
+
     pub(crate) fn runtime(&self) -> &Runtime {
         &self.router.runtime
     }
@@ -209,7 +218,7 @@ impl Purpose {
 }
 
 /// All of a caller that does not depend on the entity's type.
-struct Router {
+pub(crate) struct Router {
     kind: &'static str,
     runtime: Runtime,
     routes: RwLock<Option<Arc<Routes>>>,
@@ -421,8 +430,9 @@ impl Drop for Waiting<'_> {
     }
 }
 
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// Less than a node waits for its desk.
+/// It outlasts the loss of a node.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+/// Less than a node waits for its answer to an operator.
 const OPERATOR_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// The pause between two attempts doubles from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(2);

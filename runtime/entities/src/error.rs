@@ -163,7 +163,7 @@ impl From<Refusal> for QueryError {
     }
 }
 
-/// Why a node does not host a kind of entities. It has started nothing.
+/// Why a node does not host a kind of entities. It has started nothing for that kind.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum HostError {
@@ -207,4 +207,7 @@ pub enum HostError {
     /// and its tables are not up to date. The text names it, and the cause.
     #[error("{0}")]
     Projection(String),
+    /// A [typed](crate::typed) entity lacks something, such as the function of an effect. The text says what to add.
+    #[error("{0}")]
+    Declaration(String),
 }

@@ -1,50 +1,18 @@
 //! Sharded, durable entities for [Regatta](regatta): millions of stateful things, each addressed by a key.
 //!
-//! An [`Entity`] starts on first use, lives on one node, handles one call at a time, and stops when it is idle. With a
-//! [store], its state is committed before it replies, and each call takes effect at most once, whatever fails.
+//! An entity starts on first use, lives on one node, handles one request at a time, and stops when it is idle. Its state is committed to
+//! a [store] before it replies, and each call takes effect at most once, whatever fails. The same commit can send messages to other
+//! entities, request an [`Effect`], and add events to a [`Feed`], which a [`Projection`] turns into tables.
 //!
-//! ```
-//! use regatta::{ClusterNode, Identity, Runtime};
-//! use regatta_entities::store::Sqlite;
-//! use regatta_entities::{Entities, Entity, EntityContext};
-//!
-//! #[derive(Default, serde::Serialize, serde::Deserialize)]
-//! struct Cart {
-//!     items: Vec<String>,
-//! }
-//!
-//! impl Entity for Cart {
-//!     const KIND: &'static str = "cart";
-//!     type Call = String;
-//!     type Reply = usize;
-//!
-//!     async fn call(&mut self, item: String, _: &mut EntityContext<'_>) -> usize {
-//!         self.items.push(item);
-//!         self.items.len()
-//!     }
-//! }
-//!
-//! # #[tokio::main]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! # let folder = tempfile::tempdir()?;
-//! # let file = folder.path().join("shop.db");
-//! let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?);
-//! let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
-//!
-//! let carts = Entities::<Cart>::builder().store(Sqlite::open(file)?).host(&node).await?;
-//! assert_eq!(carts.call("alice", "tea".to_owned()).await?, 1);
-//! assert_eq!(carts.call("alice", "milk".to_owned()).await?, 2);
-//! # Ok(()) }
-//! ```
-//!
-//! With an [outbox](EntitiesBuilder::outbox), a commit can also [send messages](EntityContext::send) to other entities, request
-//! an [`Effect`], and add events to a [`Feed`], which a [`Projection`] turns into tables.
+//! **Begin with the module [`typed`]**, which has an example. It builds on [`Entity`], the level below, where an entity has one type
+//! for all requests, and may do without a store.
 //!
 //! In the repository, `docs/ENTITIES.md`, `docs/OUTBOX.md` and `docs/PROJECTIONS.md` state the guarantees and the limits.
 //!
 //! # Cargo features
 //!
 //! `sqlite`, `postgres` and `simulated` each add a [store]. `postgres-tls` adds TLS and the settings of libpq to the second.
+//! `axum` adds the module `http`, for an HTTP front. `json` and `uuid` let SQL bind such values.
 //! `transfer` adds exports and imports, and `command` the program `regatta-store` for them.
 //!
 //! # For contributors
@@ -54,6 +22,8 @@
 //! | File or folder | Its one job |
 //! |---|---|
 //! | `transfer` | exports a kind from a store, and imports it |
+//! | `http` | errors, idempotency keys and feeds for axum |
+//! | `typed` | a handler for each request, on top of `Entity`; a service of several kinds |
 //! | `builder` | checks the store and the other nodes, and starts to host |
 //! | `query` | reads the feed and the states, through any host; reads the tables of projections |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
@@ -70,6 +40,8 @@ mod caller;
 mod entity;
 mod error;
 mod host;
+#[cfg(feature = "axum")]
+pub mod http;
 mod operation;
 mod outbox;
 mod placement;
@@ -80,6 +52,7 @@ pub mod store;
 mod time;
 #[cfg(feature = "transfer")]
 pub mod transfer;
+pub mod typed;
 
 pub use builder::EntitiesBuilder;
 pub use caller::{Entities, Request};

@@ -116,6 +116,10 @@ pub(crate) enum Query {
         cursor: Cursor,
         waits: bool,
     },
+    /// A host of release 0.1.3 refuses this, and the next one is asked.
+    Snapshot {
+        key: String,
+    },
 }
 
 /// What a query server answers.
@@ -123,6 +127,15 @@ pub(crate) enum Query {
 pub(crate) enum Found {
     States(StatePage),
     Events(EventPage),
+    Snapshot(Snapshot),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Snapshot {
+    /// `None` for the default state. The error is the reason why its record cannot be read.
+    pub(crate) state: Result<Option<State>, String>,
+    /// Behind the events that the state includes.
+    pub(crate) cursor: Cursor,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -22,4 +22,5 @@ mod entities {
     mod tls;
     mod transfer;
     mod troubles;
+    mod typed;
 }

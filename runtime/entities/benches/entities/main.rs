@@ -1,5 +1,6 @@
 //! What entities cost: `cargo bench -p regatta-entities`. It needs PostgreSQL's programs, and about 3 GB of memory.
 //! With `-- outbox` it measures messages and the feed instead, and with `-- backlog` how fast a backlog drains.
+//! `-- instructions` compares a typed call with one of the level below, and needs valgrind.
 //!
 //! Three nodes in this process, each on a thread of its own. What is compared takes turns, and the ratios are per round.
 
@@ -9,6 +10,7 @@ mod outbox;
 #[path = "../../tests/entities/postgres.rs"]
 #[expect(dead_code, reason = "the server does not crash here")]
 mod postgres;
+mod typed;
 
 use std::time::{Duration, Instant};
 
@@ -61,6 +63,15 @@ impl Server for Plain {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
+    // These need no cluster, whose work would be counted too.
+    match Vec::from_iter(std::env::args().skip(1)).as_slice() {
+        [mode, ..] if mode == "instructions" => return typed::compare(),
+        [mode, form, count] if mode == "calls" => {
+            return typed::call(form, count.parse().expect("a number")).await;
+        }
+        _ => {}
+    }
+
     let identity = Identity::generate().expect("an identity");
     let nodes = ["a", "b", "c"].map(|name| start(name, &identity));
     for (node, _) in &nodes[1..] {

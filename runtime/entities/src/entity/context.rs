@@ -36,9 +36,52 @@ pub struct EntityContext<'a> {
     pub(crate) sender: Option<Address<'a>>,
     pub(crate) outputs: Vec<Output>,
     pub(crate) is_deleted: bool,
+    /// Whether the request is a message whose sender gets no reply.
+    pub(crate) is_one_way: bool,
+    pub(crate) ending: Ending,
+}
+
+/// What the host does with a handler that has returned.
+pub(crate) enum Ending {
+    Commit,
+    /// It keeps only the reply.
+    Undo,
+    /// It does what it does after a panic, for this reason.
+    Fail(String),
 }
 
 impl<'a> EntityContext<'a> {
+    /// That of an entity without timers.
+    pub(crate) const fn new(key: &'a str, runtime: &'a Runtime, extensions: &'a Extensions) -> Self {
+        Self {
+            key,
+            runtime,
+            extensions,
+            timers: None,
+            events: Vec::new(),
+            timer_data: TimerData::new(),
+            due_data: None,
+            sender: None,
+            outputs: Vec::new(),
+            is_deleted: false,
+            is_one_way: false,
+            ending: Ending::Commit,
+        }
+    }
+
+    /// Moves it out, for a context that wraps it and puts it back. That one then needs only one lifetime.
+    pub(crate) fn lend(&mut self) -> Self {
+        std::mem::replace(self, Self::new(self.key, self.runtime, self.extensions))
+    }
+
+    /// Fails if the handler has asked for that.
+    pub(crate) fn check_ending(&self) -> Result<(), String> {
+        match &self.ending {
+            Ending::Fail(reason) => Err(format!("has failed: {reason}")),
+            Ending::Commit | Ending::Undo => Ok(()),
+        }
+    }
+
     /// The key of the entity.
     #[must_use]
     pub const fn key(&self) -> &'a str {

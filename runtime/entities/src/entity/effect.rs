@@ -181,8 +181,8 @@ impl EffectAttempt {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("the effect was given up, and may have happened: {reason}")]
 pub struct EffectError {
-    pub(super) reason: String,
-    pub(super) is_cancelled: bool,
+    pub(crate) reason: String,
+    pub(crate) is_cancelled: bool,
 }
 
 impl EffectError {

@@ -12,13 +12,14 @@ mod outputs;
 mod projection;
 mod reply;
 
+use std::any::TypeId;
 use std::cmp::Ordering;
 
 use regatta::server::{Codec, CodecError, Message};
 use serde::de::DeserializeOwned;
 
 pub use context::EntityContext;
-pub(crate) use context::{Event, Extensions};
+pub(crate) use context::{Ending, Event, Extensions};
 pub(crate) use effect::{AfterFailure, AnyEffect};
 pub use effect::{Effect, EffectAttempt, EffectError, Rate};
 pub use outputs::Emits;
@@ -34,7 +35,38 @@ pub use reply::StoredReply;
 /// A handler can run more than once for a request, and can see changes that a failure then takes back. Only its changes to
 /// `self` and what it does through its [`EntityContext`] happen once, and after the commit. If it panics, they are undone.
 ///
-/// See the [crate](crate) for an example.
+/// This is the level below [`typed`](crate::typed), in which the compiler checks more. Use it for an entity without a store.
+///
+/// ```
+/// use regatta::{ClusterNode, Identity, Runtime};
+/// use regatta_entities::{Entities, Entity, EntityContext};
+///
+/// #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// struct Session {
+///     pages: Vec<String>,
+/// }
+///
+/// impl Entity for Session {
+///     const KIND: &'static str = "session";
+///     type Call = String;
+///     type Reply = usize;
+///
+///     async fn call(&mut self, page: String, _: &mut EntityContext<'_>) -> usize {
+///         self.pages.push(page);
+///         self.pages.len()
+///     }
+/// }
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let builder = ClusterNode::builder("london", Runtime::new(), &Identity::generate()?);
+/// let node = builder.expect_nodes(1).bind("127.0.0.1:0".parse()?)?;
+///
+/// let sessions = Entities::<Session>::builder().host(&node).await?;
+/// assert_eq!(sessions.call("alice", "/".to_owned()).await?, 1);
+/// assert_eq!(sessions.call("alice", "/help".to_owned()).await?, 2);
+/// # Ok(()) }
+/// ```
 pub trait Entity: Message + Default {
     /// Tells these entities from others, in the cluster and in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
     const KIND: &'static str;
@@ -103,6 +135,23 @@ pub trait Entity: Message + Default {
     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
         stored.decode()
     }
+
+    /// What a typed entity needs of its host.
+    #[doc(hidden)]
+    #[must_use]
+    fn declaration() -> Option<Declaration> {
+        None
+    }
+}
+
+/// What a host checks before it starts a typed entity. That also needs an outbox.
+#[derive(Debug, Clone, Copy)]
+pub struct Declaration {
+    /// The types of the effects that need a function, and their names. Two kinds may use one name for different types.
+    pub(crate) effects: &'static [TypeId],
+    pub(crate) effect_names: &'static [&'static str],
+    /// A request that could be taken for one of the entity's earlier form.
+    pub(crate) clash: Option<&'static str>,
 }
 
 /// The state of an entity as an earlier build has stored it: see [`Entity::migrate`].

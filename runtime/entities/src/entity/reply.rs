@@ -92,16 +92,30 @@ impl StoredReply {
         self.kind.strip_prefix(Address::EFFECT)
     }
 
+    pub(crate) fn kind(&self) -> &str {
+        &self.kind
+    }
+
+    /// Whether the handler has tried to read it, in vain.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        self.decoded.get().is_some_and(Result::is_err)
+    }
+
+    /// Whether a handler need not read it.
+    pub(crate) fn is_dispensable(&self) -> bool {
+        match &self.reply {
+            Ok(output) => self.effect().is_some() && Codec::Cbor.decode::<()>(output).is_ok(),
+            Err(_) => self.is_cancellation,
+        }
+    }
+
     /// Fails unless the handler has got what this says.
     pub(crate) fn check_read(&self) -> Result<(), String> {
         let kind = &self.kind;
         match (self.decoded.get(), &self.reply) {
             (Some(Ok(())), _) => Ok(()),
             (Some(Err(error)), _) => Err(format!("cannot read the reply of `{kind}`: {error}")),
-            (None, Ok(output)) if self.effect().is_some() && Codec::Cbor.decode::<()>(output).is_ok() => {
-                Ok(())
-            }
-            (None, Err(_)) if self.is_cancellation => Ok(()),
+            (None, _) if self.is_dispensable() => Ok(()),
             (None, Ok(_)) => Err(format!("does not read the reply of `{kind}` in `Entity::reply`")),
             (None, Err(reason)) => {
                 Err(format!("does not read in `Entity::reply` that `{kind}` has failed: {reason}"))

@@ -51,9 +51,10 @@ mod shards;
 mod shared;
 mod upkeep;
 
-pub(crate) use handlers::activation::activate;
+pub(crate) use handlers::activation::{Activate, activate};
 pub(crate) use operator::server::OperationServer;
-pub(crate) use ownership::start::start;
+pub(crate) use ownership::settled::wait_for_shards;
+pub(crate) use ownership::start::Prepared;
 pub(crate) use peers::cycles;
 pub(crate) use peers::reach::wait_for_store;
 pub(crate) use queries::query_server::QueryServer;

@@ -54,7 +54,9 @@ impl QueryClient {
             };
 
             self.left.pop();
-            if clock.now() + PAUSE >= deadline {
+            // A node that leaves waits for its readers of the feed, which can resume on another.
+            let must_end = self.runtime.is_winding_down() && !matches!(query, Query::Scan { .. });
+            if must_end || clock.now() + PAUSE >= deadline {
                 return Err(QueryError::Unavailable(reason));
             }
             sleep(&self.runtime, PAUSE).await;

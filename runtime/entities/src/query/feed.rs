@@ -11,10 +11,10 @@ use regatta::server::Codec;
 
 use super::client::{QueryClient, wrong_answer};
 use crate::caller::Entities;
-use crate::entity::Emits;
+use crate::entity::{Emits, StoredState};
 use crate::error::QueryError;
 use crate::outbox::{Cursor, StoredEvent, Witness};
-use crate::protocol::{EventPage, Found, Query, is_key};
+use crate::protocol::{EventPage, Found, Query, Snapshot, State, is_key};
 
 /// Reads the events that entities have [emitted](crate::EntityContext::emit): each once, without a gap, and those of one key
 /// in order. Events of different keys have no order.
@@ -107,6 +107,38 @@ impl<E: Emits> Entities<E> {
         }
         Feed::open(QueryClient::of(self), Some(key.to_owned()), start).await
     }
+
+    /// The committed state of one entity, and a feed with exactly the events that follow it. It does not start the entity.
+    ///
+    /// ```
+    /// # use regatta_entities::{Emits, Entities, QueryError};
+    /// async fn mirror<E: Emits>(rooms: &Entities<E>, apply: impl Fn(&mut E, E::Event)) -> Result<(), QueryError> {
+    ///     let (mut room, mut feed) = rooms.watch("lobby").await?;
+    ///     loop {
+    ///         apply(&mut room, feed.next().await?.event);
+    ///     }
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// [`QueryError`]: the key is not valid, no host has answered, or this build cannot read the state.
+    pub async fn watch(&self, key: &str) -> Result<(E, Feed<E>), QueryError> {
+        if !is_key(key) {
+            return Err(QueryError::BadKey(key.len()));
+        }
+        let mut client = QueryClient::of(self);
+        let Found::Snapshot(Snapshot { state, cursor }) =
+            client.ask(&Query::Snapshot { key: key.to_owned() }).await?
+        else {
+            return Err(wrong_answer());
+        };
+
+        let read = |State { version, bytes }| StoredState { version, bytes: &bytes }.read();
+        let state = state
+            .and_then(|state| state.map_or_else(|| Ok(E::default()), read))
+            .map_err(|why| QueryError::Entity(format!("the {} `{}` {why}", E::KIND, key.escape_debug())))?;
+        Ok((state, Feed::open(client, Some(key.to_owned()), Start::After(cursor)).await?))
+    }
 }
 
 impl<E: Emits> Feed<E> {
@@ -158,15 +190,24 @@ impl<E: Emits> Feed<E> {
         self,
     ) -> impl Stream<Item = Result<(FeedEvent<E::Event>, Cursor), QueryError>> + Send + Unpin {
         Box::pin(stream::try_unfold(self, |mut feed| async {
-            loop {
-                match feed.next().await {
-                    Ok(event) => return Ok(Some(((event, feed.cursor()), feed))),
-                    Err(QueryError::Entity(why)) => feed.client.runtime.note_refusal("event", E::KIND, &why),
-                    Err(error) => return Err(error),
-                }
-                feed.skip();
-            }
+            let event = feed.next_readable().await?;
+            Ok(Some(((event, feed.cursor()), feed)))
         }))
+    }
+
+    /// Passes over the events that cannot be read. Cancel safe.
+    async fn next_readable(&mut self) -> Result<FeedEvent<E::Event>, QueryError> {
+        loop {
+            match self.next().await {
+                Err(error @ QueryError::Entity(_)) => self.note_skipped(&error),
+                result => return result,
+            }
+            self.skip();
+        }
+    }
+
+    pub(crate) fn note_skipped(&self, error: &QueryError) {
+        self.client.runtime.note_refusal("event", E::KIND, error);
     }
 
     async fn open(mut client: QueryClient, key: Option<String>, start: Start) -> Result<Self, QueryError> {
@@ -199,7 +240,7 @@ impl FromStr for Cursor {
 async fn page(client: &mut QueryClient, query: &Query) -> Result<EventPage, QueryError> {
     match client.ask(query).await? {
         Found::Events(page) => Ok(page),
-        Found::States(_) => Err(wrong_answer()),
+        _ => Err(wrong_answer()),
     }
 }
 

@@ -99,7 +99,7 @@ async fn page(client: &mut QueryClient, after: &str, max: u32) -> Result<StatePa
     }
     match client.ask(&Query::Scan { after: after.to_owned(), max }).await? {
         Found::States(page) => Ok(page),
-        Found::Events(_) => Err(wrong_answer()),
+        _ => Err(wrong_answer()),
     }
 }
 

@@ -74,7 +74,13 @@ impl Requests {
 
         let entry =
             postcard::to_allocvec(&Entry { id, is_retry, reply }).expect("numbers and bytes can be encoded");
-        self.entries = [kept, &entry].concat();
+
+        // A busy entity keeps its buffer, which is too large for the allocator's quick path. It stays about as long as its entries.
+        let forgotten = self.entries.len() - kept.len();
+        self.entries.drain(..forgotten);
+        self.entries.reserve_exact(entry.len());
+        self.entries.extend(entry);
+        self.entries.shrink_to(self.entries.len() + SPARE_BYTES);
         self.count += 1;
     }
 
@@ -97,6 +103,8 @@ impl Requests {
     }
 }
 
+/// Entries differ in length by a few bytes, which is not worth a new buffer.
+const SPARE_BYTES: usize = 32;
 const COUNT_MAX: u32 = 32;
 const BYTES_MAX: usize = 16 << 10;
 

@@ -27,14 +27,19 @@ impl SharedStore {
     }
 
     /// PostgreSQL for a URL or settings, which have a `:` or a `=`, and otherwise the SQLite file with this path. This needs
-    /// the features `postgres-tls` and `sqlite`.
+    /// the feature `sqlite`, and `postgres-tls` for PostgreSQL.
     ///
     /// # Errors
-    /// Those of [`Postgres::configure`](super::Postgres::configure) and [`Sqlite::open`](super::Sqlite::open).
-    #[cfg(all(feature = "postgres-tls", feature = "sqlite"))]
+    /// Those of `Postgres::configure` and [`Sqlite::open`](super::Sqlite::open), or the feature is missing.
+    #[cfg(feature = "sqlite")]
     pub fn connect(place: &str) -> Result<Self, StoreError> {
         if place.contains([':', '=']) && !std::path::Path::new(place).exists() {
+            #[cfg(feature = "postgres-tls")]
             return super::Postgres::configure(place).map(Self::new);
+            #[cfg(not(feature = "postgres-tls"))]
+            return Err(StoreError::new(
+                "this build has no PostgreSQL; build it with the feature `postgres-tls` of `regatta-entities`",
+            ));
         }
         super::Sqlite::open(place).map(Self::new)
     }

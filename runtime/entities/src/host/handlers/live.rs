@@ -6,7 +6,7 @@ use regatta::server::Codec;
 use regatta::sometimes;
 
 use super::outputs::{Source, check_room, check_timer_data, stage};
-use crate::entity::{Entity, EntityContext, Event, Output, StoredReply, StoredState};
+use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::shared::failure::{Undone, guarded};
 use crate::host::shared::job::ActiveEntity;
 use crate::host::shared::stuck::watched;
@@ -111,11 +111,19 @@ impl<E: Entity> Live<E> {
             .map_err(|error| format!("cannot read the request: {error}"))?;
         let mut state = self.take_state(entity)?;
         let mut ctx = context(entity, &self.record);
-        if let Origin::Message { sender, .. } = origin {
+        if let Origin::Message { sender, wants_reply, .. } = origin {
             ctx.sender = Some(sender);
+            ctx.is_one_way = !wants_reply;
         }
 
         let reply = watched(entity, state.call(request, &mut ctx)).await?;
+        ctx.check_ending()?;
+        if matches!(ctx.ending, Ending::Undo) {
+            // The record still has the state and the timers from before the handler.
+            state = self.take_state(entity)?;
+            ctx = context(entity, &self.record);
+        }
+
         let reply = match origin {
             Origin::Message { wants_reply: false, .. } => Ok(Vec::new()),
             _ => encode_within(entity, "reply", &reply),
@@ -164,6 +172,7 @@ impl<E: Entity> Live<E> {
         ctx.sender = reply.effect().is_none().then_some(sender);
         watched(entity, state.reply(&reply, &mut ctx)).await?;
 
+        ctx.check_ending()?;
         reply.check_read()?;
         self.finish(entity, state, &mut ctx, Source::Stored(id)).await
     }
@@ -310,16 +319,9 @@ impl<E: Entity> Live<E> {
 pub(crate) fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityContext<'a> {
     let host = &entity.term.host;
     EntityContext {
-        key: &entity.key,
-        runtime: &host.runtime,
-        extensions: &host.settings.extensions,
         timers: host.store().map(|_| record.timers.clone()),
         timer_data: record.timer_data.clone(),
-        due_data: None,
-        sender: None,
-        outputs: Vec::new(),
-        events: Vec::new(),
-        is_deleted: false,
+        ..EntityContext::new(&entity.key, &host.runtime, &host.settings.extensions)
     }
 }
 

@@ -179,6 +179,7 @@ async fn handle<E: Entity>(
         ctx.cancel_timer(name);
         watched(entity, state.timer(name, &mut ctx)).await?;
 
+        ctx.check_ending()?;
         check_room(host, &ctx.outputs)?;
         live.finish(entity, state, &mut ctx, Source::Stored(id)).await
     };

@@ -1,5 +1,6 @@
 //! Starts a host, and decides which shards it owns.
 
 pub(crate) mod balancer;
+pub(crate) mod settled;
 pub(crate) mod shedding;
 pub(crate) mod start;

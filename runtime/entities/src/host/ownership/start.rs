@@ -23,30 +23,45 @@ use crate::host::upkeep::keep_up;
 use crate::placement::{Layout, balancer_name, projection_group, query_servers_group};
 use crate::time::sleep;
 
-/// The node must be ready, so that it knows the other hosts. If the future is dropped, nothing is hosted.
-pub(crate) async fn start(
-    node: &ClusterNode,
-    kind: &'static str,
-    layout: Layout,
-    settings: Settings,
+/// A host whose tables are there, and that has no process yet.
+pub(crate) struct Prepared {
+    host: Arc<Host>,
     activate: Activate,
-) -> Result<(), HostError> {
-    let has_tables = prepare_tables(node, kind, layout, &settings).await?;
-    let host = Arc::new(Host::new(kind, layout, settings, node, has_tables));
-    node.add_reporter(&host);
-    bring_up_to_date(&host).await?;
+}
 
-    let runtime = node.runtime();
-    let options =
-        SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
-    let balancer = runtime.spawn_with(options, |ctx| Balancer::run(ctx, host, activate));
-
-    let registered = runtime.register(balancer_name(kind), balancer.pid());
-    if registered.is_err() {
-        runtime.exit(balancer.pid(), ExitReason::Shutdown);
+impl Prepared {
+    /// The node must be ready, so that it knows the other hosts.
+    pub(crate) async fn new(
+        node: &ClusterNode,
+        kind: &'static str,
+        layout: Layout,
+        settings: Settings,
+        activate: Activate,
+    ) -> Result<Self, HostError> {
+        let has_tables = prepare_tables(node, kind, layout, &settings).await?;
+        Ok(Self { host: Arc::new(Host::new(kind, layout, settings, node, has_tables)), activate })
     }
-    runtime.release(balancer.pid());
-    registered.map_err(|_| HostError::AlreadyHosted(kind))
+
+    /// If the future is dropped, nothing is hosted.
+    pub(crate) async fn start(self) -> Result<Arc<Host>, HostError> {
+        let Self { host, activate } = self;
+        host.node.add_reporter(&host);
+        bring_up_to_date(&host).await?;
+
+        let kind = host.kind;
+        let runtime = &host.runtime;
+        let options =
+            SpawnOptions { label: Some(format!("keeper of {kind}")), held: true, ..SpawnOptions::default() };
+        let balancer = runtime.spawn_with(options, |ctx| Balancer::run(ctx, host.clone(), activate));
+
+        let registered = runtime.register(balancer_name(kind), balancer.pid());
+        if registered.is_err() {
+            runtime.exit(balancer.pid(), ExitReason::Shutdown);
+        }
+        runtime.release(balancer.pid());
+        registered.map_err(|_| HostError::AlreadyHosted(kind))?;
+        Ok(host)
+    }
 }
 
 /// Enables the outbox if the settings ask for it. Returns whether the kind has one in the store.

@@ -3,3 +3,4 @@
 pub(crate) mod feed;
 pub(crate) mod query_server;
 pub(crate) mod scan;
+pub(crate) mod snapshot;

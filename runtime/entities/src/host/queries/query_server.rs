@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 
 use super::feed;
 use super::scan::scan;
+use super::snapshot::snapshot;
 use crate::host::shared::Host;
 use crate::outbox::Cursor;
 use crate::placement::query_servers_group;
@@ -87,6 +88,7 @@ async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
                 host.kind
             )));
         }
+        Query::Snapshot { key } => Found::Snapshot(snapshot(host, &key).await?),
         Query::Now { key } => at(feed::now(host, key.as_deref()).await?),
         Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),
         Query::Events { key, cursor, waits } => {

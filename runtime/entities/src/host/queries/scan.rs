@@ -12,7 +12,7 @@ use crate::store::StoreError;
 use crate::store::erased::AnyStore;
 
 pub(crate) async fn scan(host: &Host, after: &str, max: u32) -> Result<StatePage, StoreError> {
-    let store = host.store().expect("only a host with a store has a clerk");
+    let store = host.store().expect("only a host with a store has a query server");
     let until = host.now() + TIME_MAX;
     let max = max.clamp(1, PAGE_MAX);
     let keys = keys(host, store, after, max).await?;

@@ -1,7 +1,7 @@
 //! JSON from and to `serde_json`.
 
 use serde::de::{DeserializeOwned, Error as _};
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::value::SqlValue;
@@ -23,7 +23,8 @@ use super::value::SqlValue;
 /// assert_eq!(lines[0].tags.0, ["green", "loose"]);
 /// # Ok(()) }
 /// ```
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
 pub struct Json<T>(
     /// What the JSON stands for.
     pub T,

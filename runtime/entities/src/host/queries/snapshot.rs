@@ -1,0 +1,33 @@
+//! The state of one entity, with the cursor behind exactly those events that it includes.
+
+use super::feed;
+use super::scan::state_of;
+use crate::host::shared::Host;
+use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
+use crate::outbox::{Cursor, key_after};
+use crate::protocol::{Refusal, Snapshot, is_key};
+use crate::store::{Span, Table};
+
+pub(crate) async fn snapshot(host: &Host, key: &str) -> Result<Snapshot, Refusal> {
+    if !is_key(key) {
+        return Err(Refusal::BadCursor);
+    }
+    let _turn = host.outbox().heads.reads.acquire().await;
+    let mut cursor = Cursor::new(host.kind, Some(key), host.layout.shards);
+    let shard = cursor.shards().start;
+    cursor.set_next(shard, host.stored_head(host.kind, shard).await?);
+
+    // One read sees the record, and the events that were committed since the head was read, at the same instant.
+    let record = Span::new(Table::Entities, shard, key.as_bytes().to_vec()..key_after(key.as_bytes()), 1);
+    let spans = vec![feed::span(shard, cursor.next(shard), READ_ROWS), record];
+    let mut pages = host.read(spans, READ_BYTES).await?;
+    let record = pages.pop().unwrap_or_default().rows.pop();
+    let events = pages.pop().unwrap_or_default();
+
+    let is_passed =
+        events.is_whole && events.rows.iter().all(|row| feed::pass(&mut cursor, shard, row).is_ok());
+    if !is_passed {
+        return Err(Refusal::Unavailable("the shard of the key has too many new events".to_owned()));
+    }
+    Ok(Snapshot { state: record.map_or(Ok(None), |row| state_of(&row.value)), cursor })
+}

@@ -1,0 +1,137 @@
+//! Calls entities of any kind.
+
+use std::any::TypeId;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use regatta::Runtime;
+use regatta::server::CodecError;
+
+use super::{Accepts, Address, AnyReply, AnyRequest, Callable, RequestError, View, Viewable};
+use crate::caller::{Entities, Router, TIMEOUT};
+use crate::entity::Entity;
+use crate::error::{Cause, EntityError};
+use crate::time::FOREVER;
+
+/// Calls entities of any kind, wherever they are. Clones are cheap; keep one rather than making it for each call.
+///
+/// [`Service::host`](super::Service::host) returns one. See the [module](super) for an example.
+#[derive(Clone)]
+pub struct Client {
+    kinds: Arc<Kinds>,
+    timeout: Duration,
+}
+
+struct Kinds {
+    runtime: Runtime,
+    /// One for each type that was called, because it remembers the shards of its kind. Calls that race may add one each.
+    known: RwLock<Vec<(TypeId, Arc<Router>)>>,
+}
+
+impl Client {
+    /// For any node or client of the cluster, whether it hosts entities or not.
+    #[must_use]
+    pub fn new(runtime: &Runtime) -> Self {
+        Self {
+            kinds: Arc::new(Kinds { runtime: runtime.clone(), known: RwLock::default() }),
+            timeout: TIMEOUT,
+        }
+    }
+
+    /// A copy whose calls take at most this long. The default is 10 s, which outlasts the loss of a node.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout: timeout.min(FOREVER), ..self.clone() }
+    }
+
+    /// Calls an entity. The call waits while the entity moves or its store is away, and takes effect at most once.
+    ///
+    /// If the future is dropped, the call may still take effect.
+    ///
+    /// # Errors
+    /// [`RequestError`]: the entity has rejected the request, or has not answered.
+    pub async fn call<E: Callable<R>, R>(
+        &self,
+        to: Address<'_, E>,
+        request: R,
+    ) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
+        let reply = self.kind::<E>().call(to.key, AnyRequest::new(request)).await?;
+        result_of(reply)?.map_err(RequestError::Rejected)
+    }
+
+    /// Does what [`call`](Self::call) does, at most once for an id that the caller chooses. A later call to this entity with the same
+    /// id, from any node, gets the first reply or rejection. The id has 1 to 512 bytes, and is remembered for 24 to 48 hours.
+    ///
+    /// # Errors
+    /// [`RequestError`]. Its cause is [`Cause::IdReused`] if the request differs from the first.
+    pub async fn call_once<E: Callable<R>, R>(
+        &self,
+        to: Address<'_, E>,
+        id: impl Into<IdempotencyKey>,
+        request: R,
+    ) -> Result<<E as Accepts<R>>::Reply, RequestError<E::Error>> {
+        let IdempotencyKey(Some(id)) = id.into() else { return self.call(to, request).await };
+        let reply = self.kind::<E>().call_once(to.key, &id, AnyRequest::new(request)).await?;
+        result_of(reply)?.map_err(RequestError::Rejected)
+    }
+
+    /// All entities of a kind: their [feed](Entities::feed), their [states](Entities::scan), the [tables](Entities::tables) of their
+    /// projections, and [erasures](Entities::erase).
+    #[must_use]
+    pub fn kind<E: Entity>(&self) -> Entities<E> {
+        let Kinds { runtime, known } = &*self.kinds;
+        // A service has few kinds, so a list is quicker than a map.
+        let found =
+            known.read().iter().find(|(of, _)| *of == TypeId::of::<E>()).map(|(_, router)| router.clone());
+        let router = found.unwrap_or_else(|| {
+            let router = Entities::<E>::new(runtime).into_router();
+            known.write().push((TypeId::of::<E>(), router.clone()));
+            router
+        });
+        Entities::with_router(router, self.timeout)
+    }
+
+    pub(super) async fn view<E: Viewable<R>, R>(
+        &self,
+        of: Address<'_, E>,
+        request: R,
+    ) -> Result<<E as View<R>>::Reply, EntityError> {
+        let reply = self.kind::<E>().call(of.key, AnyRequest::new(request)).await?;
+        result_of(reply).map(E::into_view)
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+type Answered<E, R> = Result<<E as Accepts<R>>::Reply, <E as Accepts<R>>::Error>;
+
+fn result_of<E: Accepts<R>, R>(reply: AnyReply<E>) -> Result<Answered<E, R>, EntityError> {
+    reply.into_result().ok_or_else(|| EntityError {
+        cause: Cause::BadReply(CodecError::new(format_args!("it is no reply to `{}`", E::NAME))),
+        may_have_happened: true,
+    })
+}
+
+/// The id that a caller has given its request, if any. Without one, [`Client::call_once`] is an ordinary call.
+///
+/// With the feature `axum`, it is an extractor for the header `Idempotency-Key`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct IdempotencyKey(pub Option<String>);
+
+impl From<String> for IdempotencyKey {
+    fn from(id: String) -> Self {
+        Self(Some(id))
+    }
+}
+
+impl From<&str> for IdempotencyKey {
+    fn from(id: &str) -> Self {
+        id.to_owned().into()
+    }
+}

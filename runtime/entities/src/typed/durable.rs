@@ -1,0 +1,89 @@
+//! The state of an entity, and its address.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use regatta::server::{CodecError, Message};
+
+use super::list::Handlers;
+use crate::entity::StoredState;
+
+/// The state of an entity. It starts as the default, and is stored whenever a handler has changed it.
+///
+/// The default is not stored, so it must mean the same in every build. A field with `#[serde(skip)]` is a cache: it is reset
+/// whenever the entity is loaded, or a handler is undone.
+///
+/// A `Durable` type also needs a list of its [`handlers!`](super::handlers). See the [module](super) for an example.
+pub trait Durable: Handlers + Message + Default {
+    /// Tells these entities from others, in the cluster and in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
+    const KIND: &'static str;
+
+    /// The version of the state. Raise it with each change of the fields: a build refuses state of a later version, where
+    /// it would otherwise drop the fields that it does not know.
+    const VERSION: u32 = 1;
+
+    /// What it [emits](super::Context::emit) to the feed of its kind, or [`Never`](super::Never).
+    type Event: Message;
+
+    /// Reads state of an earlier [version](Self::VERSION). The default decodes it as the current type, which is enough for
+    /// new fields that are an `Option` or have `#[serde(default)]`.
+    ///
+    /// ```
+    /// # use regatta::server::CodecError;
+    /// # use regatta_entities::{StoredState, typed::{Durable, Never, handlers}};
+    /// # use serde::{Deserialize, Serialize};
+    /// # handlers! { Account {} }
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Account {
+    ///     cents: u64,
+    /// }
+    ///
+    /// #[derive(Deserialize)]
+    /// struct InEuros {
+    ///     euros: u64,
+    /// }
+    ///
+    /// impl Durable for Account {
+    ///     const KIND: &str = "account";
+    ///     const VERSION: u32 = 2;
+    ///     type Event = Never;
+    ///
+    ///     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+    ///         Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros })
+    ///     }
+    /// }
+    /// # fn main() {}
+    /// ```
+    ///
+    /// # Errors
+    /// The state cannot be read. It stays in the store, and calls to the entity fail.
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        stored.decode()
+    }
+
+    /// The address of the entity with this key, which has 1 to 512 bytes.
+    #[must_use]
+    fn at(key: &str) -> Address<'_, Self> {
+        Address { key, entity: PhantomData }
+    }
+}
+
+/// The kind and the key of an entity, from [`Durable::at`].
+pub struct Address<'a, E> {
+    pub(super) key: &'a str,
+    entity: PhantomData<fn() -> E>,
+}
+
+impl<E> Clone for Address<'_, E> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<E> Copy for Address<'_, E> {}
+
+impl<E: Durable> fmt::Debug for Address<'_, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", E::KIND, self.key.escape_debug())
+    }
+}

@@ -1,0 +1,8 @@
+//! Typed entities: on a host, in a unit test, behind HTTP, beside an earlier build, and before the compiler.
+
+mod bank;
+mod builds;
+mod front;
+mod hosted;
+mod unit;
+mod wrong_programs;

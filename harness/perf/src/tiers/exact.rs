@@ -65,7 +65,7 @@ pub struct AcceptedValues {
     pub schema: String,
     /// The scenario, by its path in the project: `scenarios/exact/path`.
     pub scenario: String,
-    /// The compiler of the measured build, and whether it optimised. Another one may allocate differently.
+    /// The compiler of the measured build, whether it optimised, and its platform. Another one may allocate differently.
     pub rustc: String,
     /// The values, named as in [`ExactResult`].
     #[serde(with = "lost")]
@@ -186,10 +186,7 @@ impl ExactResult {
         }
         self.verdict = Verdict::Regression;
         self.notes.push("accept the change with `regatta gate --accept` if it is intended".to_owned());
-        let (then, now) = (accepted.rustc, compiler(&suite.info.machine));
-        if then != now {
-            self.notes.push(format!("the accepted values are from {then}, this build is from {now}"));
-        }
+        self.notes.extend(other_builds(&accepted.rustc, &build_of(&suite.info.machine)));
         Ok(())
     }
 
@@ -238,7 +235,7 @@ impl ExactResult {
             &AcceptedValues {
                 schema: AcceptedValues::SCHEMA.to_owned(),
                 scenario: self.scenario.clone(),
-                rustc: compiler(machine),
+                rustc: build_of(machine),
                 values: self.values.clone(),
             },
         )?;
@@ -249,9 +246,33 @@ impl ExactResult {
 }
 
 /// What the number of allocations depends on beside the code.
-fn compiler(machine: &Machine) -> String {
-    format!("{}{}", machine.rustc, if machine.optimised { "" } else { ", not optimised" })
+fn build_of(machine: &Machine) -> String {
+    // The suite runs where this command does.
+    let profile = if machine.optimised { "" } else { ", not optimised" };
+    format!("{}{profile}{ON}{} {}", machine.rustc, std::env::consts::ARCH, std::env::consts::OS)
 }
+
+/// A sentence for each way in which two builds differ. Earlier releases have named no platform.
+fn other_builds(accepted: &str, now: &str) -> Vec<String> {
+    let (compiler_then, platform_then) = accepted.split_once(ON).unwrap_or((accepted, ""));
+    let (compiler_now, platform_now) = now.split_once(ON).unwrap_or((now, ""));
+
+    let mut notes = Vec::new();
+    if compiler_then != compiler_now {
+        notes
+            .push(format!("the accepted values are from {compiler_then}, this build is from {compiler_now}"));
+    }
+    if !platform_then.is_empty() && platform_then != platform_now {
+        notes.push(format!(
+            "the values were accepted on {platform_then}, and this is {platform_now}; platforms allocate differently, \
+             so accept them on the one that runs the gate"
+        ));
+    }
+    notes
+}
+
+/// Between the compiler and the platform.
+const ON: &str = ", on ";
 
 fn path(results: &Path, scenario: &str) -> PathBuf {
     results.join("exact").join(format!("{scenario}.json"))
@@ -337,6 +358,20 @@ mod tests {
         let expected =
             ["new: 2.5, new", "old: 1 -> no longer measured", "path.allocations_per_message: 5 -> 6 (+1)"];
         assert_eq!(shown, expected);
+    }
+
+    #[test]
+    fn another_compiler_and_another_platform_are_each_named() {
+        let linux = "rustc 1.95.0, on x86_64 linux";
+        assert_eq!(other_builds(linux, linux), [""; 0]);
+        assert_eq!(other_builds("rustc 1.95.0", linux), [""; 0]);
+
+        let [compiler, platform] = &other_builds("rustc 1.94.0, on aarch64 macos", linux)[..] else {
+            panic!("two differ")
+        };
+        assert_eq!(compiler, "the accepted values are from rustc 1.94.0, this build is from rustc 1.95.0");
+        assert!(platform.starts_with("the values were accepted on aarch64 macos, and this is x86_64 linux;"));
+        assert!(build_of(&Machine::this()).ends_with(std::env::consts::OS));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 """A customer who keeps using the HTTP front, and repeats a request on the next node until it has an answer."""
 
 import itertools
+import json
 import threading
 import time
 import urllib.request
@@ -11,8 +12,8 @@ from http.client import HTTPException
 from commands import require, step, until
 
 PRICE = 3
-# The page lists at most 1,000 orders.
-TICKETS_PER_ORDER = 50
+# The service lists at most 100 orders.
+TICKETS_PER_ORDER = 400
 
 
 class Buyer(threading.Thread):
@@ -29,12 +30,12 @@ class Buyer(threading.Thread):
 
     def run(self) -> None:
         while not self.stopping.wait(0.02):
-            self.tickets.append(int(self.insist("/wallets/tickets", "1")))
-            if len(self.tickets) % TICKETS_PER_ORDER == 0:
-                self.insist("/stock/tea", "1")
-                self.insist("/wallets/alice", str(PRICE))
-                self.insist("/carts/alice", "tea")
-                self.insist("/carts/alice/checkout", "")
+            self.tickets.append(int(self.insist("/wallets/tickets", {"coins": 1})))
+            if len(self.tickets) % TICKETS_PER_ORDER == 1:
+                self.insist("/stock/tea", {"pieces": 1})
+                self.insist("/wallets/alice", {"coins": PRICE})
+                self.insist("/carts/alice", {"item": "tea"})
+                self.insist("/carts/alice/checkout", {})
                 self.orders += 1
 
     def stop_and_check(self) -> None:
@@ -45,13 +46,13 @@ class Buyer(threading.Thread):
         require(not wrong, f"a request was lost or took effect twice; (request, ticket): {wrong[:3]}")
 
         front = f"http://{self.find_addresses()[0]}:3000"
-        until(f"{self.orders} orders are listed", lambda: fetch(f"{front}/orders").count("alice") == self.orders)
+        until(f"{self.orders} orders are paid", lambda: fetch(f"{front}/orders").count('"paid"') == self.orders)
         for account in ["stock/tea", "wallets/alice"]:
-            left = fetch(f"{front}/{account}", "0")
+            left = fetch(f"{front}/{account}")
             require(left == "0", f"{account} has {left} left")
         step(f"{len(self.tickets)} deposits and {self.orders} checkouts have each taken effect once")
 
-    def insist(self, path: str, body: str) -> str:
+    def insist(self, path: str, body: object) -> str:
         key = uuid.uuid4().hex
         while True:
             address = self.addresses[next(self.turns) % len(self.addresses)]
@@ -64,9 +65,9 @@ class Buyer(threading.Thread):
                 self.addresses = until("a node is ready", self.find_addresses)
 
 
-def fetch(url: str, body: str | None = None, key: str | None = None) -> str:
+def fetch(url: str, body: object = None, key: str | None = None) -> str:
     headers = {"Content-Type": "application/json"} | ({"Idempotency-Key": key} if key else {})
-    request = urllib.request.Request(url, None if body is None else body.encode(), headers)
+    request = urllib.request.Request(url, None if body is None else json.dumps(body).encode(), headers)
     with WITHOUT_PROXY.open(request, timeout=5) as response:
         answer: bytes = response.read()
     return answer.decode()

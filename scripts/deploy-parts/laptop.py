@@ -89,7 +89,7 @@ def cart_on(node: str, carts: str) -> tuple[str, str]:
 
     def fill() -> list[dict[str, Any]]:
         for number in itertools.islice(numbers, 10):
-            fetch(f"{carts}/guest-{number}", "oolong")
+            fetch(f"{carts}/guest-{number}", {"item": "oolong"})
         return rows("ps", node, "--filter", "cart/guest-")
 
     process = until(f"{node} has a cart", fill)[0]

@@ -1,4 +1,4 @@
-# Before the first push, run `regatta gate --accept`, and commit Cargo.lock and results/exact.
+# Before the first push, run `regatta gate --accept` on x86-64 Linux, as this job is, and commit Cargo.lock and results/exact.
 name: ci
 
 on: [push, pull_request]

@@ -134,24 +134,33 @@ const TEMPLATE_NAME: &str = "shop";
 const README: &str = template!("README.md");
 
 /// Files that Cargo or git would act on have other names in the template.
-const FILES: [(&str, &str); 24] = [
+const FILES: &[(&str, &str)] = &[
     ("Cargo.toml", template!("manifest.toml")),
     ("README.md", README),
     ("local", template!("local")),
     (".gitignore", template!("gitignore")),
     (".config/nextest.toml", template!("nextest.toml")),
     (".github/workflows/ci.yml", template!("workflow.yml")),
+    ("src/cart.rs", template!("src/cart.rs")),
     ("src/lib.rs", template!("src/lib.rs")),
-    ("rustfmt.toml", template!("rustfmt.toml")),
     ("src/main.rs", template!("src/main.rs")),
+    ("src/name.rs", template!("src/name.rs")),
+    ("src/order.rs", template!("src/order.rs")),
+    ("src/order_list.rs", template!("src/order_list.rs")),
+    ("src/page.html", template!("src/page.html")),
+    ("src/stock.rs", template!("src/stock.rs")),
+    ("src/telemetry.rs", template!("src/telemetry.rs")),
+    ("src/wallet.rs", template!("src/wallet.rs")),
     ("src/web.rs", template!("src/web.rs")),
-    ("tests/books/mod.rs", template!("tests/books/mod.rs")),
-    ("tests/scenarios.rs", template!("tests/scenarios.rs")),
+    ("tests/scenarios/audits.rs", template!("tests/scenarios/audits.rs")),
+    ("tests/scenarios/customer.rs", template!("tests/scenarios/customer.rs")),
+    ("tests/scenarios/main.rs", template!("tests/scenarios/main.rs")),
+    ("tests/scenarios/node.rs", template!("tests/scenarios/node.rs")),
     ("scenarios/carts/crash.toml", template!("scenarios/carts/crash.toml")),
     ("scenarios/carts/partition.toml", template!("scenarios/carts/partition.toml")),
     ("scenarios/carts/upgrade.toml", template!("scenarios/carts/upgrade.toml")),
+    ("scenarios/load/carts.toml", template!("scenarios/load/carts.toml")),
     ("scenarios/load/counts.toml", template!("scenarios/load/counts.toml")),
-    ("scenarios/load/orders.toml", template!("scenarios/load/orders.toml")),
     ("deploy/.dockerignore", template!("deploy/dockerignore")),
     ("deploy/Dockerfile", template!("deploy/Dockerfile")),
     ("deploy/compose.yaml", template!("deploy/compose.yaml")),
@@ -166,5 +175,6 @@ const TAKEN: &str = "
     abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen if impl in let
     loop macro match mod move mut override priv pub ref return self static struct super trait true try type typeof unsafe unsized
     use virtual where while yield alloc core proc-macro std test build deps examples incremental
-    anyhow axum books database env futures-util io linear scenarios serde tokio tracing-subscriber
+    anyhow axum database env http linear scenarios serde serde-json thiserror tokio tracing tracing-subscriber
+    audits behaviour cart customer item node order-list service telemetry web
     bash kubernetes localhost sleep n no null off on y yes";

@@ -3,7 +3,7 @@
 #   [ -e .env ] || (umask 077; printf 'KEY_GROUP=%s\nPASSWORD=%s\n' "$(id -g)" "$(openssl rand -hex 16)" >.env)
 #   regatta ca renew --watch &     # certificates last 24 hours, so keep this running
 #   docker compose up --wait
-#   curl localhost:3001/carts/alice --data tea
+#   curl localhost:3001/carts/alice --json '{"item": "tea"}'
 # After a change, restart the nodes in turn. A plain `docker compose up` would restart all at once:
 #   for node in shop-0 shop-1 shop-2; do docker compose up --wait $node || break; done
 # To attach to all nodes through shop-0 (from another machine, after `ssh -N -L 4370:127.0.0.1:4370 HOST`):

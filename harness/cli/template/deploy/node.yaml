@@ -6,7 +6,7 @@ metadata: { name: $NODE }
 spec:
   replicas: 1
   serviceName: shop
-  # A node that does not reach the database is ready for a moment before it exits. That must stop a rollout.
+  # A node that exits soon after it is ready must stop a rollout.
   minReadySeconds: 10
   # By default, a pod that never gets ready is not replaced by a corrected one.
   podManagementPolicy: Parallel
@@ -40,6 +40,8 @@ spec:
             - { name: http, containerPort: 9370 }
           # The front closes on SIGTERM, so the Service must have dropped the pod by then.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
+          # The front's port opens when the node hosts. That waits for the database, and for the rebuild of a changed table.
+          startupProbe: { tcpSocket: { port: front }, periodSeconds: 2, failureThreshold: 43200 }
           livenessProbe: { httpGet: { path: /live, port: http }, timeoutSeconds: 5 }
           readinessProbe: { httpGet: { path: /ready, port: http }, periodSeconds: 2 }
           resources: { requests: { cpu: 100m, memory: 256Mi } }

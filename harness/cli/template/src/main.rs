@@ -1,41 +1,54 @@
-//! One node. It reads `LISTEN`, `DATABASE` (a file, or PostgreSQL's URL) and the `REGATTA_*` and `OTEL_*` variables.
+//! One node. It reads `LISTEN`, `DATABASE` (a file, or PostgreSQL's URL) and `REGATTA_*`.
 
-use std::{env, io, io::Write, time::Duration};
+mod telemetry;
+
+use std::convert::Infallible;
+use std::env;
 
 use anyhow::Context;
-use regatta::{NodeSettings, cluster::NotReady};
-use regatta_entities::{EffectAttempt, Entities, EntitiesBuilder, Entity, store::SharedStore};
+use regatta::NodeSettings;
+use regatta_entities::store::SharedStore;
+use regatta_entities::{EffectAttempt, http};
+use tokio::net::TcpListener;
 
-use shop::{Orders, Receipt, web};
+use shop::order::Receipt;
+use shop::{service, web};
+
+use crate::telemetry::Telemetry;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let telemetry = regatta_opentelemetry::Telemetry::init(env!("CARGO_PKG_NAME"))?;
-    let store = SharedStore::connect(&env::var("DATABASE").context("set DATABASE, or run ./local")?)?;
-    let listen = env::var("LISTEN").context("set LISTEN, or run ./local")?;
-    let listener = tokio::net::TcpListener::bind(&listen).await.context(listen)?;
+    let telemetry = Telemetry::init(env!("CARGO_PKG_NAME"))?;
+    let address = env::var("LISTEN").context("set LISTEN, or run ./local")?;
+    let database = env::var("DATABASE").context("set DATABASE, or run ./local")?;
+    let store = SharedStore::connect(&database)?;
 
     let settings = NodeSettings::load()?;
-    let node = settings.start_with(telemetry.runtime(), |node| node.version(env!("CARGO_PKG_VERSION"))).await?;
+    let version = env!("CARGO_PKG_VERSION");
+    let node = settings
+        .start_with(telemetry.runtime(), |node| node.version(version))
+        .await?;
+    // From here on, SIGTERM has the node hand its entities over before it exits.
     let left = node.leave_on_signal(settings.leave_within());
 
-    let stock = stored(store.clone()).host(&node).await?;
-    let wallets = stored(store.clone()).host(&node).await?;
-    let carts = stored(store.clone()).effect(mail).projection::<Orders>().host(&node).await?;
-    let routes = telemetry.trace(web::routes(carts, stock, wallets, store)).layer(axum::Extension(node.clone()));
+    let service = service().effect(send_receipt);
+    let client = service.host(&node, store.clone()).await?;
 
-    // On SIGTERM, the front takes no new requests and ends its feeds, while the node hands its entities over.
-    let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };
-    let front = tokio::spawn(axum::serve(listener, routes).with_graceful_shutdown(leaves).into_future());
+    // The port opens only now, so a probe of it tells that the node can answer.
+    let listener = TcpListener::bind(&address)
+        .await
+        .with_context(|| format!("cannot listen on {address}"))?;
+    let routes = telemetry.trace(web::routes(client, store));
+    http::serve(listener, routes, &node).await?;
+
     left.await;
-    let _slow_client = tokio::time::timeout(Duration::from_secs(5), front).await;
     Ok(())
 }
 
-fn stored<E: Entity>(store: SharedStore) -> EntitiesBuilder<E> {
-    Entities::builder().store(store).outbox().handler_timeout(Duration::from_secs(30)).start_timeout(Duration::MAX)
-}
-
-async fn mail(receipt: Receipt, attempt: EffectAttempt) -> io::Result<()> {
-    writeln!(io::stdout(), "receipt {} to {:?} for {:?}", attempt.idempotency_key(), attempt.key(), receipt.0)
+/// Call your mail provider here, and give it the key: after a crash, this can run again.
+async fn send_receipt(receipt: Receipt, attempt: EffectAttempt) -> Result<(), Infallible> {
+    let Receipt { customer, coins } = receipt;
+    let key = attempt.idempotency_key();
+    tracing::info!(customer, coins, key, "would send a receipt");
+    Ok(())
 }

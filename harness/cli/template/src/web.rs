@@ -1,60 +1,157 @@
-//! The HTTP front. Any node answers any request.
+//! The HTTP front. It has no state of its own, so any node answers any request.
+//!
+//! A request that changes something may have the header `Idempotency-Key`. The client can then
+//! repeat it, on any node, and gets the first answer.
+//!
+//! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text.
 
-use std::{collections::HashMap, fmt::Display};
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::{Html, Response};
+use axum::routing::{get, post};
+use axum::{Json, Router};
+use regatta_entities::Tables;
+use regatta_entities::http::{EventStream, Problem};
+use regatta_entities::store::SharedStore;
+use regatta_entities::typed::{Client, Durable, IdempotencyKey};
 
-use axum::response::{ErrorResponse, IntoResponse, Response, Result, Sse, sse::Event, sse::KeepAlive};
-use axum::routing::{Router, get, post};
-use axum::{Extension, Json, extract::Path, extract::State, http::HeaderMap, http::StatusCode};
-use futures_util::{StreamExt, stream};
-use regatta::{ClusterNode, cluster::NotReady};
-use regatta_entities::{Entities, Entity, Start, store::SharedStore, store::Sql};
+use crate::cart::{Add, Cart, CartIsEmpty, CartIsFull, CheckedOut, Checkout, Clear, ListItems};
+use crate::name::Name;
+use crate::order::{Details, Order, ShowDetails};
+use crate::order_list::{self, Listed, OrderList};
+use crate::stock::{CountPieces, Restock, Stock};
+use crate::wallet::{CountCoins, Deposit, Wallet};
 
-use crate::{Action, Cart, Stock, Wallet};
+/// The list has only the latest orders, and no further pages.
+const ORDERS_LISTED: u32 = 100;
 
-pub fn routes(carts: Entities<Cart>, stock: Entities<Stock>, wallets: Entities<Wallet>, db: SharedStore) -> Router {
-    let cart = get(|to| call(to, Action::Show)).post(|to, item| call(to, Action::Add(item)));
-    let deposit = |Json(amount): Json<u32>| (amount.into(), "deposit".into());
+#[derive(Clone)]
+struct App {
+    client: Client,
+    orders: Tables<OrderList>,
+}
+
+pub fn routes(client: Client, store: SharedStore) -> Router {
+    let orders = client.kind::<Order>().tables(store);
     Router::new()
-        .route("/carts/{customer}", cart.delete(|to| call(to, Action::Clear)))
-        .route("/carts/{customer}/checkout", post(|to| call(to, Action::Checkout)))
-        .route("/stock/{item}", post(move |to, pieces| call::<Stock>(to, deposit(pieces))).with_state(stock))
-        .route("/wallets/{customer}", post(move |to, coins| call::<Wallet>(to, deposit(coins))).with_state(wallets))
-        .route("/changes", get(changes))
-        .route("/orders", get(|| orders(db)))
-        .with_state(carts)
+        .route("/", get(Html(include_str!("page.html"))))
+        .route("/stock/{item}", get(count_pieces).post(restock))
+        .route("/wallets/{customer}", get(count_coins).post(deposit))
+        .route("/carts/{customer}", get(list_items).post(add).delete(clear))
+        .route("/carts/{customer}/checkout", post(checkout))
+        .route("/orders", get(list_orders))
+        .route("/orders/{id}", get(show_order))
+        .route("/changes", get(follow_orders))
+        .with_state(App { client, orders })
 }
 
-type Target<E> = (State<Entities<E>>, Path<String>, HeaderMap);
-
-async fn call<E: Entity>((entities, key, headers): Target<E>, call: E::Call) -> Result<Json<E::Reply>> {
-    let reply = match headers.get("Idempotency-Key") {
-        Some(id) => entities.call_once(&key, id.to_str().unwrap_or_default(), call).await,
-        None => entities.call(&key, call).await,
-    };
-    reply.map(Json).map_err(|error| failure(error.http_status(), error))
+async fn count_pieces(
+    State(app): State<App>,
+    Path(item): Path<Name>,
+) -> Result<Json<u64>, Problem> {
+    let stock = Stock::at(item.as_str());
+    Ok(Json(app.client.call(stock, CountPieces).await?))
 }
 
-async fn changes(carts: State<Entities<Cart>>, node: Extension<ClusterNode>, headers: HeaderMap) -> Result<Response> {
-    let last = headers.get("Last-Event-ID").map(|id| id.to_str().unwrap_or_default());
-    let feed = async { carts.feed(Start::resume(last)?).await };
-    let feed = feed.await.map_err(|error| failure(error.http_status(), error))?;
-
-    // An id comes first, so that a browser also resumes if it has not had an event yet.
-    let start = stream::iter([Ok::<_, axum::BoxError>(Event::default().id(feed.cursor().to_string()))]);
-    let events = feed.into_stream().map(|next| {
-        let (change, cursor) = next?;
-        Ok(Event::default().id(cursor.to_string()).json_data((change.key, change.event))?)
-    });
-    let leaves = async move { node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]).await };
-    Ok(Sse::new(start.chain(events).take_until(leaves)).keep_alive(KeepAlive::default()).into_response())
+async fn restock(
+    State(app): State<App>,
+    Path(item): Path<Name>,
+    key: IdempotencyKey,
+    Json(restock): Json<Restock>,
+) -> Result<Json<u64>, Problem> {
+    let stock = Stock::at(item.as_str());
+    Ok(Json(app.client.call_once(stock, key, restock).await?))
 }
 
-async fn orders(db: SharedStore) -> Result<String> {
-    let query = Sql::new("SELECT customer, item FROM orders ORDER BY customer, item LIMIT 1000");
-    let rows: Vec<HashMap<String, String>> = query.fetch(&db).await.map_err(|error| failure(503, error))?;
-    Ok(rows.iter().map(|row| format!("{:?} bought {:?}\n", row["customer"], row["item"])).collect())
+async fn count_coins(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+) -> Result<Json<u64>, Problem> {
+    let wallet = Wallet::at(customer.as_str());
+    Ok(Json(app.client.call(wallet, CountCoins).await?))
 }
 
-fn failure(status: u16, error: impl Display) -> ErrorResponse {
-    (StatusCode::from_u16(status).expect("it is a status"), format!("{error}\n")).into()
+async fn deposit(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+    key: IdempotencyKey,
+    Json(deposit): Json<Deposit>,
+) -> Result<Json<u64>, Problem> {
+    let wallet = Wallet::at(customer.as_str());
+    Ok(Json(app.client.call_once(wallet, key, deposit).await?))
+}
+
+async fn list_items(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+) -> Result<Json<Vec<Name>>, Problem> {
+    let cart = Cart::at(customer.as_str());
+    Ok(Json(app.client.call(cart, ListItems).await?))
+}
+
+async fn add(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+    key: IdempotencyKey,
+    Json(add): Json<Add>,
+) -> Result<Json<Vec<Name>>, Problem> {
+    let cart = Cart::at(customer.as_str());
+    Ok(Json(app.client.call_once(cart, key, add).await?))
+}
+
+async fn clear(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+    key: IdempotencyKey,
+) -> Result<StatusCode, Problem> {
+    let cart = Cart::at(customer.as_str());
+    app.client.call_once(cart, key, Clear).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// The status is 202, because the order goes on after this answer.
+async fn checkout(
+    State(app): State<App>,
+    Path(customer): Path<Name>,
+    key: IdempotencyKey,
+) -> Result<(StatusCode, Json<CheckedOut>), Problem> {
+    let cart = Cart::at(customer.as_str());
+    let checked_out = app.client.call_once(cart, key, Checkout).await?;
+    Ok((StatusCode::ACCEPTED, Json(checked_out)))
+}
+
+async fn list_orders(State(app): State<App>) -> Result<Json<Vec<Listed>>, Problem> {
+    Ok(Json(order_list::latest(&app.orders, ORDERS_LISTED).await?))
+}
+
+/// An order is there a moment after its checkout, when it has got the cart's message.
+async fn show_order(
+    State(app): State<App>,
+    Path(id): Path<String>,
+) -> Result<Json<Details>, Problem> {
+    match app.client.call(Order::at(&id), ShowDetails).await? {
+        Some(details) => Ok(Json(details)),
+        None => Err(Problem::new(StatusCode::NOT_FOUND, "no such order")),
+    }
+}
+
+/// The latest orders, and then each change, as server-sent events.
+async fn follow_orders(State(app): State<App>, stream: EventStream) -> Response {
+    stream.of_kind(app.client.kind::<Order>(), async move |cursor| {
+        // The changes begin at this cursor, so the list must have all that came before it.
+        app.orders.wait_for(&cursor).await?;
+        order_list::latest(&app.orders, ORDERS_LISTED).await
+    })
+}
+
+impl From<CartIsFull> for Problem {
+    fn from(error: CartIsFull) -> Self {
+        Self::new(StatusCode::CONFLICT, error)
+    }
+}
+
+impl From<CartIsEmpty> for Problem {
+    fn from(error: CartIsEmpty) -> Self {
+        Self::new(StatusCode::CONFLICT, error)
+    }
 }

@@ -34,11 +34,6 @@ fn the_crate_has_its_name_and_depends_on_the_source_of_the_command() {
     assert!(read(&made, "local").contains("REGATTA_NAME=tea-room-$n"));
     assert!(fs::metadata(made.join("local")).is_ok_and(|file| file.permissions().mode() & 0o100 != 0));
     assert!(read(&made, "deploy/compose.yaml").contains("\nname: tea-room\n"));
-
-    let sources = made.join("src").read_dir().expect("a folder");
-    let texts = sources.map(|file| fs::read_to_string(file.expect("an entry").path()).expect("a file"));
-    let lines: usize = texts.map(|text| text.lines().count()).sum();
-    assert!(lines <= 220, "the service has {lines} lines");
 }
 
 #[test]
@@ -47,7 +42,7 @@ fn the_crate_is_formatted_whatever_its_name() {
     for name in ["a", "tea-room", &"z".repeat(40)] {
         assert_eq!(new(folder.path(), &[name]).0, Some(0));
         let mut rustfmt = Command::new("rustfmt");
-        rustfmt.args(["--check", "src/lib.rs", "src/main.rs", "tests/scenarios.rs"]);
+        rustfmt.args(["--check", "--edition=2024", "src/lib.rs", "src/main.rs", "tests/scenarios/main.rs"]);
         let output = rustfmt.current_dir(folder.path().join(name)).output().expect("rustfmt is installed");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     }

@@ -1,67 +1,101 @@
-//! What must hold across entities, once the customers have stopped.
+//! What must hold across entities. After a run, the harness repeats each audit until it holds.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use regatta::{cluster::NotReady, sometimes};
-use regatta_entities::store::{Simulated, Sql};
-use regatta_entities::{EffectAttempt, Entities, Entity, Start};
-use regatta_harness::behaviour::{Inbox, Outside, OutsideError, Setup};
-use serde::Deserialize;
+use regatta::cluster::NotReady;
+use regatta::sometimes;
+use regatta_entities::Start;
+use regatta_entities::typed::{Client, Durable};
+use regatta_harness::behaviour::{Inbox, Setup};
 
-use shop::{Cart, Change, PRICE, Receipt, Stock, Wallet};
+use shop::order::{Details, Order, Status};
+use shop::order_list::{self, OrderList};
+use shop::stock::{CountPieces, Restock, Stock};
+use shop::wallet::{CountCoins, Deposit, Wallet};
 
-pub const CUSTOMERS: u64 = 8;
-pub const ITEMS: u64 = 16;
+use crate::customer::{CUSTOMERS, ITEMS, customer, item};
+use crate::node::{self, MailProvider};
 
-/// A mail provider, with the receipts by their idempotency keys.
-pub type Post = Outside<BTreeMap<String, Order>>;
+/// Each coin is in its wallet or has paid for an order, and each piece is in stock or was sold.
+pub async fn conserved(setup: &Setup) -> Result<()> {
+    let client = client(setup)?;
+    // A fault may have kept the observers from supplying all.
+    supply(&client).await?;
+    let mut paid = all_orders(&client).await?;
+    paid.retain(|_, order| order.status == Status::Paid);
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub struct Order {
-    customer: String,
-    item: String,
-}
-
-/// Each coin is in its wallet or has paid for an order, and each piece is in stock or was bought.
-pub async fn conserved(setup: Setup) -> Result<()> {
-    supply(&setup).await?;
-    let orders = orders(&setup).await?;
-
-    for (customer, supplied) in supplies("customer", CUSTOMERS) {
-        let spent = PRICE * orders.iter().filter(|order| order.customer == customer).count() as i64;
-        let left = balance::<Wallet>(&setup, &customer).await?;
-        ensure!(left + spent == supplied, "{customer} had {supplied} coins, has spent {spent}, and has {left}");
+    for number in 0..CUSTOMERS {
+        let name = customer(number.into());
+        let own = paid.values().filter(|order| order.customer == name);
+        let spent: u64 = own.map(|order| order.coins).sum();
+        let left = client.call(Wallet::at(&name), CountCoins).await?;
+        let had = supplied(number).get();
+        ensure!(
+            left + spent == u64::from(had),
+            "{name} had {had} coins, has spent {spent}, and has {left}"
+        );
     }
-    for (item, supplied) in supplies("item", ITEMS) {
-        let sold = orders.iter().filter(|order| order.item == item).count() as i64;
-        let left = balance::<Stock>(&setup, &item).await?;
-        ensure!(left + sold == supplied, "{item} had {supplied} pieces, {sold} were sold, and {left} are left");
+
+    for number in 0..ITEMS {
+        let item = item(number.into());
+        let name = item.as_str();
+        let all_sold = paid.values().flat_map(|order| &order.items);
+        let sold = all_sold.filter(|sold| **sold == item).count() as u64;
+        let left = client.call(Stock::at(name), CountPieces).await?;
+        let had = supplied(number).get();
+        ensure!(
+            left + sold == u64::from(had),
+            "{name} had {had} pieces, {sold} were sold, and {left} are left"
+        );
     }
     Ok(())
 }
 
-/// Each order has one row in the table, and one receipt. This needs the world `sim`.
-pub async fn recorded(setup: Setup) -> Result<()> {
-    let orders = orders(&setup).await?;
+/// Each order has its row in the list, and each paid one has one receipt. This needs `sim`.
+pub async fn recorded(setup: &Setup) -> Result<()> {
+    let client = client(setup)?;
+    let mut orders = all_orders(&client).await?;
 
-    let query = Sql::new("SELECT customer, item FROM orders ORDER BY customer, item");
-    let rows: Vec<Order> = query.fetch(&setup.shared::<Simulated>()).await?;
-    ensure!(rows == orders, "the {} rows differ from the {} orders", rows.len(), orders.len());
+    let tables = client
+        .kind::<Order>()
+        .tables::<OrderList>(node::store(setup));
+    let rows = order_list::latest(&tables, u32::MAX).await?;
+    let rows: BTreeMap<_, _> = rows
+        .into_iter()
+        .map(|row| (row.id, row.details.0))
+        .collect();
+    for id in orders.keys().chain(rows.keys()) {
+        let row = rows.get(id);
+        let order = orders.get(id);
+        ensure!(row == order, "the list has {row:?} for {order:?}");
+    }
 
-    let mut receipts: Vec<Order> = setup.shared::<Post>().state().values().cloned().collect();
+    let provider = setup.shared::<MailProvider>();
+    let mut receipts: Vec<String> = provider.state().values().cloned().collect();
     receipts.sort();
-    ensure!(receipts == orders, "the {} receipts differ from the {} orders", receipts.len(), orders.len());
+    orders.retain(|_, order| order.status == Status::Paid);
+    ensure!(
+        receipts.iter().eq(orders.keys()),
+        "there are {} receipts for {} paid orders",
+        receipts.len(),
+        orders.len()
+    );
     Ok(())
 }
 
-/// Fills the stock and the wallets. Then tells the checker `finished` when each checkout begins and ends.
-pub async fn clerk(_: Inbox, setup: Setup) {
-    let Some(node) = setup.cluster_node() else { return };
-    let works = async {
-        while supply(&setup).await.is_err() || follow(&setup).await.is_err() {
+/// Fills the stock and the wallets. Then tells the check `finished` when each order begins and ends.
+pub async fn observer(_: Inbox, setup: Setup) {
+    let Some(node) = setup.cluster_node() else {
+        return;
+    };
+    let client = Client::new(node.runtime());
+    let observe = async {
+        loop {
+            // Only a fault ends this, and it can then start again.
+            let _interrupted = supply_and_follow(&client, &setup).await;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
@@ -69,80 +103,71 @@ pub async fn clerk(_: Inbox, setup: Setup) {
     // A node that leaves would wait for the open feed.
     tokio::select! {
         biased;
-        () = node.settled(|node| node.readiness().reasons() == [NotReady::Leaving]) => {}
-        () = works => {}
+        () = node.settled(|node| node.readiness().reasons().contains(&NotReady::Leaving)) => {}
+        () = observe => {}
     }
 }
 
-pub async fn mail(post: Arc<Post>, Receipt(item): Receipt, attempt: EffectAttempt) -> Result<(), OutsideError> {
-    let order = Order { customer: attempt.key().to_owned(), item };
-    post.call(move |receipts| drop(receipts.insert(attempt.idempotency_key().to_owned(), order.clone()))).await
-}
-
-async fn follow(setup: &Setup) -> Result<()> {
-    let mut feed = entities::<Cart>(setup)?.feed(Start::Oldest).await?;
-    let mut begun = BTreeMap::new();
-    let mut ended = BTreeMap::new();
-
+async fn supply_and_follow(client: &Client, setup: &Setup) -> Result<()> {
+    supply(client).await?;
+    let mut feed = client.kind::<Order>().feed(Start::Oldest).await?;
     loop {
         let next = feed.next().await?;
-        sometimes!(matches!(next.event, Change::Bought(_)), "an item is bought");
-        sometimes!(matches!(next.event, Change::SoldOut(_)), "an item is sold out");
-        sometimes!(matches!(next.event, Change::Declined(_)), "a payment is declined");
+        let status = next.event.status;
+        // `regatta explore` reports a case that no run has reached.
+        sometimes!(status == Status::Paid, "an order is paid");
+        sometimes!(status == Status::SoldOut, "an item is sold out");
+        sometimes!(status == Status::Declined, "a payment is declined");
 
-        let checkout = |counts: &mut BTreeMap<Order, u32>, item: &String| {
-            let number = counts.entry(Order { customer: next.key.clone(), item: item.clone() }).or_default();
-            *number += 1;
-            format!("checkout {number} of {item} by {}", next.key)
-        };
-        match &next.event {
-            Change::Ordered(items) => items.iter().for_each(|item| setup.begun(checkout(&mut begun, item))),
-            Change::Bought(item) | Change::SoldOut(item) | Change::Declined(item) => {
-                setup.finished(checkout(&mut ended, item));
+        let order = format!("order {}", next.key);
+        match status {
+            Status::Reserving => setup.begun(order),
+            Status::Paying => {}
+            Status::Paid | Status::SoldOut | Status::Declined | Status::Cancelled => {
+                setup.finished(order)
             }
-            Change::Items(_) => {}
         }
     }
 }
 
 /// Takes effect once, however often it runs.
-async fn supply(setup: &Setup) -> Result<()> {
-    for (customer, coins) in supplies("customer", CUSTOMERS) {
-        entities::<Wallet>(setup)?.call_once(&customer, "opening", (coins, "deposit".into())).await?;
+async fn supply(client: &Client) -> Result<()> {
+    for number in 0..CUSTOMERS {
+        let name = customer(number.into());
+        let coins = supplied(number);
+        client
+            .call_once(Wallet::at(&name), "opening", Deposit { coins })
+            .await?;
     }
-    for (item, pieces) in supplies("item", ITEMS) {
-        entities::<Stock>(setup)?.call_once(&item, "opening", (pieces, "deposit".into())).await?;
+    for number in 0..ITEMS {
+        let item = item(number.into());
+        let pieces = supplied(number);
+        client
+            .call_once(Stock::at(item.as_str()), "opening", Restock { pieces })
+            .await?;
     }
     Ok(())
 }
 
-/// The first ones run out at once, and the last ones outlast a run.
-fn supplies(name: &str, count: u64) -> Vec<(String, i64)> {
-    (0..count as i64).map(|number| (format!("{name} {number}"), number.pow(3))).collect()
+/// 1 + n³: the first wallets and items run out at once, and the last ones outlast a run.
+fn supplied(number: u32) -> NonZeroU32 {
+    NonZeroU32::MIN.saturating_add(number.pow(3))
 }
 
-/// What all carts have bought, sorted.
-async fn orders(setup: &Setup) -> Result<Vec<Order>> {
-    let carts = entities::<Cart>(setup)?;
-    let mut orders = Vec::new();
+async fn all_orders(client: &Client) -> Result<BTreeMap<String, Details>> {
+    let mut orders = BTreeMap::new();
     let mut next = Some(String::new());
     while let Some(after) = next {
-        let page = carts.scan(&after, 100).await?;
-        for (customer, cart) in page.entities {
-            orders.extend(cart?.bought.into_iter().map(|item| Order { customer: customer.clone(), item }));
+        let page = client.kind::<Order>().scan(&after, 1_000).await?;
+        for (id, order) in page.entities {
+            orders.insert(id, order?.details.context("a stored order is placed")?);
         }
         next = page.next;
     }
-
-    orders.sort();
     Ok(orders)
 }
 
-async fn balance<E: Entity<Call = (i64, String), Reply = Option<u64>>>(setup: &Setup, key: &str) -> Result<i64> {
-    let balance = entities::<E>(setup)?.call(key, (0, "audit".into())).await?;
-    Ok(balance.context("the account refuses to add zero")?.try_into()?)
-}
-
-fn entities<E: Entity>(setup: &Setup) -> Result<Entities<E>> {
-    Ok(Entities::new(setup.cluster_node().context("the node has ended")?.runtime()))
+fn client(setup: &Setup) -> Result<Client> {
+    let node = setup.cluster_node().context("the node has ended")?;
+    Ok(Client::new(node.runtime()))
 }

@@ -115,7 +115,7 @@ impl AnyProjection {
             assert!(
                 are_tables(P::TABLES),
                 "each of the TABLES of a projection has 1 to 24 of a-z, 0-9 and `_`"
-            )
+            );
         };
         Self {
             name: P::NAME,

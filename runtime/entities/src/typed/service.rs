@@ -52,8 +52,10 @@ use crate::store::{SharedStore, Store};
 pub struct Service {
     kinds: Vec<AnyKind>,
     for_all: Vec<Box<dyn Fn(AnyKind) -> AnyKind + Send>>,
-    for_one: Vec<(&'static str, Box<dyn FnOnce(AnyKind) -> AnyKind + Send>)>,
+    for_one: Vec<(&'static str, ChangeOfOne)>,
 }
+
+type ChangeOfOne = Box<dyn FnOnce(AnyKind) -> AnyKind + Send>;
 
 /// Stands for each kind of a [`Service`] in its [settings](Service::settings).
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -252,10 +252,10 @@ impl<'a> Queues<'a> {
             // The next poll finds it again.
             _ if matches!(look.purpose, Purpose::Ahead) => {}
             Some(PassedOver { keys, .. }) => {
-                *keys = keys.start.clone().min(row.key.clone())..keys.end.clone().max(key_after(&row.key))
+                *keys = keys.start.clone().min(row.key.clone())..keys.end.clone().max(key_after(&row.key));
             }
             None => {
-                queue.passed_over = Some(PassedOver { shard, keys: row.key.clone()..key_after(&row.key) })
+                queue.passed_over = Some(PassedOver { shard, keys: row.key.clone()..key_after(&row.key) });
             }
         }
     }

@@ -28,7 +28,7 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     let at_us = host.now_us();
     // Without a record that can be read, any request up to now may have been handled.
     editor.amend_record(record.map_or(at_us, |record| record.requests.latest_us()), |notes| {
-        notes.note_erasure(key, at_us)
+        notes.note_erasure(key, at_us);
     });
 
     let mark = encode(&StoredEvent::of_mark(&Mark::Removed(Some(key.to_owned())), at_us));

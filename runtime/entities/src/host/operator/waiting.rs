@@ -192,7 +192,7 @@ impl Listing<'_> {
         match &message.body {
             Body::Reply { reply: Ok(reply), .. } => self.add_payload(&mut work, reply),
             Body::Request { request, .. } | Body::Reply { request, .. } => {
-                self.add_payload(&mut work, request)
+                self.add_payload(&mut work, request);
             }
         }
         if let Some(failure) = message.failure {

@@ -173,7 +173,7 @@ impl Shard {
                 let _gone = found.send(slot.map(|slot| (slot.pid, slot.entity.clone())));
             }
             Some(KeyRequest::Work(key, work, responder)) => {
-                self.dispatch(&key, work, None, responder, ctx).await
+                self.dispatch(&key, work, None, responder, ctx).await;
             }
             Some(KeyRequest::Hold(key, Hold { holder, kills, is_held })) => {
                 let _gone = is_held.send(self.hold(key, holder, kills));

@@ -93,7 +93,7 @@ impl Host {
         match hint {
             Hint::Heads(heads) => outbox.heads.raise(&heads),
             Hint::Messages(keys) if keys.len() <= room => {
-                outbox.add_hinted(keys.into_iter().filter(|key| is_key(key)))
+                outbox.add_hinted(keys.into_iter().filter(|key| is_key(key)));
             }
             Hint::Messages(_) => {
                 self.outbox_figures.hints_lost.add(1);

@@ -174,7 +174,7 @@ async fn serve(fatal: Order) {
     let store = Sqlite::open("folders.db").expect("it opens");
     let folders = host(Entities::<Folder>::builder().shards(4).store(store).effect(scan), &node).await;
     folders.call_once("admin", "only once", Order::Begin(fatal.into())).await.expect("a reply");
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// The messages, timers and results that it has handled.

@@ -1,7 +1,5 @@
 //! One part's trouble is not everybody's: a slow projection, a burst of messages, a locked row.
 
-#![expect(clippy::print_stdout, reason = "the tests show their figures")]
-
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

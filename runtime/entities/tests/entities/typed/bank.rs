@@ -178,7 +178,7 @@ impl OnReply<Self, Withdraw> for Account {
         match answer.result {
             Ok(()) => self.cents += answer.request.0,
             Err(AskError::Rejected(Overdrawn { by })) => {
-                self.notes.push(format!("{} lacks {by}", answer.key))
+                self.notes.push(format!("{} lacks {by}", answer.key));
             }
             Err(AskError::Cancelled) => self.notes.push("cancelled".to_owned()),
         }

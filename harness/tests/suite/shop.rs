@@ -36,6 +36,12 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
         }
         Ok(())
     });
+    behaviours.add_audit("calls-often", async |setup| {
+        for _ in 0..50 {
+            setup.shared::<Outside<Bank>>().call(|_| ()).await.map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    });
     behaviours.add_audit("broken", async |_| panic!("the books are lost"));
 }
 
@@ -76,6 +82,7 @@ pub(crate) fn audits_wait_for_rest_and_find_what_the_faults_of_an_outside_servic
     let careful = shop("none", "books-agree");
     careful.suite("regatta run --world sim --seeds 0..20 --twice", 0);
     careful.suite("regatta run --world process --time-factor 4", 0);
+    shop("none", "calls-often").suite("regatta run --world sim --seeds 0..6", 0);
 
     for (mistake, audit, wanted) in [
         ("no-key", "books-agree", "the history violates `books-agree`"),

@@ -160,7 +160,7 @@ impl FaultInjector {
         if left > 0 { Err(format!("{left} faults are left after healing all").into()) } else { Ok(()) }
     }
 
-    async fn end_fault_points(&self) -> Result<(), NodeError> {
+    pub(crate) async fn end_fault_points(&self) -> Result<(), NodeError> {
         let Session { scenario, shared, cluster, world, .. } = &*self.session;
         shared.instruments.end_fault_points();
         if matches!(world, World::Process | World::Docker) && scenario.fault_points > 0.0 {

@@ -41,7 +41,7 @@ impl Streak {
 }
 
 impl ScenarioRunner {
-    /// Stops the clients, and waits until those checkers are content. Records the result of each audit.
+    /// Stops the clients and the fault points, and waits until those checkers are content. Records the result of each audit.
     pub(super) async fn rest(&self) {
         let session = &self.session;
         let checkers = session.scenario.expectations.iter().filter_map(|it| match &it.rule {
@@ -59,6 +59,8 @@ impl ScenarioRunner {
         let settles = async {
             // A node of an earlier release does not know the command.
             join_all(self.unpaused_nodes().map(|node| node.ask::<()>(NodeCommand::Rest))).await;
+            // An audit makes many calls, and would hardly ever get through. If a node has not heard of this, the audit tells.
+            let _unreached = self.injector.end_fault_points().await;
 
             let mut looks_without_work = 0;
             while looks_without_work < PASSES_MIN || streaks.iter().any(|streak| streak.result().is_err()) {

@@ -12,7 +12,8 @@
 //! request, the order is `Cancelled`, and puts its items back too.
 //!
 //! Orders are the books, so they stay, as wallets and stock do. An idle entity takes only a row
-//! of the store. `entity erase order/ID` in `regatta attach` removes one.
+//! of the store. `entity erase order/ID` in `regatta attach` removes one. Erase only a finished
+//! order: another would never put back what it has reserved.
 
 use std::time::UNIX_EPOCH;
 
@@ -37,7 +38,8 @@ pub struct Order {
     reserved: usize,
 }
 
-/// What a customer sees of an order.
+/// What a customer sees of an order. The state, the events and the list all store it, so a new
+/// field needs `#[serde(default)]`, and a higher `VERSION` of `Order` and of `OrderList`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Details {
     pub customer: String,
@@ -100,7 +102,7 @@ impl OnMessage<Place> for Order {
         place: Place,
         ctx: &mut Context<'_, Self>,
     ) -> Result<(), Failure> {
-        // The ids of carts are unique. With order numbers of your own, this can happen.
+        // The ids that carts draw are unique. With order numbers of your own, this can happen.
         if self.details.is_some() {
             return Err(Failure::new("the order is placed already"));
         }
@@ -156,7 +158,7 @@ impl OnReply<Wallet, Pay> for Order {
     }
 }
 
-/// A mail to the customer. It runs after the commit, and is repeated until it succeeds.
+/// A mail to the customer. It runs after the commit, and is tried again for up to a day.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub struct Receipt {
     pub customer: String,

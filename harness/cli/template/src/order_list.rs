@@ -10,7 +10,8 @@ pub struct OrderList;
 
 impl Projection for OrderList {
     const NAME: &str = "list";
-    /// Raise this with each change of the table. It is then built anew, beside the old one.
+    /// Raise this with each change of the table or of `Details`. The table is then built anew,
+    /// beside the old one.
     const VERSION: u32 = 1;
     const TABLES: &[&str] = &["orders"];
     type Entity = Order;
@@ -26,9 +27,10 @@ impl Projection for OrderList {
     }
 
     fn state(id: &str, order: Order) -> Vec<Sql> {
-        order
-            .details
-            .map_or_else(Vec::new, |details| Self::event(id, details))
+        match order.details {
+            Some(details) => Self::event(id, details),
+            None => Vec::new(),
+        }
     }
 
     fn event(id: &str, details: Details) -> Vec<Sql> {

@@ -94,8 +94,9 @@ pub async fn observer(_: Inbox, setup: Setup) {
     let client = Client::new(node.runtime());
     let observe = async {
         loop {
-            // Only a fault ends this, and it can then start again.
-            let _interrupted = supply_and_follow(&client, &setup).await;
+            if let Err(error) = supply_and_follow(&client, &setup).await {
+                tracing::info!(%error, "the observer starts again");
+            }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };

@@ -65,7 +65,14 @@ pub async fn perform(
         Action::List => outcome(client.call(cart, cart::ListItems).await, Outcome::Items),
         Action::Add(item) => outcome(client.call(cart, cart::Add { item }).await, Outcome::Items),
         Action::Clear => outcome(client.call(cart, cart::Clear).await, |()| Outcome::Done),
-        Action::Checkout => outcome(client.call(cart, cart::Checkout).await, |_| Outcome::Done),
+        Action::Checkout => {
+            let result = client.call(cart, cart::Checkout).await;
+            // From this answer on, the check `finished` demands that the order comes to an end.
+            if let Ok(checked_out) = &result {
+                process.setup.begun(format!("order {}", checked_out.order));
+            }
+            outcome(result, |_| Outcome::Done)
+        }
     }
 }
 

@@ -102,7 +102,7 @@ impl OutboxFigures {
             let labels = [("kind", kind), ("projection", projection)];
             let about = "Age of the oldest event that a projection lacks";
             report.gauge("regatta_outbox_projection_lag_seconds", about, &labels, figures.lag_s);
-            let about = "1 while a projection is being rebuilt, or needs a rebuild";
+            let about = "1 while the tables that readers use are incomplete, or need a rebuild";
             report.gauge(
                 "regatta_outbox_projection_incomplete",
                 about,

@@ -1,4 +1,4 @@
-//! Work that no build handles: effects without a function, and the rows of kinds that no node hosts.
+//! Work that nothing handles: effects that are paused or have no function, and the rows of kinds that no node hosts.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,19 @@ use crate::operation::Successor;
 use crate::outbox::{StoredEffect, key_after, keys_under};
 use crate::store::{Row, Span, StoreError, Table};
 
-/// Gives each of these effects that has no function its result, once its deadline has passed.
+/// Gives each of these effects that no runner looks at its result, once its deadline has passed.
 pub(crate) async fn give_up_orphans(host: &Host, rows: &[(u32, Row)]) {
     let result = |row: &Row| {
-        let name =
-            StoredEffect::name_of(&row.key).filter(|name| host.settings.outbox.effect(name).is_none())?;
+        let name = StoredEffect::name_of(&row.key)?;
         let effect = StoredEffect::decode(&row.value).ok()?;
         effect.notes.deadline_us.filter(|deadline_us| *deadline_us < host.now_us())?;
-        let reason = "its deadline has passed while no host had a function for it".to_owned();
+
+        let meanwhile = match host.settings.outbox.effect(name) {
+            None => "no host had a function for it",
+            Some(_) if host.outbox().is_paused(name) => "it was paused",
+            Some(_) => return None,
+        };
+        let reason = format!("its deadline has passed while {meanwhile}");
         Some(Successor::of_result(effect, name, Err(reason), host))
     };
 
@@ -27,15 +32,22 @@ pub(crate) async fn give_up_orphans(host: &Host, rows: &[(u32, Row)]) {
 
         let editor = Editor::of_term(host, term);
         let replace = |row: &Row| {
+            // An attempt that began before the pause has a result of its own.
             let next = result(row)
+                .filter(|_| !editor.is_running(row))
                 .map(|next| next.writes(&row.key, |table, key, value| editor.write(table, key, value)));
             next.unwrap_or_default()
         };
         // After a failure, the next pass finds them again.
-        if let Ok(count) = editor.edit(Table::Effects, first.key.clone()..key_after(&last.key), replace).await
+        if let Ok(count @ 1..) =
+            editor.edit(Table::Effects, first.key.clone()..key_after(&last.key), replace).await
         {
             host.outbox_figures.effect_failures.add(count as usize);
-            tracing::warn!(kind = host.kind, count, "effects without a function have passed their deadline");
+            tracing::warn!(
+                kind = host.kind,
+                count,
+                "effects that are paused or have no function have passed their deadline"
+            );
         }
     }
 }

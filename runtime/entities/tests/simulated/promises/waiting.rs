@@ -108,12 +108,12 @@ pub(super) async fn cancel(rig: Rig) {
 pub(super) async fn pause(rig: Rig) {
     let attempts = Attempts::default();
     let pads = rig.caller::<Pad>();
-    let builder = |node| with_webhooks(rig.builder(node), &attempts);
+    let builder = |node| with_mail(with_webhooks(rig.builder(node), &attempts), &attempts);
     rig.host_on(0, builder(0)).await;
     rig.host_on(2, builder(2)).await;
     rig.spread(&[0, 2], ms(3_000)).await;
 
-    rig.shows("entity pause pad mail", &["has no effect `mail`, only [webhook]"]).await;
+    rig.shows("entity pause pad fax", &["has no effect `fax`, only [webhook, mail]"]).await;
     rig.shows("entity pause pad webhook", &["paused the effect"]).await;
     sleep(ms(1_010)).await;
     for key in 0..10 {
@@ -132,6 +132,12 @@ pub(super) async fn pause(rig: Rig) {
     sleep(ms(1_100)).await;
     same!(take_counts(&attempts), [10, 10], "effects go on after their pause");
     same!(rig.concerns().await, "", "trouble is reported only while it lasts");
+
+    // A mail has 10 s, and a host looks every 5 s.
+    rig.shows("entity pause pad mail", &["paused the effect"]).await;
+    sleep(ms(1_010)).await;
+    tell(&pads, "late", Do::Mail(Mail::FailsUntil(0))).await;
+    has_notes(&pads, "late", "its deadline has passed while it was paused", 15_200).await;
 }
 
 pub(super) async fn overdue(rig: Rig) {

@@ -10,7 +10,9 @@ use crate::simulated::rig::mail::{Attempts, take_counts, with_mail};
 use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, tell};
 use crate::simulated::rig::{Rig, ms};
 
-pub(super) async fn attempts(rig: Rig) {
+pub(super) async fn attempts(mut rig: Rig) {
+    // The concurrency is that of one host, so all keys must be on one.
+    rig.shards = 1;
     let attempts = Attempts::default();
     let pads = rig.host::<Pad>(|it| with_mail(it, &attempts)).await;
 

@@ -54,12 +54,15 @@ impl QueryClient {
             };
 
             self.left.pop();
-            // A node that leaves waits for its readers of the feed, which can resume on another.
-            let must_end = self.runtime.is_winding_down() && !matches!(query, Query::Scan { .. });
-            if must_end || clock.now() + PAUSE >= deadline {
+            if clock.now() + PAUSE >= deadline {
                 return Err(QueryError::Unavailable(reason));
             }
             sleep(&self.runtime, PAUSE).await;
+
+            // A node that leaves waits for its readers of the feed, which can resume on another.
+            if !matches!(query, Query::Scan { .. }) {
+                self.check_node().await?;
+            }
         }
     }
 

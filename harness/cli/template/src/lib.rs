@@ -33,6 +33,7 @@ pub fn service() -> Service {
                 // Otherwise a handler that hangs would block its entity for good.
                 .handler_timeout(Duration::from_secs(30))
                 // A node that starts while the database is down waits for it, and does not exit.
+                // It also waits for a projection with wrong SQL; the log names that.
                 .start_timeout(Duration::MAX)
         })
 }

@@ -13,7 +13,8 @@
 //!
 //! Orders are the books, so they stay, as wallets and stock do. An idle entity takes only a row
 //! of the store. `entity erase order/ID` in `regatta attach` removes one. Erase only a finished
-//! order: another would never put back what it has reserved.
+//! order for which `entity waiting` shows nothing: an erasure also drops what the order has
+//! reserved, its waiting `PutBack` messages and its receipt.
 
 use std::time::UNIX_EPOCH;
 

@@ -1,7 +1,8 @@
 //! The HTTP front. It has no state of its own, so any node answers any request.
 //!
-//! A request that changes something may have the header `Idempotency-Key`. The client can then
-//! repeat it, on any node, and gets the first answer.
+//! A request that changes something may have the header `Idempotency-Key`. For 24 hours, the
+//! client can then repeat it, on any node, and gets the first answer. A later repeat may take
+//! effect again.
 //!
 //! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text.
 

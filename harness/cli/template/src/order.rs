@@ -60,7 +60,8 @@ pub enum Status {
     Paid,
     SoldOut,
     Declined,
-    /// An operator has cancelled the request that the order waited for.
+    /// An operator has cancelled the request that the order waited for, or has erased its stock
+    /// or its wallet.
     Cancelled,
 }
 

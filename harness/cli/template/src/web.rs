@@ -4,7 +4,11 @@
 //! client can then repeat it, on any node, and gets the first answer. A later repeat may take
 //! effect again.
 //!
-//! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text.
+//! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text,
+//! and an unknown route or method gets no body.
+//!
+//! The front has no authentication, and limits neither connections nor slow clients. So put a
+//! proxy before it.
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;

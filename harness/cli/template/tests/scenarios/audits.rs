@@ -131,7 +131,7 @@ async fn supply_and_follow(client: &Client, setup: &Setup) -> Result<()> {
     }
 }
 
-/// Takes effect once, however often it runs.
+/// Takes effect once within 24 hours, which outlasts a run. Later, `call_once` may forget the id.
 async fn supply(client: &Client) -> Result<()> {
     for number in 0..CUSTOMERS {
         let name = customer(number.into());

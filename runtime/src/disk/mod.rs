@@ -22,8 +22,8 @@
 //! # What a crash leaves
 //! - Creating, replacing and removing a file are atomic, and durable when they return.
 //! - Appends and truncations are durable once a [`sync`](DataFile::sync) that started after them has returned. Until
-//!   then a crash may keep, lose or tear each of them, and leave zeros in place of lost bytes. So give the records of a
-//!   log a checksum, and truncate the log at the first bad one when you open it.
+//!   then a crash may keep, lose or tear each of them, and leave zeros in place of lost bytes. A [`Journal`] takes care
+//!   of that: it gives each record a checksum, and ends before the first damaged record.
 //!
 //! In a scenario, `Setup::data_folder` of the harness is the folder of the node. In the world `sim`, a crash does all of
 //! the above, as the seed chooses.
@@ -35,6 +35,8 @@
 #[doc(hidden)]
 pub mod device;
 mod folder;
+mod journal;
 mod real;
 
 pub use folder::{DataFile, DataFolder};
+pub use journal::Journal;

@@ -102,6 +102,7 @@
 //! | To | See |
 //! |---|---|
 //! | write what processes do | [`behaviour`] |
+//! | run a service with sockets of its own | [`add_service`](behaviour::Behaviours::add_service), [`http`] |
 //! | check what happened in a run | [`history`] |
 //! | check that a service is linearizable | [`add_client`](behaviour::Behaviours::add_client), [`linear`] |
 //! | count the allocations of a load | [`load::allocation`] |
@@ -118,12 +119,18 @@ mod disk;
 mod explore;
 mod fault;
 pub mod history;
+pub mod http;
 mod instrument;
 pub mod load;
 mod platform;
 pub mod report;
 pub mod run;
 pub mod shrink;
+#[cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))),
+    expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
+)]
+mod sockets;
 mod suite;
 mod system;
 pub mod world;

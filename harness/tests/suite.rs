@@ -1,8 +1,10 @@
 //! A suite as `cargo test` and nextest call it. The tests start this program again, and it is the suite then.
 
 mod suite {
+    pub(crate) mod conformance;
     pub(crate) mod ordinary;
     pub(crate) mod shop;
+    pub(crate) mod sockets;
     pub(crate) mod waits;
 }
 
@@ -15,8 +17,10 @@ use regatta::{Received, always, fault_point};
 use regatta_harness::behaviour::message::{self, Kind, Message};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
+use suite::conformance::*;
 use suite::ordinary::*;
 use suite::shop::*;
+use suite::sockets::*;
 use suite::waits::*;
 
 /// The environment variable that makes this program a suite.
@@ -63,6 +67,25 @@ fn main() -> ExitCode {
         a_panic_in_a_task_is_a_finding_in_every_world,
         a_service_that_ends_its_program_fails_its_run_and_no_other,
     ];
+    let with_machines = trials![
+        the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_the_kernel,
+        the_tasks_of_a_node_stop_in_a_pause_and_end_in_a_crash_without_reaching_its_disk,
+        faults_reach_the_sockets_of_a_service_by_any_of_its_addresses,
+        a_half_open_connection_ends_when_and_how_it_does_on_linux,
+        a_node_has_a_host_name_and_an_address_in_the_loopback_range,
+        what_escapes_a_simulation_works_and_is_named,
+        neither_a_retry_without_a_pause_nor_a_lasting_worker_stops_virtual_time,
+        a_task_that_never_yields_is_named_with_its_node_long_before_the_timeout,
+        a_service_that_ends_with_an_error_fails_its_run_in_every_world,
+        in_real_time_a_listener_ends_with_its_node_and_a_partition_does_not_count,
+        the_packets_of_a_service_are_in_the_capture_and_the_diagram_and_no_quic_is,
+        a_fault_is_aimed_at_a_state_and_at_a_write,
+        explore_draws_arguments_aims_at_writes_and_finds_a_service_that_stays_down,
+    ];
+    let has_machines = cfg!(all(target_os = "linux", not(regatta_portable)));
+    trials.extend(with_machines.into_iter().map(|trial| trial.with_ignored_flag(!has_machines)));
+    let without_machines = trials![a_simulation_that_needs_sockets_is_unsupported_where_it_has_none];
+    trials.extend(without_machines.into_iter().map(|trial| trial.with_ignored_flag(has_machines)));
     let with_engine = trials![a_node_in_a_container_keeps_its_data_and_reports_its_macros];
     trials.extend(with_engine.into_iter().map(|trial| trial.with_ignored_flag(true)));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
@@ -85,6 +108,8 @@ fn behaviours() -> Behaviours {
         tokio::spawn(std::future::pending::<()>());
     });
     suite::ordinary::add(&mut behaviours);
+    suite::conformance::add(&mut behaviours);
+    suite::sockets::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::waits::add(&mut behaviours);
     behaviours.add("diarist", diarist);

@@ -1,6 +1,6 @@
 //! The behaviours and checkers that a run knows, by name.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -44,6 +44,8 @@ pub(crate) type Generator = Arc<dyn Fn(u64) -> String + Send + Sync>;
 #[derive(Clone)]
 pub struct Behaviours {
     pub(crate) all: BTreeMap<String, Start>,
+    /// Those of the behaviours that have sockets of their own.
+    pub(crate) services: BTreeSet<String>,
     checkers: BTreeMap<String, Checker>,
     /// Those of the checkers that can also find a history inconclusive, draw it and export it.
     pub(crate) linearizability: BTreeMap<String, Arc<dyn Linearizability>>,
@@ -62,6 +64,7 @@ impl Default for Behaviours {
     fn default() -> Self {
         let mut all = Self {
             all: BTreeMap::new(),
+            services: BTreeSet::new(),
             checkers: history::built_in(),
             linearizability: BTreeMap::new(),
             rules: history::built_in_rules(),
@@ -149,6 +152,7 @@ impl Behaviours {
 
     fn insert(&mut self, name: String, start: impl Fn(&Runtime, Setup) -> Pid + Send + Sync + 'static) {
         self.added.behaviours.insert(name.clone());
+        self.services.remove(&name);
         self.all.insert(name, Arc::new(start));
     }
 

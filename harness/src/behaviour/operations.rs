@@ -1,6 +1,7 @@
 //! The client that [`Behaviours::add_client`] adds: it draws operations, has the user's code perform them, and records both ends.
 
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::behaviours::Behaviours;
 use super::inbox::Inbox;
 use super::setup::Setup;
-use crate::history::{ClientEvent, Digest, Linearizability};
+use crate::history::{ClientEvent, Digest, Linearizability, OPERATIONS_OF};
 
 /// The longest `timeout_ms`: longer than any run, and short enough to be added to the time.
 const TIMEOUT_MS_MAX: u64 = 1 << 40;
@@ -35,7 +36,7 @@ pub struct Client {
     pub id: u64,
 }
 
-/// Why an operation has no answer. `?` converts the errors of the runtime, by whether they say that it may have happened.
+/// Why an operation has no answer. `?` converts the errors of the runtime and of sockets, by whether they say that it may have happened.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -104,11 +105,39 @@ impl Behaviours {
         F: Future<Output = Result<M::Output, Failure>> + Send + 'static,
     {
         let name = name.into();
-        let kind = format!("operations of {name}");
+        let kind = format!("{OPERATIONS_OF}{name}");
         self.add_linearizability(&name, <dyn Linearizability>::of_clients(model, kind.clone()));
 
         let workload = Arc::new(Workload { kind, generate, perform });
         self.add(name, move |inbox, setup| workload.clone().run(inbox, setup));
+    }
+
+    /// Adds a client without a model, for a service that only [audits](Self::add_audit) and macros judge.
+    ///
+    /// It has the arguments of any [client](Self::add_client), stops before the audits, and counts for `answers-again`. Each
+    /// operation gets random numbers of its own.
+    ///
+    /// ```
+    /// use regatta_harness::behaviour::Behaviours;
+    /// use regatta_harness::http::Request;
+    ///
+    /// let mut behaviours = Behaviours::default();
+    /// behaviours.add_workload("visitor", async |client, mut random| {
+    ///     let request = Request::new("POST", format_args!("/pages/{}/visits", random.below(10)));
+    ///     request.send(client.setup.host().port(8080)).await.map(drop)
+    /// });
+    /// ```
+    pub fn add_workload<F>(
+        &mut self,
+        name: impl Into<String>,
+        perform: impl Fn(Client, Random) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<(), Failure>> + Send + 'static,
+    {
+        let any_order = regatta_linear::from_fn((), |(), _seed: &u64| ());
+        self.add_client(name, any_order, Random::next_u64, move |client, seed| {
+            perform(client, Random::new(seed))
+        });
     }
 }
 
@@ -212,6 +241,14 @@ impl Failure {
     #[must_use]
     pub fn new(may_have_happened: bool, error: &dyn std::error::Error) -> Self {
         if may_have_happened { Self::Unknown(error.to_string()) } else { Self::NoEffect(error.to_string()) }
+    }
+}
+
+impl From<io::Error> for Failure {
+    /// Only the errors of a connection that was never made say that there was no effect.
+    fn from(error: io::Error) -> Self {
+        use io::ErrorKind::{AddrNotAvailable, ConnectionRefused};
+        Self::new(!matches!(error.kind(), ConnectionRefused | AddrNotAvailable), &error)
     }
 }
 

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
+use super::service::States;
 use super::shared::SharedState;
 use crate::history::{BEGUN, DONE, EventKind};
 
@@ -36,6 +37,8 @@ pub struct Setup {
     pub(crate) starts_before: u64,
     /// Those of its node, if they are simulated.
     pub(crate) workers: Option<Arc<dyn Workers>>,
+    /// Those that this start of its node reports.
+    pub(crate) states: Arc<States>,
     /// The state that the run shares.
     pub(crate) shared: Arc<SharedState>,
 }

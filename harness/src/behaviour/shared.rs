@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use regatta::{ClusterNode, ExitReason, Pid, Reference, Runtime};
+use regatta_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -18,9 +20,11 @@ use super::message::{self, Kind, Message};
 use super::notices::{Notice, Notices};
 use super::registry::{Registry, RegistryEntries};
 use super::sender_order::SenderOrder;
+use super::service::Host;
 use super::tally::{Tallies, Tally, TallyCounts};
 use super::waiting_sends::WaitingSends;
 use crate::disk::DataFolders;
+use crate::fault::network::NodeIndex;
 use crate::history::{Event, EventKind, MessageEvent, Recorder};
 use crate::instrument::{Instruments, Observed};
 
@@ -41,6 +45,7 @@ pub(crate) struct SharedState {
     pub(super) common: CommonValues,
     /// Whether clients must begin no more operations.
     pub(crate) is_at_rest: AtomicBool,
+    hosts: OnceLock<Vec<Host>>,
     notices: Mutex<Notices>,
     /// The processes that ended abnormally.
     pub(crate) exits: Mutex<Exits>,
@@ -70,6 +75,22 @@ impl SharedState {
     /// An empty state whose events go to this recorder.
     pub(crate) fn new(recorder: Arc<Recorder>) -> Self {
         Self { recorder, ..Self::default() }
+    }
+
+    /// Gives each node its address, before the first one starts.
+    pub(crate) fn set_hosts(&self, scenario: &Scenario, ip: impl Fn(NodeIndex) -> IpAddr) {
+        let mut hosts: Vec<Host> = Vec::new();
+        for (index, node) in scenario.nodes.iter().enumerate() {
+            let number =
+                hosts.last().filter(|last| last.group == node.group).map_or(1, |last| last.number + 1);
+            hosts.push(Host { name: node.name.clone(), group: node.group.clone(), number, ip: ip(index) });
+        }
+        self.hosts.get_or_init(|| hosts);
+    }
+
+    /// The nodes in the order of the scenario.
+    pub(crate) fn hosts(&self) -> &[Host] {
+        self.hosts.get().map_or(&[], Vec::as_slice)
     }
 
     /// Notifies those that wait for [changes](Self::changes).

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
@@ -10,11 +11,15 @@ use regatta_scenario::random::Random;
 use tempfile::TempDir;
 
 use super::simulated::SimDisk;
+use super::writes::Writes;
 use crate::history::enter;
 
 /// The data folders of the nodes of a run.
 #[derive(Debug, Default)]
-pub(crate) struct DataFolders(Mutex<State>);
+pub(crate) struct DataFolders {
+    state: Mutex<State>,
+    pub(crate) writes: Arc<Writes>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -42,17 +47,17 @@ enum Root {
 impl DataFolders {
     /// Gives each node a simulated disk.
     pub(crate) fn simulate(&self, seed: u64) {
-        self.0.lock().seed = Some(seed);
+        self.state.lock().seed = Some(seed);
     }
 
     /// Uses the [`root`](Self::root) of another OS process.
     pub(crate) fn set_root(&self, root: PathBuf) {
-        self.0.lock().root = Root::Given(root);
+        self.state.lock().root = Root::Given(root);
     }
 
     /// The folder that holds the real folders of all nodes.
     pub(crate) fn root(&self) -> io::Result<PathBuf> {
-        self.0.lock().root.path()
+        self.state.lock().root.path()
     }
 
     /// The path of a node's real folder, which exists then.
@@ -64,9 +69,10 @@ impl DataFolders {
 
     /// A node's folder, simulated or real.
     pub(crate) fn of(&self, node: &str) -> io::Result<DataFolder> {
-        let state = &mut *self.0.lock();
+        let state = &mut *self.state.lock();
         if let Some(seed) = state.seed {
-            let new = || SimDisk::new(Random::apart(seed, &format!("disk {node}")));
+            let new =
+                || SimDisk::new(Random::apart(seed, &format!("disk {node}"))).watched(node, &self.writes);
             return Ok(state.simulated.entry(node.to_owned()).or_insert_with(new).mount());
         }
 
@@ -79,7 +85,7 @@ impl DataFolders {
 
     /// Cuts the power of a node's simulated disk, and says in the node's log what was lost.
     pub(crate) fn crash(&self, node: &str) {
-        let damaged = self.0.lock().simulated.get(node).map(SimDisk::crash);
+        let damaged = self.state.lock().simulated.get(node).map(SimDisk::crash);
 
         let _entered = enter(Some(node.into()));
         for file in damaged.into_iter().flatten() {
@@ -89,7 +95,7 @@ impl DataFolders {
 
     /// Removes all folders. Nodes that were abandoned may keep the rest of a run's state alive.
     pub(crate) fn remove(&self) {
-        *self.0.lock() = State { root: Root::Removed, ..State::default() };
+        *self.state.lock() = State { root: Root::Removed, ..State::default() };
     }
 }
 

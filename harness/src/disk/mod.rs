@@ -11,5 +11,6 @@ mod folders;
 mod simulated;
 #[cfg(test)]
 mod tests;
+mod writes;
 
 pub(crate) use folders::{DataFolders, temporary_folder, without_temporary_names};

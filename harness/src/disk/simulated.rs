@@ -1,8 +1,8 @@
 //! The disk of a simulated node.
 //!
 //! Reads, appends and truncations take no time. Whatever makes something durable takes virtual time, so that a crash can
-//! fall into it. Folders and files that were opened before a crash fail after it: a task that a process gave to tokio
-//! outlives its node, and must not write.
+//! fall into it. Folders and files that were opened before a crash fail after it: the destructors of the node run then,
+//! and must not write.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -14,10 +14,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
 use regatta::disk::device::{File, Folder, Operation};
+use regatta_scenario::model::WriteMoment;
 use regatta_scenario::random::Random;
 use tokio::time::sleep;
 
 use super::content::Content;
+use super::writes::Writes;
 
 /// The disk of one node, over all its starts.
 #[derive(Debug)]
@@ -31,11 +33,24 @@ struct State {
     used_bytes: usize,
     crashes: u64,
     random: Random,
+    /// The name of its node, and who is told of its writes.
+    watcher: Option<(String, Arc<Writes>)>,
 }
 
 impl SimDisk {
     pub(super) fn new(random: Random) -> Self {
-        Self(Arc::new(Mutex::new(State { files: BTreeMap::new(), used_bytes: 0, crashes: 0, random })))
+        Self(Arc::new(Mutex::new(State {
+            files: BTreeMap::new(),
+            used_bytes: 0,
+            crashes: 0,
+            random,
+            watcher: None,
+        })))
+    }
+
+    pub(super) fn watched(self, node: &str, writes: &Arc<Writes>) -> Self {
+        self.0.lock().watcher = Some((node.to_owned(), writes.clone()));
+        self
     }
 
     /// The disk as a folder, until the next crash.
@@ -45,7 +60,7 @@ impl SimDisk {
 
     /// Cuts the power. Returns the names of the files that have lost something.
     pub(super) fn crash(&self) -> Vec<String> {
-        let State { files, used_bytes, crashes, random } = &mut *self.0.lock();
+        let State { files, used_bytes, crashes, random, .. } = &mut *self.0.lock();
         *crashes += 1;
 
         let damaged = files.iter().filter(|(_, file)| file.lock().crash(random));
@@ -107,13 +122,26 @@ impl Mount {
         sleep(Duration::from_millis(after_ms)).await;
         self.now(|_| Ok(done))
     }
+
+    /// The same for a change of a file, at which a fault may be aimed.
+    async fn write(&self, file: &str, work: impl FnOnce(&mut State) -> io::Result<()>) -> io::Result<()> {
+        let tell = |moment| {
+            self.now(|state| {
+                state.watcher.iter().for_each(|(node, writes)| writes.note(node, file, moment));
+                Ok(())
+            })
+        };
+        tell(WriteMoment::During)?;
+        self.durably(work).await?;
+        tell(WriteMoment::After)
+    }
 }
 
 impl Folder for Mount {
     fn file<'a>(&'a self, name: &'a str) -> Operation<'a, Box<dyn File>> {
         Box::pin(self.durably(|state| {
             let content = state.files.entry(name.to_owned()).or_default().clone();
-            Ok(Box::new(SimFile { mount: self.clone(), content }) as Box<dyn File>)
+            Ok(Box::new(SimFile { mount: self.clone(), name: name.to_owned(), content }) as Box<dyn File>)
         }))
     }
 
@@ -122,7 +150,7 @@ impl Folder for Mount {
     }
 
     fn replace<'a>(&'a self, name: &'a str, content: Bytes) -> Operation<'a, ()> {
-        Box::pin(self.durably(move |state| {
+        Box::pin(self.write(name, move |state| {
             state.reserve(content.len())?;
             state.remove(name);
             state.files.insert(name.to_owned(), Arc::new(Mutex::new(Content::durable(&content))));
@@ -131,7 +159,7 @@ impl Folder for Mount {
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> Operation<'a, ()> {
-        Box::pin(self.durably(|state| {
+        Box::pin(self.write(name, |state| {
             state.remove(name);
             Ok(())
         }))
@@ -145,6 +173,7 @@ impl Folder for Mount {
 #[derive(Debug)]
 struct SimFile {
     mount: Mount,
+    name: String,
     content: Arc<Mutex<Content>>,
 }
 
@@ -181,7 +210,7 @@ impl File for SimFile {
     fn sync(&self) -> Operation<'_, ()> {
         // What is appended while the sync runs is not covered by it.
         let changes = self.content.lock().changes();
-        Box::pin(self.mount.durably(move |_| {
+        Box::pin(self.mount.write(&self.name, move |_| {
             self.content.lock().sync_first(changes);
             Ok(())
         }))

@@ -11,7 +11,7 @@ use regatta_scenario::swarm::Swarm;
 use regatta_scenario::{Scenario, World};
 
 use crate::behaviour::Generator;
-use crate::history::EventKind;
+use crate::history::{EventKind, STATE_ENTERED};
 use crate::run::{Job, RunOptions, RunReport, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
@@ -107,6 +107,15 @@ fn rehearsed(scenario: &Scenario, options: &RunOptions) -> Swarm {
     let report = job.run(&RunOptions { explain: true, ..options.clone() });
     let has_failed = |id: &str| report.findings.iter().any(|it| it.what == format!("expectation `{id}`"));
     swarm.learn(moments(&report), has_failed);
+    if let Some(artifacts) = &report.artifacts {
+        let states = artifacts.events.iter().filter_map(|event| match &event.kind {
+            EventKind::Recorded { kind, value, .. } if kind == STATE_ENTERED => {
+                value.as_str().map(str::to_owned)
+            }
+            _ => None,
+        });
+        swarm.learn_aims(states.collect(), artifacts.written.clone());
+    }
     swarm
 }
 

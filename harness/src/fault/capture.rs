@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::network::Key;
+use super::network::{Key, NodeIndex};
+use crate::sockets::TcpHeader;
 
 /// A datagram that a node sent.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -26,6 +27,20 @@ pub(crate) struct Captured {
     pub(crate) data: Box<[u8]>,
     /// The fault that dropped it.
     pub(crate) dropped: Option<Key>,
+    /// Set if a socket of the service has sent it, and not the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) service: Option<ServicePacket>,
+}
+
+/// What is known of the packets of a service's own sockets in a simulation.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct ServicePacket {
+    pub(crate) from_host: NodeIndex,
+    pub(crate) to_host: NodeIndex,
+    /// `None` for UDP.
+    pub(crate) tcp: Option<TcpHeader>,
+    /// When it reaches the other host, unless it is dropped.
+    pub(crate) arrives_ns: Option<u64>,
 }
 
 /// Two hexadecimal digits for each byte.
@@ -74,8 +89,12 @@ impl Capture {
         data: &[u8],
         dropped: Option<Key>,
     ) {
-        self.bytes += data.len() + OVERHEAD_BYTES;
-        self.kept.push_back(Captured { at_ns, from, to, data: data.into(), dropped });
+        self.push(Captured { at_ns, from, to, data: data.into(), dropped, service: None });
+    }
+
+    pub(crate) fn push(&mut self, packet: Captured) {
+        self.bytes += packet.data.len() + OVERHEAD_BYTES;
+        self.kept.push_back(packet);
         while self.bytes > self.bytes_max
             && let Some(oldest) = self.kept.pop_front()
         {
@@ -110,7 +129,7 @@ type Flow = (SocketAddr, SocketAddr, Option<[u8; 4]>);
 impl Trail {
     /// Keeps a datagram if a reader needs it and there is room. Returns whether it is kept.
     fn offer(&mut self, datagram: Captured, bytes_max: usize) -> bool {
-        if self.bytes >= bytes_max {
+        if self.bytes >= bytes_max || datagram.service.is_some() {
             return false;
         }
 

@@ -160,6 +160,14 @@ impl NetworkEmulator {
         self.node_at(peer).or_else(|| if route.kind() == PathKind::Tcp { at_host() } else { None })
     }
 
+    /// The fault that damages packets from one node to another.
+    pub(crate) fn damaging_rule(&self, from: NodeIndex, to: NodeIndex) -> Option<Key> {
+        let mut rules = self.rules.iter().map(|(rule, _)| rule);
+        rules
+            .find(|rule| matches!(rule.effect, Effect::Corrupt(_)) && rule.pairs.hold(from, to))
+            .map(|it| it.key)
+    }
+
     /// What the faults have done.
     pub(crate) const fn counts(&self) -> &BTreeMap<Key, Counts> {
         &self.counts

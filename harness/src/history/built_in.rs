@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::checker::{Checker, History};
 use super::event::EventKind;
 use super::rules::Rules;
-use super::{delivery, downs, finished, names, order, panics};
+use super::{answers, delivery, downs, finished, names, order, panics};
 
 /// The checkers of every build, by name, except that of linearizability.
 pub(crate) fn built_in() -> BTreeMap<String, Checker> {
@@ -22,7 +22,9 @@ pub(crate) fn built_in() -> BTreeMap<String, Checker> {
 
 /// Those that name the rule that is broken.
 pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
-    [("no-panic".to_owned(), Arc::new(panics::check) as Rules)].into()
+    let all: [(&str, Rules); 2] =
+        [("no-panic", Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
+    all.map(|(name, check)| (name.to_owned(), check)).into()
 }
 
 /// The events that a built-in checker judges. It accepts every history without them.

@@ -3,6 +3,12 @@
 use regatta::Pid;
 use serde::{Deserialize, Serialize};
 
+/// The kinds of [recorded](EventKind::Recorded) events whose value is the name of a state.
+pub(crate) const STATE_ENTERED: &str = "state entered";
+pub(crate) const STATE_LEFT: &str = "state left";
+/// The kind of the recorded event whose value is the error with which a service has ended.
+pub(crate) const SERVICE_FAILED: &str = "error of a service";
+
 /// Something that happened.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Event {
@@ -107,7 +113,7 @@ pub enum EventKind {
     },
     /// A task of tokio panicked that is no process.
     TaskPanicked {
-        /// Its node. In `sim`, that is known only of a blocking task.
+        /// Its node, if that is known.
         node: Option<String>,
         /// The file and the line.
         place: String,

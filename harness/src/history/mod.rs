@@ -9,6 +9,7 @@
 //! | `linearizable` | the operations on a register are linearizable |
 //! | `no-panic` | no process panics |
 
+mod answers;
 mod built_in;
 mod checker;
 mod delivery;
@@ -27,12 +28,14 @@ mod spawners;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub(crate) use answers::{ANSWERS_AGAIN, OPERATIONS_OF, unanswered};
 pub(crate) use built_in::{Subject, built_in, built_in_rules};
 pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
+pub(crate) use event::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
 pub(crate) use finished::{BEGUN, DONE, FINISHED, check as check_finished};
 pub(crate) use linearizable::{ClientEvent, Linearizability, Progress};
-pub(crate) use logs::{Logs, current_node, enter, enter_for_good, line_time, subscriber};
+pub(crate) use logs::{Entered, Logs, current_node, enter, enter_for_good, line_time, subscriber};
 pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};
 pub(crate) use register::{LINEARIZABLE, checker as register_checker};
 pub(crate) use rules::Rules;

@@ -1,4 +1,4 @@
-//! Which node a task of tokio belongs to in a simulation, where all nodes share one runtime: the one whose code has spawned it.
+//! Which node a task of tokio belongs to in a simulation whose nodes share one runtime, as on macOS: the one whose code has spawned it.
 //!
 //! Tokio's hook for spawns needs a compiler flag. But the ids of tasks ascend, and the simulated system sees each task being
 //! allocated just after it has got its id. Another id is drawn then, as a mark: a task belongs to the node of the next mark.
@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::io;
 // Not that of parking_lot, which may allocate while it waits.
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{Id, JoinHandle, try_id};
@@ -28,6 +28,8 @@ type Spawner = Option<Arc<str>>;
 pub(crate) struct Spawners {
     /// A runtime that has ended. A spawn on it draws an id, and does nothing else.
     ids: Handle,
+    /// The runtime of the harness, which no fault reaches.
+    outside: OnceLock<Handle>,
     /// By ascending id. Neighbours have different spawners.
     marks: Mutex<Vec<(Id, Spawner)>>,
 }
@@ -35,7 +37,11 @@ pub(crate) struct Spawners {
 impl Spawners {
     pub(crate) fn new() -> io::Result<Arc<Self>> {
         let ids = Builder::new_current_thread().build()?.handle().clone();
-        Ok(Arc::new(Self { ids, marks: Mutex::default() }))
+        Ok(Arc::new(Self { ids, outside: OnceLock::new(), marks: Mutex::default() }))
+    }
+
+    pub(crate) fn set_outside(&self, runtime: Handle) {
+        self.outside.get_or_init(|| runtime);
     }
 
     /// Covers the tasks that this thread spawns or runs from now on.
@@ -60,14 +66,20 @@ impl Spawners {
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
         system::real(|| {
-            let task = tokio::spawn(task);
-            Self::note(None);
+            let outside = Self::of_thread().and_then(|spawners| spawners.outside.get().cloned());
+            let task = outside.unwrap_or_else(Handle::current).spawn(task);
+            if !system::HAS_SOCKETS {
+                Self::note(None);
+            }
             task
         })
     }
 
     /// The spawner of the task that this thread runs, if it runs a known one.
     pub(super) fn of_current_task() -> Option<Spawner> {
+        if system::HAS_SOCKETS {
+            return None;
+        }
         let task = try_id()?;
         let spawners = Self::of_thread()?;
         let marks = spawners.marks();

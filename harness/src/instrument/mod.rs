@@ -7,6 +7,7 @@ mod declared;
 mod observed;
 mod observer;
 mod panics;
+mod sockets;
 #[cfg(test)]
 mod tests;
 
@@ -14,3 +15,4 @@ pub use declared::{Situation, declared_situations};
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};
 pub(crate) use panics::{are_panics_quiet, quieten_panics};
+pub(crate) use sockets::for_the_harness;

@@ -1,6 +1,6 @@
 //! What the macros have reported, as data. It has at most one entry for each place in the code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regatta_scenario::document::{Finding, Outcome};
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,9 @@ pub(crate) struct Observed {
     pub(crate) situations: BTreeMap<String, bool>,
     /// The first violation of each `always!`, by file and line.
     pub(super) violations: BTreeMap<String, Violation>,
+    /// The nodes whose code has sockets of its own.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) own_sockets: BTreeSet<String>,
 }
 
 /// An `always!` whose condition did not hold.
@@ -37,6 +40,7 @@ impl Observed {
 
     /// Adds what another OS process has observed. Adding it again changes nothing.
     pub(crate) fn merge(&mut self, other: Self) {
+        self.own_sockets.extend(other.own_sockets);
         for (name, held) in other.situations {
             self.evaluated(&name, held);
         }

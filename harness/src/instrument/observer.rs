@@ -33,6 +33,17 @@ impl Instruments {
         self.fault_points.lock().have_ended = true;
     }
 
+    pub(crate) fn note_own_sockets(&self, node: &str) {
+        let nodes = &mut self.observed.lock().own_sockets;
+        if !nodes.contains(node) {
+            nodes.insert(node.to_owned());
+        }
+    }
+
+    pub(crate) fn has_own_sockets(&self, node: &str) -> bool {
+        self.observed.lock().own_sockets.contains(node)
+    }
+
     pub(crate) fn have_fault_points_ended(&self) -> bool {
         self.fault_points.lock().have_ended
     }
@@ -49,6 +60,8 @@ pub(crate) struct ThreadObserver {
     pub(crate) chance: f64,
     /// How often the node was started before in other OS processes, whose draws this one must not repeat.
     pub(crate) starts_before: u64,
+    /// Whether any node of the cluster uses TCP.
+    pub(crate) cluster_uses_tcp: bool,
 }
 
 impl ThreadObserver {
@@ -56,6 +69,7 @@ impl ThreadObserver {
     pub(crate) fn adopt_thread(&self) {
         set_observer(Some(Rc::new(self.clone())));
         super::panics::adopt_thread(self.recorder.clone());
+        super::sockets::adopt_thread(self.instruments.clone(), self.cluster_uses_tcp);
     }
 
     fn source(&self, name: &str, node: Option<&str>) -> Option<Random> {

@@ -29,7 +29,7 @@ pub(super) async fn read() -> io::Result<f64> {
 }
 
 fn send_to_itself() -> io::Result<f64> {
-    let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let socket = crate::instrument::for_the_harness(|| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)))?;
     let destination = socket.local_addr()?;
     let state = UdpSocketState::new((&socket).into())?;
     socket.set_nonblocking(false)?;

@@ -27,9 +27,6 @@ pub(crate) fn spawning<T>(start: impl FnOnce() -> T) -> T {
     start()
 }
 
-/// Makes room for the descriptors of many nodes. The usual limit of 1,024 has it.
-pub(crate) fn allow_many_files() {}
-
 /// Has this process killed when the thread that started it ends. Neither allocates nor locks.
 pub(crate) fn die_with_parent() -> io::Result<()> {
     Ok(set_parent_process_death_signal(Some(Signal::KILL))?)

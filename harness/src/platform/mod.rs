@@ -2,6 +2,7 @@
 //!
 //! The world `docker` is for Linux as a whole, and `system` has the functions of each C library.
 
+mod files;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
 mod heap;
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
@@ -16,9 +17,10 @@ use linux as chosen;
 use portable as chosen;
 
 pub(crate) use self::chosen::{
-    IS_LINUX, OsThread, allow_many_files, die_with_parent, fix_addresses, loopback, pin_to_core,
-    reserve_heap, resident_kib, resident_peak_kib, spawning, this_program, wake_early,
+    IS_LINUX, OsThread, die_with_parent, fix_addresses, loopback, pin_to_core, reserve_heap, resident_kib,
+    resident_peak_kib, spawning, this_program, wake_early,
 };
+pub(crate) use self::files::allow_many_files;
 pub(crate) use self::usage::usage;
 
 #[cfg(test)]

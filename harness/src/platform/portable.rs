@@ -6,7 +6,6 @@ use std::time::Duration;
 use std::{env, io};
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::usage::usage;
 
@@ -28,16 +27,6 @@ pub(crate) fn spawning<T>(start: impl FnOnce() -> T) -> T {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();
     start()
-}
-
-/// A terminal of macOS allows 256, which a few runs side by side use up.
-pub(crate) fn allow_many_files() {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = maximum.map_or(FILES_MAX, |maximum| maximum.min(FILES_MAX));
-    if current.is_some_and(|current| current < wanted) {
-        // A node that gets no descriptor says so.
-        let _refused = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum });
-    }
 }
 
 /// A child notices the end of its input instead. A stopped node gets SIGHUP, as does every orphaned process group with a stopped member.
@@ -104,6 +93,3 @@ impl OsThread {
 
     pub(crate) fn demote(self) {}
 }
-
-/// `OPEN_MAX` of macOS, which may refuse more.
-const FILES_MAX: u64 = 10_240;

@@ -3,7 +3,7 @@
 use regatta::Pid;
 use regatta_scenario::Scenario;
 
-use crate::history::{Event, EventKind, MessageEvent};
+use crate::history::{Event, EventKind, MessageEvent, STATE_ENTERED, STATE_LEFT};
 use crate::run::Artifacts;
 
 /// Something that happened to a node.
@@ -29,6 +29,15 @@ impl<'a> NodeEvent<'a> {
             EventKind::Notified { watcher, process, reason, .. } => {
                 let node = artifacts.nodes.get(&watcher.incarnation())?;
                 (node, format!("† {} ({reason})", label(artifacts, *process)), false)
+            }
+            EventKind::Recorded { node, kind, value, .. }
+                if [STATE_ENTERED, STATE_LEFT].contains(&kind.as_str()) =>
+            {
+                (
+                    node,
+                    format!("{} {}", if kind == STATE_ENTERED { '+' } else { '−' }, value.as_str()?),
+                    false,
+                )
             }
             _ => return None,
         };

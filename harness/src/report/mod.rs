@@ -12,6 +12,7 @@ pub(crate) mod kept;
 mod log;
 pub(crate) mod manifest;
 pub(crate) mod output;
+mod packets;
 mod pcap;
 mod perfetto;
 mod processes;

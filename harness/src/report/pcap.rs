@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 
 use crate::fault::capture::Captured;
+use crate::sockets::TcpHeader;
 
 const SECTION_HEADER: u32 = 0x0a0d_0d0a;
 const INTERFACE: u32 = 1;
@@ -13,6 +14,8 @@ const PACKET: u32 = 6;
 const SECRETS: u32 = 10;
 /// Packets begin with their IP header.
 const LINKTYPE_RAW: u16 = 101;
+const PROTOCOL_TCP: u8 = 6;
+const PROTOCOL_UDP: u8 = 17;
 /// `TLSK`.
 const TLS_KEY_LOG: u32 = 0x544c_534b;
 
@@ -35,7 +38,7 @@ pub(super) fn write(
     }
 
     for datagram in captured {
-        let bytes = packet(datagram.from, datagram.to, &datagram.data);
+        let bytes = packet(datagram);
         let (high, low) = ((datagram.at_ns >> 32) as u32, datagram.at_ns as u32);
         let length = (bytes.len() as u32).to_le_bytes();
         let padding = &[0; 3][..bytes.len().next_multiple_of(4) - bytes.len()];
@@ -68,16 +71,27 @@ fn padded(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The datagram with headers of IPv4 and UDP.
-fn packet(from: SocketAddr, to: SocketAddr, data: &[u8]) -> Vec<u8> {
-    let address = |addr: SocketAddr| match addr.ip() {
+/// The data with headers of IPv4, and of UDP or TCP. Their checksums are zero, which Wireshark does not mind.
+fn packet(Captured { from, to, data, service, .. }: &Captured) -> Vec<u8> {
+    let mut inner = [from.port(), to.port()].map(u16::to_be_bytes).concat();
+    let protocol = match service.and_then(|service| service.tcp) {
+        Some(header) => {
+            inner.extend(tcp_header(header));
+            PROTOCOL_TCP
+        }
+        None => {
+            inner.extend([data.len() as u16 + 8, 0].map(u16::to_be_bytes).concat());
+            PROTOCOL_UDP
+        }
+    };
+
+    let address = |addr: &SocketAddr| match addr.ip() {
         IpAddr::V4(ip) => ip.octets(),
         IpAddr::V6(_) => [0; 4],
     };
-    let udp_length = data.len() as u16 + 8;
     let mut ip = vec![0x45, 0];
-    ip.extend((udp_length + 20).to_be_bytes());
-    ip.extend([0, 0, 0x40, 0, 64, 17, 0, 0]);
+    ip.extend(((20 + inner.len() + data.len()) as u16).to_be_bytes());
+    ip.extend([0, 0, 0x40, 0, 64, protocol, 0, 0]);
     ip.extend(address(from));
     ip.extend(address(to));
     let mut sum: u32 = ip.chunks(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1])).sum();
@@ -85,12 +99,26 @@ fn packet(from: SocketAddr, to: SocketAddr, data: &[u8]) -> Vec<u8> {
         sum = (sum & 0xffff) + (sum >> 16);
     }
     ip[10..12].copy_from_slice(&(!(sum as u16)).to_be_bytes());
-    // No checksum: allowed over IPv4.
-    for field in [from.port(), to.port(), udp_length, 0] {
-        ip.extend(field.to_be_bytes());
-    }
-    ip.extend(data);
-    ip
+    [&ip[..], &inner, data].concat()
+}
+
+/// What follows the ports (RFC 9293, section 3.1).
+fn tcp_header(header: TcpHeader) -> Vec<u8> {
+    let flags = [
+        (header.is_fin, 0x01),
+        (header.is_syn, 0x02),
+        (header.is_reset, 0x04),
+        (header.acknowledged.is_some(), 0x10),
+    ];
+    let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, bit)| bit).sum();
+
+    let mut bytes =
+        [header.sequence, header.acknowledged.unwrap_or(0)].map(|it| (it as u32).to_be_bytes()).concat();
+    // The header has five words.
+    bytes.extend([5 << 4, flags]);
+    bytes.extend(u16::try_from(header.window).unwrap_or(u16::MAX).to_be_bytes());
+    bytes.extend([0; 4]);
+    bytes
 }
 
 #[cfg(test)]
@@ -99,7 +127,14 @@ mod tests {
 
     fn captured(dropped: Option<u32>) -> Captured {
         let addr = |port| SocketAddr::from(([10, 0, 0, 1], port));
-        Captured { at_ns: 5_000_000_123, from: addr(1), to: addr(2), data: Box::new([1, 2, 3]), dropped }
+        Captured {
+            at_ns: 5_000_000_123,
+            from: addr(1),
+            to: addr(2),
+            data: Box::new([1, 2, 3]),
+            dropped,
+            service: None,
+        }
     }
 
     /// The blocks of a file: kind and body.
@@ -132,12 +167,12 @@ mod tests {
 
     #[test]
     fn an_ip_header_sums_up() {
-        let bytes = packet(captured(None).from, captured(None).to, &[9; 5]);
+        let bytes = packet(&captured(None));
         let mut sum: u32 =
             bytes[..20].chunks(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1])).sum();
         while sum > 0xffff {
             sum = (sum & 0xffff) + (sum >> 16);
         }
-        assert_eq!((sum, bytes.len()), (0xffff, 33));
+        assert_eq!((sum, bytes.len()), (0xffff, 31));
     }
 }

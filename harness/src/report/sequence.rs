@@ -1,4 +1,4 @@
-//! The end of a run as a sequence diagram (SVG): a column for each node, time going down, messages as arrows, faults as
+//! The end of a run as a sequence diagram (SVG): a column for each node, time going down, messages and packets as arrows, faults as
 //! bands behind them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +9,7 @@ use regatta_text::xml::escaped;
 
 use super::arrows::{Arrow, arrows};
 use super::events::{NodeEvent, message_name, message_of, step_name};
+use super::packets::{self, PacketArrow};
 use super::scale::{ROW, Scale};
 use crate::history::{Event, EventKind};
 use crate::run::{Artifacts, StepOutcome};
@@ -31,6 +32,11 @@ pub(super) fn svg(scenario: &Scenario, artifacts: &Artifacts) -> String {
     let columns = columns(scenario, artifacts, until);
     let mut picture = Picture { scenario, artifacts, columns, scale: Scale::default(), out: String::new() };
     let mut moments = picture.moments(until);
+    for arrow in packets::arrows(&artifacts.captured, 0, end_ns) {
+        for at_ns in [Some(arrow.packet.at_ns), arrow.service.arrives_ns].into_iter().flatten() {
+            moments.entry(at_ns.min(end_ns)).or_default();
+        }
+    }
     let earlier = moments.len().saturating_sub(MOMENTS_MAX + 1);
     let start_ns = moments.keys().nth(earlier).copied().unwrap_or(end_ns);
     moments.retain(|at, _| *at >= start_ns);
@@ -140,6 +146,7 @@ impl Picture<'_> {
             self.line("life", [x, TOP, x, bottom], "");
         }
         self.messages(events);
+        self.packets(start_ns, end_ns);
         self.marks(events);
         self.out.push_str("</svg>\n");
     }
@@ -197,13 +204,32 @@ impl Picture<'_> {
             match arrived {
                 Some(_) if from == to => self.line("local", [x1, y1, x1, y1], &title),
                 Some(at) => self.line(&format!("message {}", message.kind), [x1, y1, x2, self.y(at)], &title),
-                None => {
-                    let (x, y) = (x1 + (x2 - x1) * 0.35, y1 + 3.0);
-                    self.line("lost", [x1, y1, x, y], &format!("{title}: did not arrive"));
-                    self.text("cross", x, y + 4.0, "×");
-                }
+                None => self.lost([x1, y1, x2], &title),
             }
         }
+    }
+
+    /// Draws the packets of the services' own sockets in the same way.
+    fn packets(&mut self, start_ns: u64, end_ns: u64) {
+        let arrows: Vec<PacketArrow<'_>> =
+            packets::arrows(&self.artifacts.captured, start_ns, end_ns).collect();
+        for arrow in &arrows[arrows.len().saturating_sub(ARROWS_MAX)..] {
+            let x =
+                |host: usize| self.columns.get(self.scenario.nodes[host].name.as_str()).copied().map(Self::x);
+            let Some((x1, x2)) = x(arrow.service.from_host).zip(x(arrow.service.to_host)) else { continue };
+            let y1 = self.y(arrow.packet.at_ns);
+            match arrow.service.arrives_ns {
+                Some(at_ns) => self.line("message", [x1, y1, x2, self.y(at_ns.min(end_ns))], &arrow.title()),
+                None => self.lost([x1, y1, x2], &arrow.title()),
+            }
+        }
+    }
+
+    /// Draws the beginning of an arrow, and a cross.
+    fn lost(&mut self, [x1, y1, x2]: [f64; 3], title: &str) {
+        let (x, y) = (x1 + (x2 - x1) * 0.35, y1 + 3.0);
+        self.line("lost", [x1, y1, x, y], &format!("{title}: did not arrive"));
+        self.text("cross", x, y + 4.0, "×");
     }
 
     /// Draws steps at the left, and what happens to nodes beside their lines.

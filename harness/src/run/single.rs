@@ -18,11 +18,11 @@ use super::watchdog::{Watched, watch};
 use crate::behaviour::SharedState;
 use crate::fault::capture::Capture;
 use crate::history::{Event, EventKind, Logs, Recorder};
-use crate::platform;
 use crate::world::{
     self, Backend, CAPTURE_BYTES, Cluster, DockerRun, InprocBackend, LocalLauncher, PreviousBuild,
     ProcessBackend, Programs, Pulse, RunContext, RunSettings, Sim, SimBackend, SimClock, ViewParts,
 };
+use crate::{platform, system};
 
 /// Runs a scenario in a world, on its own thread and tokio runtime.
 ///
@@ -51,6 +51,9 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
         missing.push(format!(
             "all nodes of the `{world}` world are one program; two builds need `process` or `docker`"
         ));
+    }
+    if world::lacks_sockets(&scenario, world, &options.behaviours) {
+        missing.push(world::NO_SOCKETS.to_owned());
     }
     if missing.is_empty() {
         let previous = report.previous.as_ref().map(PreviousBuild::program);
@@ -136,13 +139,18 @@ fn in_real_time(
 
     let play = runner.clone().play(report.clone());
     let beating = runner.clone();
-    let played = watch(&context.pulse, runner.patience(), move || {
-        let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        tokio.spawn(async move { beating.beat().await });
-        let played = tokio.block_on(play);
-        tokio.shutdown_background();
-        io::Result::Ok(played)
-    })?;
+    let played = watch(
+        &context.pulse,
+        runner.patience(),
+        || (),
+        move || {
+            let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            tokio.spawn(async move { beating.beat().await });
+            let played = tokio.block_on(play);
+            tokio.shutdown_background();
+            io::Result::Ok(played)
+        },
+    )?;
 
     match played {
         Watched::Done(played) => *report = played?,
@@ -200,12 +208,17 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     };
 
     let recorder = &context.shared.recorder;
-    match watch(&context.pulse, runner.patience(), simulate)? {
+    match watch(&context.pulse, runner.patience(), || runner.warn_of_standstill(), simulate)? {
         Watched::Done(played) => {
             *report = played?.expect("only a simulation that stands still is halted");
             recorder.mix(&[sim.digest()]);
             mix_results(&context, report);
             report.digest = Some(recorder.digest());
+            report.notes.extend(sim.notes());
+            if !system::HAS_SOCKETS && !recorder.select(has_missed_sockets).is_empty() {
+                report.findings.clear();
+                report.add(Outcome::Unsupported, "world", world::NO_SOCKETS.to_owned());
+            }
         }
         Watched::Stuck(thread) => {
             // How far it came depends on the machine, so it has no digest.
@@ -220,6 +233,16 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
     report.escapes = sim.escapes();
     finish(report, &context, &*backend);
     Ok(())
+}
+
+/// Whether an event is the panic with which tokio refuses a socket in a runtime without I/O.
+fn has_missed_sockets(event: &Event) -> bool {
+    let (EventKind::Exited { reason: text, .. } | EventKind::TaskPanicked { message: text, .. }) =
+        &event.kind
+    else {
+        return false;
+    };
+    text.contains("IO is disabled")
 }
 
 /// Adds what the run reports to the digest. Datagrams need not show it.

@@ -18,6 +18,8 @@ use crate::world::Pulse;
 const THREAD: &str = "run";
 /// How often the pulse is read within the time that a run may stand still.
 const LOOKS: u32 = 10;
+/// So long a standstill is rarely work. A run may go on after it, so it is only a warning.
+const WARN_AFTER: Duration = Duration::from_secs(5);
 /// As much as the main thread has.
 const STACK_BYTES: usize = 8 << 20;
 /// How long the thread of a run that was given up may take to end.
@@ -47,7 +49,8 @@ impl Stuck {
     }
 }
 
-/// Does `work` on a new thread, until it is done or `pulse` has not beaten for `patience`.
+/// Does `work` on a new thread, until it is done or `pulse` has not beaten for `patience`. Calls `warn` once if that is
+/// long, after [`WARN_AFTER`].
 ///
 /// # Errors
 /// The operating system provides no thread.
@@ -57,6 +60,7 @@ impl Stuck {
 pub(super) fn watch<T: Send + 'static>(
     pulse: &Pulse,
     patience: Duration,
+    warn: impl FnOnce(),
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<Watched<T>> {
     // The watcher's allocations are no cost of a load.
@@ -70,7 +74,8 @@ pub(super) fn watch<T: Send + 'static>(
             })?;
         let id = signs.recv().map_err(io::Error::other)?;
 
-        let every = patience / LOOKS;
+        let every = (patience / LOOKS).min(WARN_AFTER / 2);
+        let mut warn = Some(warn).filter(|_| patience > 2 * WARN_AFTER && patience != Duration::MAX);
         let mut last = Look::now(pulse, id);
         let mut still = Duration::ZERO;
         while signs.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
@@ -84,6 +89,9 @@ pub(super) fn watch<T: Send + 'static>(
             }
             if still >= patience {
                 return Ok(Watched::Stuck(Stuck { id, signs }));
+            }
+            if let Some(warn) = warn.take_if(|_| still >= WARN_AFTER) {
+                warn();
             }
             last = look;
         }

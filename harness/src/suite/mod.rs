@@ -24,7 +24,7 @@ use crate::cli;
 use crate::report::folder;
 use crate::report::terminal::Reporter;
 use crate::run::{self, COMMAND, RunOptions};
-use crate::world::needs_linux;
+use crate::world::{lacks_sockets, needs_linux};
 
 /// The environment variable with the factor for all time limits.
 const TIME_FACTOR: &str = "REGATTA_TIME_FACTOR";
@@ -135,6 +135,7 @@ fn trials(folder: &Path, behaviours: &Behaviours, command: &Arc<str>, ignores_lo
     for (name, (scenario, world)) in names(folder, &tests).into_iter().zip(tests) {
         let is_ignored = ignores_long && scenario.is_long(world)
             || world == World::Docker
+            || lacks_sockets(&scenario, world, behaviours)
             || needs_linux(&scenario, world).is_some();
         trials.push(
             trial(name, scenario, world, behaviours.clone(), command.clone()).with_ignored_flag(is_ignored),

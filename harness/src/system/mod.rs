@@ -1,4 +1,4 @@
-//! The clocks and the randomness of the operating system, which a simulation replaces on its own threads.
+//! The clocks, the randomness and the sockets of the operating system, which a simulation replaces on its own threads.
 //!
 //! A program that contains the harness defines a few functions of the C library itself, so the standard library and every
 //! crate get those. On a thread that has not [entered](enter) a simulation, they only pass the call on:
@@ -7,18 +7,42 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `symbols` | those functions |
+//! | `escape` | what a simulation does not control |
+//! | `wakers` | the descriptors that wake simulated nodes |
 
+#![cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))),
+    expect(dead_code, reason = "only the functions of glibc call all of it")
+)]
+
+mod escape;
 // A second definition cannot be linked beside a static C library.
 #[cfg(any(
     target_os = "macos",
     all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))
 ))]
 mod symbols;
+pub(crate) mod wakers;
 
 use std::cell::Cell;
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::MutexGuard;
+use regatta_scenario::random::Random;
+
+pub(crate) use self::escape::Escape;
+use crate::sockets::Sockets;
+
+/// Whether `epoll` and sockets are defined again. Only then does each simulated node have a tokio runtime and sockets of its own.
+pub(crate) const HAS_SOCKETS: bool = cfg!(all(
+    target_os = "linux",
+    target_env = "gnu",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    not(target_feature = "crt-static"),
+    not(regatta_portable)
+));
 
 /// What stands in for the operating system. It may use the real one.
 pub(crate) trait Simulated: Send + Sync {
@@ -28,11 +52,23 @@ pub(crate) trait Simulated: Send + Sync {
     /// What `SystemTime` reads, since 1970.
     fn wall(&self) -> Duration;
 
-    /// Fills a buffer with random bytes.
-    fn fill(&self, bytes: &mut [u8]);
+    /// The source of its randomness.
+    fn random(&self) -> MutexGuard<'_, Random>;
+
+    /// The node whose code the thread runs.
+    fn node(&self) -> Option<Arc<str>>;
+
+    /// The sockets of all nodes, at the present time.
+    fn sockets(&self) -> MutexGuard<'_, Sockets>;
 
     /// The thread begins to wait for another one.
     fn waits(&self);
+
+    /// The thread waits without a timeout on the futex at this address. That takes one call of `wait`.
+    fn waits_on(&self, address: usize, wait: &mut dyn FnMut());
+
+    /// The thread wakes the futex at this address. Returns whether all threads that wait on it must be woken.
+    fn wakes(&self, address: usize) -> bool;
 
     /// Whether [`waits`](Self::waits) would now let other threads run, and wait for them.
     #[cfg(target_os = "macos")]
@@ -46,20 +82,21 @@ pub(crate) trait Simulated: Send + Sync {
 
     /// The thread uses something that no simulation can repeat.
     fn escapes(&self, escape: Escape);
-}
 
-/// A way out of a simulation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Escape {
-    Socket,
-    Thread,
-    /// A task of `spawn_blocking` runs beside the simulation.
-    BlockingTask,
+    /// The thread starts another one. Returns whether that is outside of the simulation.
+    fn starts_thread(&self) -> bool;
 }
 
 thread_local! {
     /// It has no destructor, so that it can be read at any time. An [`Entered`] of this thread keeps it alive.
     static CURRENT: Cell<Option<NonNull<dyn Simulated>>> = const { Cell::new(None) };
+    /// See [`on_socket`].
+    static ON_SOCKET: Cell<Option<fn()>> = const { Cell::new(None) };
+}
+
+/// Calls a function whenever this thread opens a real socket of IPv4 or IPv6.
+pub(crate) fn on_socket(call: fn()) {
+    ON_SOCKET.set(Some(call));
 }
 
 /// Gives this thread a simulated system, until the result is dropped.

@@ -70,6 +70,11 @@ pub(crate) trait Backend: Send + Sync {
     /// Calls `hook` after each poll of a task, if the backend has virtual time.
     fn between_tasks(&self, _hook: Hook) {}
 
+    /// The nodes whose tasks of tokio keep a simulation busy. Blocks the thread for a moment.
+    fn busy_tasks(&self) -> Vec<Busy> {
+        Vec::new()
+    }
+
     /// Applies these rules if the backend has one network for all nodes. Otherwise returns `false`, and each
     /// node has to be told.
     fn set_network(&self, _network: &Network) -> bool {

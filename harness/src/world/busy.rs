@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,8 @@ const SAMPLE_FOR_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Busy {
     pub(crate) node: String,
-    /// Its label; without one, a name or the type of its body. Processes that share this count as one.
+    /// Its label; without one, a name or the type of its body. Processes that share this count as one. It is empty for
+    /// the tasks of tokio.
     pub(crate) process: String,
     /// The samples in which it ran.
     pub(crate) hits: u32,
@@ -36,6 +38,29 @@ impl Busy {
     pub(crate) const fn is_blocking(&self) -> bool {
         self.hits >= self.samples
     }
+
+    /// Its share of the samples.
+    pub(crate) fn per_mille(&self) -> u32 {
+        1_000 * self.hits / self.samples.max(1)
+    }
+}
+
+/// Samples on which node tasks of tokio are `running`, and blocks the thread for that long.
+pub(super) fn sample_tasks(running: impl Fn() -> Option<Arc<str>>) -> Vec<Busy> {
+    let mut hits: BTreeMap<Arc<str>, u32> = BTreeMap::new();
+    for _ in 0..HITS_WANTED {
+        if let Some(node) = running() {
+            *hits.entry(node).or_default() += 1;
+        }
+        thread::sleep(SAMPLE_EVERY);
+    }
+    let busy = |(node, hits): (Arc<str>, u32)| Busy {
+        node: node.to_string(),
+        process: String::new(),
+        hits,
+        samples: HITS_WANTED,
+    };
+    hits.into_iter().map(busy).collect()
 }
 
 /// Samples the processes of these nodes, and blocks the thread for that long. The busiest process comes first.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::Clock;
 use regatta_scenario::Scenario;
+use regatta_scenario::model::Tcp;
 use serde::{Deserialize, Serialize};
 
 use super::pulse::Pulse;
@@ -44,6 +45,7 @@ impl RunContext {
             seed: self.settings.seed,
             chance: self.scenario.fault_points,
             starts_before: 0,
+            cluster_uses_tcp: self.scenario.nodes.iter().any(|node| node.tcp != Tcp::Off),
         }
     }
 }

@@ -16,30 +16,34 @@ use super::command::{NodeCommand, NodeReply};
 use super::context::RunContext;
 use super::error::{NodeError, StartError};
 use super::tasks::leftover_tasks;
-use super::udp::{UdpNode, address, network};
+use super::udp::{LoopbackNetwork, UdpNode};
 use super::view::NodeView;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
 use crate::fault::socket::Tap;
 use crate::platform;
 
+/// How long the threads of a stopped service may take to end. A blocking task may never.
+const END_WITHIN: Duration = Duration::from_secs(2);
+
 /// Starts nodes in this OS process.
 pub(crate) struct InprocBackend {
     context: Arc<RunContext>,
-    /// The third byte of the loopback addresses.
-    network: u8,
+    network: LoopbackNetwork,
 }
 
 impl InprocBackend {
     pub(crate) fn new(context: Arc<RunContext>) -> Self {
-        Self { context, network: network() }
+        let network = LoopbackNetwork::new();
+        context.shared.set_hosts(&context.scenario, |node| network.address(node).ip());
+        Self { context, network }
     }
 
     fn start(&self, launch: &NodeLaunch, identity: &Identity) -> Result<NodeHandle, StartError> {
         let tokio = self.runtime(launch)?;
         let started = {
             let _inside = tokio.enter();
-            UdpNode::start(&self.context, launch, identity, address(self.network, launch.index))
+            UdpNode::start(&self.context, launch, identity, self.network.address(launch.index))
         };
         let node = match started {
             Ok(node) => node,
@@ -180,6 +184,12 @@ impl NodeControl for InprocControl {
             let running = self.running.lock().take();
             let Some(Running { node, tokio, .. }) = running else { return Vec::new() };
             drop(node);
+            // The tasks of a service with sockets end with its node, as when its program exits. Its next start needs the ports.
+            if self.context.shared.instruments.has_own_sockets(&self.name) {
+                let _ended = tokio::task::spawn_blocking(move || tokio.shutdown_timeout(END_WITHIN)).await;
+                return Vec::new();
+            }
+
             let metrics = tokio.metrics();
             let left = leftover_tasks(|| metrics.num_alive_tasks()).await;
             tokio.shutdown_background();

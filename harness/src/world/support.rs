@@ -3,7 +3,8 @@
 use regatta_scenario::model::Tcp;
 use regatta_scenario::{Capability, Scenario, World};
 
-use crate::platform;
+use crate::behaviour::Behaviours;
+use crate::{platform, system};
 
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]
@@ -17,6 +18,16 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
         }
     };
     missing.map(reason).chain(needs_linux(scenario, world).map(str::to_owned)).collect()
+}
+
+/// Why a simulation is unsupported whose service has sockets, where those cannot be simulated.
+pub(crate) const NO_SOCKETS: &str = "the sockets of a service are simulated only on Linux, with a dynamically linked glibc; use `inproc` or `process`";
+
+/// Whether that is known of a run before it starts.
+pub(crate) fn lacks_sockets(scenario: &Scenario, world: World, behaviours: &Behaviours) -> bool {
+    let has_service =
+        scenario.processes.iter().any(|process| behaviours.services.contains(&process.behaviour));
+    has_service && world == World::Sim && !system::HAS_SOCKETS
 }
 
 /// Why a run needs Linux, if it does and this is another system.
@@ -50,6 +61,7 @@ fn supports(world: World, need: Capability) -> bool {
     match (need.0, need.1) {
         // These need real threads.
         ("fault kind", "cpu-hog") | ("model", "curve" | "search over rates") => world != World::Sim,
+        ("key", "during_write" | "after_write") => world == World::Sim,
         _ => world == World::Docker || !needs_container(need),
     }
 }

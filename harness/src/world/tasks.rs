@@ -49,5 +49,9 @@ pub(super) async fn leftover_tasks(count: impl Fn() -> usize) -> Option<String> 
         tokio::time::sleep(COUNT_EVERY).await;
         counts += 1;
     }
-    Some(count()).filter(|left| *left > 0).map(|left| format!("{left} tasks"))
+    match count() {
+        0 => None,
+        1 => Some("a task that its code has spawned".to_owned()),
+        left => Some(format!("{left} tasks that its code has spawned")),
+    }
 }

@@ -1,7 +1,7 @@
 //! A node on a real UDP socket, for the worlds in real time.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
@@ -18,23 +18,44 @@ use super::error::StartError;
 use crate::fault::capture::Capture;
 use crate::fault::network::{Network, NodeIndex};
 use crate::fault::socket::{FaultSocket, Tap, bind_socket};
+use crate::instrument::for_the_harness;
 use crate::platform;
 
 /// Bytes of a node's last datagrams that are kept for a report.
 pub(crate) const CAPTURE_BYTES: usize = 8 << 20;
 
-/// The third byte of a run's loopback addresses: different for each run of this OS process, and most likely
-/// different from those of other OS processes.
-pub(super) fn network() -> u8 {
-    static RUNS: AtomicU32 = AtomicU32::new(0);
-    let run = RUNS.fetch_add(1, Relaxed).wrapping_add(std::process::id().wrapping_mul(7));
-    (run % 250) as u8 + 1
+/// The port and the last byte of the address at which a run holds its [`LoopbackNetwork`]. No node has that address.
+const HELD_AT: (u8, u16) = (254, 47_700);
+/// How many values the last two bytes of a node's address each have.
+const NUMBERS: u32 = 250;
+
+/// The loopback addresses of a run. No other run on the machine has them meanwhile, so a service can listen on a fixed port.
+pub(super) struct LoopbackNetwork {
+    third_byte: u8,
+    /// `None` if all networks are held, or if all nodes have one address anyway.
+    _held: Option<UdpSocket>,
 }
 
-/// The loopback address of a node, with any port.
-pub(super) fn address(network: u8, index: NodeIndex) -> SocketAddr {
-    let host = u8::try_from(index % 250 + 1).unwrap_or(1);
-    SocketAddr::from((platform::loopback(network, host), 0))
+impl LoopbackNetwork {
+    pub(super) fn new() -> Self {
+        // Runs begin their search in different places, and do not take a network that was just given up.
+        static RUNS: AtomicU32 = AtomicU32::new(0);
+        let first = RUNS.fetch_add(1, Relaxed).wrapping_add(std::process::id().wrapping_mul(7)) % NUMBERS;
+        let third_byte = |offset| ((first + offset) % NUMBERS) as u8 + 1;
+
+        let hold = |third_byte| {
+            let held = UdpSocket::bind((platform::loopback(third_byte, HELD_AT.0), HELD_AT.1)).ok()?;
+            Some(Self { third_byte, _held: Some(held) })
+        };
+        let free = platform::IS_LINUX.then(|| (0..NUMBERS).map(third_byte).find_map(hold));
+        free.flatten().unwrap_or_else(|| Self { third_byte: third_byte(0), _held: None })
+    }
+
+    /// The address of a node, with any port.
+    pub(super) fn address(&self, index: NodeIndex) -> SocketAddr {
+        let host = (index % NUMBERS as usize) as u8 + 1;
+        SocketAddr::from((platform::loopback(self.third_byte, host), 0))
+    }
 }
 
 /// A node that was started on a real socket.
@@ -148,7 +169,8 @@ impl NodePlatform for UdpPlatform {
 
     fn rebind(&self) -> io::Result<SocketAddr> {
         let _inside = self.tokio.enter();
-        self.tap.as_ref().ok_or(io::ErrorKind::Unsupported)?.rebind()
+        let tap = self.tap.as_ref().ok_or(io::ErrorKind::Unsupported)?;
+        for_the_harness(|| tap.rebind())
     }
 
     fn spawn(&self, task: Boxed<()>) {

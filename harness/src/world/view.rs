@@ -1,5 +1,6 @@
 //! What one node shows of itself and the cluster at one moment.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use regatta::actor::ProcessInfo;
@@ -67,6 +68,12 @@ pub(crate) struct Counted {
     pub(crate) memory_kib: u64,
     /// The calls that its processes have waited for long.
     pub(crate) calls: Vec<LongCall>,
+    /// The states that its service reports.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) states: BTreeSet<String>,
+    /// Whether a process of another node has sent it anything.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_received_signals: bool,
     /// What it has measured, if the run is watched.
     pub(crate) gauges: Option<Gauges>,
 }
@@ -185,6 +192,8 @@ impl Counted {
             processes: if parts.processes { processes(node) } else { Vec::new() },
             memory_kib: if parts.memory { resident_kib() / MEMORY_STEP_KIB * MEMORY_STEP_KIB } else { 0 },
             calls: Vec::new(),
+            states: BTreeSet::new(),
+            has_received_signals: stats.signals_received > 0,
             gauges: None,
         }
     }

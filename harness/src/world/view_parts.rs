@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// Up to so many global names are in every view: reports and events show them.
 const NAMES_ALWAYS: usize = 1_000;
 /// The built-in checkers that do not read the nodes' global names.
-const CHECKERS_WITHOUT_NAMES: [&str; 4] = ["order", "delivery", "down-once", "linearizable"];
+const CHECKERS_WITHOUT_NAMES: [&str; 5] = ["order", "delivery", "down-once", "linearizable", "answers-again"];
 
 /// The large parts of views that a scenario reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

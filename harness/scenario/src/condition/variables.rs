@@ -44,6 +44,7 @@ fn node() -> Shape {
         ("build", words(&BUILDS)),
         ("running", Shape::Bool),
         ("ready", Shape::Bool),
+        ("states", texts()),
         ("members", texts()),
         ("connections", texts()),
         ("statuses", Shape::map(Shape::TEXT, words(&STATUSES))),

@@ -154,6 +154,8 @@ impl Draft {
                 let mut strike = Table::default();
                 strike.set("at", Node::text(written(*at)));
                 strike.entries.extend(concrete(fault).entries.into_iter().filter(|entry| entry.key != "at"));
+                // The time is that at which the fault began, after its wait.
+                strike.remove(&["during_write", "after_write"]);
                 strike
             };
             nemesis.set("strikes", strikes.iter().map(|it| strike(it).into()).collect::<Node>());

@@ -42,6 +42,8 @@ pub struct Node {
     pub start: StartMode,
     /// The build that it runs until an `upgrade` step gives it the other one.
     pub build: Build,
+    /// Whether it belongs to the cluster. If not, it dials no node and no node dials it.
+    pub cluster: bool,
     /// The nodes that it dials when it starts.
     pub connect: Connect,
     /// Whether its threads stay on one core, where time is real. The core is chosen by its place among the nodes.

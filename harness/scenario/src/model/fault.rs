@@ -18,8 +18,29 @@ pub struct Fault {
     pub kind: FaultKind,
     /// When it ends by itself; if absent, it stays until it is healed.
     pub hold: Option<Duration>,
+    /// The write for which it waits.
+    pub aim: Option<WriteAim>,
     /// The table that it was read from, to write it into another file.
     pub(crate) table: Table,
+}
+
+/// A write to a node's data folder that makes something durable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct WriteAim {
+    /// The name of the file; any file if absent.
+    pub file: Option<String>,
+    /// When the fault begins.
+    pub moment: WriteMoment,
+}
+
+/// A moment of a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WriteMoment {
+    /// The write has begun, and is not durable yet.
+    During,
+    /// The write has returned, and the code that waited for it has run until it waits again.
+    After,
 }
 
 /// What goes wrong.
@@ -229,6 +250,8 @@ pub enum Target {
     MinorityOf(Vec<String>),
     /// The smallest majority of these nodes, chosen by the seed.
     MajorityOf(Vec<String>),
+    /// One of the nodes whose service reports this state, chosen by the seed.
+    InState(String),
 }
 
 impl Target {

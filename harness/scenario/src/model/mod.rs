@@ -22,7 +22,7 @@ pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{
     Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides,
-    Target,
+    Target, WriteAim, WriteMoment,
 };
 pub use load::{
     AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,

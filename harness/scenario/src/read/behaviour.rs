@@ -127,6 +127,25 @@ impl Fields<'_> {
         self.value(key, "echo", schema, |given| given.known("behaviour", self.behaviours()))
     }
 
+    /// The ranges from which `explore` draws arguments. A run of the file itself does not use them.
+    pub(super) fn ranges(&self, key: &'static str) {
+        let number = json!({ "type": "integer", "minimum": 0 });
+        let range = json!({ "type": "array", "items": number, "minItems": 2, "maxItems": 2 });
+        let schema = &|| json!({ "type": "object", "additionalProperties": range });
+        let ranges = self.value(key, "{ every_ms = [1, 1000] }", schema, |given| {
+            let table = given.node.as_table().or_else(|| given.wrong_type("a table of ranges"))?;
+            for entry in &table.entries {
+                let ends = serde_json::to_value(&entry.node).and_then(serde_json::from_value::<[u64; 2]>);
+                if !ends.is_ok_and(|[low, high]| low <= high) {
+                    let message = format!("`{}` of `{key}` is not a range of whole numbers", entry.key);
+                    given.report(message, "give the lowest and the highest value, as in `[1, 1000]`");
+                }
+            }
+            Some(())
+        });
+        ranges.about("The lowest and highest values that `explore` gives to arguments.").optional();
+    }
+
     /// `args`: what a process with this behaviour is given.
     pub(super) fn args(&self, behaviour: &str) -> Option<Json> {
         let is_registered = self.context.vocabulary.behaviours.contains(behaviour);

@@ -63,7 +63,7 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         check_name(f, name, count);
     }
     let words = [("first", Connect::First), ("none", Connect::To(Vec::new()))];
-    let node = Node {
+    let mut node = Node {
         name: String::new(),
         group: name.required(),
         trust: f.trust("trust").or("member".to_owned()),
@@ -73,6 +73,10 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
             .word("build")
             .about("The build that it starts on; `--previous` names the previous one.")
             .or_default(),
+        cluster: f
+            .flag("cluster")
+            .about("`false` for a machine whose service has only sockets of its own.")
+            .or(true),
         connect: f.nodes_or("connect", "nodes", &words, Connect::To).or(Connect::First),
         pin: f.flag("pin").or(false),
         spin: f.duration("spin").optional(),
@@ -82,6 +86,13 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
         limits: f.table("limits", limits).or_default(),
     };
+    if !node.cluster {
+        node.connect = Connect::To(Vec::new());
+        for key in ["connect", "connect_all", "expect_nodes", "tcp"] {
+            f.ignores(key, "the node belongs to no cluster");
+        }
+    }
+
     let one = |index| {
         let mut node = Node { name: numbered(&node.group, count, index), ..node.clone() };
         if let Connect::To(nodes) = &mut node.connect {
@@ -135,6 +146,7 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let mailbox = f.table("mailbox", mailbox).optional();
     let count = f.integer("count", 1..=PROCESS_COUNT_MAX).optional();
     let args = f.args(&behaviour);
+    f.ranges("vary");
     let base = label.as_ref().or(global.as_ref()).or(name.as_ref()).unwrap_or(&behaviour);
     let nth = |name: &Option<String>, index| name.as_ref().map(|name| numbered(name, count, index));
     let one = |Instance { label, node, index }| Process {

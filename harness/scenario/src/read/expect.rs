@@ -6,8 +6,8 @@ use super::schema;
 use crate::model::{Expectation, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
-const CHECKERS: [&str; 7] =
-    ["order", "delivery", "down-once", "names", "linearizable", "no-panic", "finished"];
+const CHECKERS: [&str; 8] =
+    ["order", "delivery", "down-once", "names", "linearizable", "no-panic", "finished", "answers-again"];
 
 /// When a condition must hold.
 const RULES: &[Choice<Rule>] = &[

@@ -11,6 +11,7 @@ use super::names::choice_in_group;
 use super::schema;
 use crate::model::{
     Effect, Fault, FaultKind, Nemesis, NetworkShape, NodeFault, PartitionShape, Path, Sides, Strikes, Target,
+    WriteAim, WriteMoment,
 };
 
 /// The faults. To add one, add it here and to [`FaultKind`].
@@ -113,7 +114,27 @@ pub(super) fn fault(f: &Fields<'_>) -> Fault {
     if matches!(kind, FaultKind::Nodes(NodeFault::Rebind, _)) {
         f.ignores("hold", "the nodes keep their new addresses");
     }
-    Fault { id, name, kind, hold, table: f.table.clone() }
+    Fault { id, name, kind, hold, aim: write_aim(f), table: f.table.clone() }
+}
+
+fn write_aim(f: &Fields<'_>) -> Option<WriteAim> {
+    let read = |key, moment, about| {
+        let file = f.text(key, "*").about(about).optional()?;
+        f.needs("key", key);
+        Some(WriteAim { file: Some(file).filter(|file| file != "*"), moment })
+    };
+    let during =
+        read("during_write", WriteMoment::During, "Waits until a node writes this file, or any for `*`.");
+    let after =
+        read("after_write", WriteMoment::After, "Waits until a node has written this file, or any for `*`.");
+    if during.is_some() && after.is_some() {
+        f.report(
+            "after_write",
+            "a fault begins either during a write or after one",
+            "remove one of the two keys",
+        );
+    }
+    during.or(after)
 }
 
 impl Placeholder for Sides {

@@ -59,6 +59,9 @@ const CHOICES_IN_GROUP: &[Choice<Target>] = &[
     Choice::keys("majority_of", "The smallest majority of these nodes.", |f, key| {
         Target::MajorityOf(group(f, key))
     }),
+    Choice::keys("in_state", "One of the nodes whose service reports this state.", |f, key| {
+        Target::InState(f.text(key, "leader").required())
+    }),
 ];
 
 /// Reads a target that is written as a table.

@@ -20,7 +20,7 @@ pub struct PortableFault {
 }
 
 impl From<Fault> for PortableFault {
-    fn from(Fault { id, name, kind, hold, table }: Fault) -> Self {
+    fn from(Fault { id, name, kind, hold, table, .. }: Fault) -> Self {
         Self { id, name: name.to_owned(), kind, hold, table: tree::inline(&Node::from(table)) }
     }
 }
@@ -29,6 +29,7 @@ impl From<PortableFault> for Fault {
     fn from(PortableFault { id, name, kind, hold, table }: PortableFault) -> Self {
         let name = FAULTS.iter().map(|fault| fault.name).find(|known| *known == name).unwrap_or_default();
         let line = tree::parse(&format!("fault = {table}"), &Problems::default());
-        Self { id, name, kind, hold, table: line.table("fault").cloned().unwrap_or_default() }
+        // A fault that has begun waits for no write.
+        Self { id, name, kind, hold, aim: None, table: line.table("fault").cloned().unwrap_or_default() }
     }
 }

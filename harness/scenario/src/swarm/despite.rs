@@ -68,6 +68,10 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
 /// The expectations that every file gets: id, rule and value.
 fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, &str)> {
     let mut added = vec![("explore-no-panic", "history", "no-panic")];
+    // Only a suite's own behaviours can be clients of a model.
+    if scenario.processes.iter().any(|process| crate::behaviours().all(|known| known != process.behaviour)) {
+        added.push(("explore-answers-again", "history", "answers-again"));
+    }
     if is_mesh(scenario) {
         added.push(("explore-converges", "finally", CONVERGES));
     }

@@ -9,16 +9,21 @@
 
 // | File | Job |
 // |---|---|
+// | `aims` | the states and writes at which faults are aimed |
+// | `arguments` | the arguments of one seed |
 // | `base` | what the files of all seeds share |
 // | `despite` | which expectations must hold under which faults |
 // | `strikes` | the faults of one seed |
 
+mod aims;
+mod arguments;
 mod base;
 mod despite;
 mod strikes;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::Words;
@@ -27,6 +32,7 @@ use crate::model::{FaultFamily, Scenario, StartMode};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
+use aims::Aims;
 use despite::Claim;
 use strikes::Storm;
 
@@ -41,6 +47,7 @@ pub struct Swarm {
     first_nodes: Vec<String>,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,
+    aims: Aims,
 }
 
 impl Swarm {
@@ -51,7 +58,14 @@ impl Swarm {
         let claims = despite::rewrite(scenario, &mut base);
         let first_nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
         let first_nodes = first_nodes.map(|node| node.name.clone()).collect();
-        Self { title: scenario.title(), base, claims, first_nodes, moments: Vec::new() }
+        Self {
+            title: scenario.title(),
+            base,
+            claims,
+            first_nodes,
+            moments: Vec::new(),
+            aims: Aims::default(),
+        }
     }
 
     /// The file without added faults. A run of it tells [`learn`](Self::learn) what to expect.
@@ -67,6 +81,11 @@ impl Swarm {
         for claim in self.claims.iter_mut().filter(|claim| claim.is_assumed && has_failed(&claim.id)) {
             claim.despite.clear();
         }
+    }
+
+    /// Learns from that run which states the service reports, and which files it writes. Some faults are then aimed at those.
+    pub fn learn_aims(&mut self, states: BTreeSet<String>, files: BTreeSet<String>) {
+        self.aims = Aims { states: Vec::from_iter(states), files: Vec::from_iter(files) };
     }
 
     /// The ids of the expectations that are judged under some added faults.
@@ -90,7 +109,9 @@ impl Swarm {
         if random.happens(SEEDED_ORDER) {
             tree.set("process_order", Node::text("seeded"));
         }
-        let storm = Storm::draw(&families, &self.first_nodes, &self.moments, &mut random);
+        let mut storm = Storm::draw(&families, &self.first_nodes, &self.moments, &mut random);
+        storm.faults_mut().for_each(|fault| self.aims.aim(fault, &mut random));
+        arguments::draw(tree, &mut random);
         storm.add_to(tree, &self.first_nodes);
         draft.text()
     }

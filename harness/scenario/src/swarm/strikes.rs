@@ -54,6 +54,11 @@ impl Storm {
         Self { first_cut, strikes, tail, fault_points }
     }
 
+    /// The tables of its strikes.
+    pub(super) fn faults_mut(&mut self) -> impl Iterator<Item = &mut Table> {
+        self.strikes.iter_mut().map(|(_, fault)| fault)
+    }
+
     /// Adds the faults to a file, in which `nodes` start before the first step.
     pub(super) fn add_to(self, tree: &mut Table, nodes: &[String]) {
         if let Some(share) = self.fault_points {

@@ -1,6 +1,8 @@
 //! Starts and ends faults: those of steps, and the random ones of nemeses.
 
+mod aim;
 mod injector;
 mod nemesis;
 
+pub(crate) use aim::when_due;
 pub(crate) use injector::{FaultInjector, rule_of};

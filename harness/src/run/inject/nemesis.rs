@@ -8,6 +8,7 @@ use regatta_scenario::model::{Distribution, Fault, Nemesis, Strikes};
 use regatta_scenario::random::Random;
 use tokio::time::{Instant, sleep_until};
 
+use super::aim::when_due;
 use super::injector::FaultInjector;
 use crate::fault::network::Key;
 use crate::run::session::FaultOrigin;
@@ -48,11 +49,18 @@ impl FaultInjector {
         self.session.faults.nemeses.lock().insert(index, self.session.points.now());
         let mut plan = Plan::new(nemesis, self.session.options.seed, index);
         while let Some((at, chosen, fault)) = plan.next() {
-            tokio::select! {
+            let due = async {
+                sleep_until(at).await;
+                when_due(&self.session, &fault).await
+            };
+            let due = tokio::select! {
                 biased;
                 () = &mut ends => return,
-                () = sleep_until(at) => {}
-            }
+                due = due => due,
+            };
+            let Ok(fault) = due.inspect_err(|error| tracing::debug!(error.message, "a strike missed")) else {
+                continue;
+            };
             let _one = self.striking.lock().await;
             if *self.over.borrow() {
                 return;

@@ -95,6 +95,7 @@ fn node(described: &Node, build: Build, view: Option<&NodeView>, label: impl Fn(
         ("build", text(build.name())),
         ("running", Value::Bool(view.is_some())),
         ("ready", Value::Bool(counted.is_ready)),
+        ("states", texts(&counted.states)),
         ("members", texts(&shown.members)),
         ("statuses", map(shown.statuses.iter().map(|(node, status)| (node.as_str(), text(status))))),
         ("view", text(&shown.view)),

@@ -1,6 +1,6 @@
 //! A run that stands still: how long it may, and the finding that says where it stood and which process was busy.
 
-use std::io;
+use std::io::{self, Write};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use regatta_scenario::World;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::model::Rule;
+use regatta_text::printable;
 use tokio::time::{sleep, timeout};
 
 use super::runner::{ScenarioRunner, Stage};
@@ -78,6 +79,23 @@ impl ScenarioRunner {
             blocked.push(node);
         }
         blocked
+    }
+
+    /// Names what keeps a simulation from going on, long before it is given up. Runs on another thread.
+    pub(crate) fn warn_of_standstill(&self) {
+        let Session { cluster, scenario, .. } = &*self.session;
+        if *self.stage.lock() == Stage::Verdict {
+            return;
+        }
+        let Ok(tokio) = tokio::runtime::Builder::new_current_thread().enable_time().build() else { return };
+
+        let title = scenario.title();
+        let seconds = self.patience().as_secs();
+        let message =
+            format!("virtual time stands still in {title}, which is given up after {seconds} s of that");
+        let found =
+            blame(STANDSTILL, &message, tokio.block_on(cluster.busy(&cluster.with_threads())).as_deref());
+        let _unseen = writeln!(io::stderr(), "warning: {}", printable(&found.message.replace('\n', "; ")));
     }
 
     /// Completes the report of a run whose thread stands still. Runs on another thread.

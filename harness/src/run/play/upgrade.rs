@@ -44,6 +44,7 @@ fn choose(session: &Session, target: &Target, to: Build) -> Result<Vec<String>, 
         Target::Nodes(nodes) => nodes.clone(),
         // A node that has crashed must not stay behind.
         Target::All => all.collect(),
+        Target::InState(_) => session.targets(target)?,
         _ => target.group().map_or_else(|| all.collect(), <[String]>::to_vec),
     };
     nodes.retain(|node| session.cluster.build(node) != to);
@@ -53,7 +54,7 @@ fn choose(session: &Session, target: &Target, to: Build) -> Result<Vec<String>, 
 
     match target {
         Target::Nodes(_) | Target::All => Ok(nodes),
-        Target::One | Target::OneOf(_) => session.targets(&Target::OneOf(nodes)),
+        Target::One | Target::OneOf(_) | Target::InState(_) => session.targets(&Target::OneOf(nodes)),
         Target::Minority | Target::MinorityOf(_) => session.targets(&Target::MinorityOf(nodes)),
         Target::Majority | Target::MajorityOf(_) => session.targets(&Target::MajorityOf(nodes)),
     }

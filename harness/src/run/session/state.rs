@@ -12,6 +12,7 @@ use regatta_scenario::document::{Figures, Finding, Outcome, ProcessExit};
 use regatta_scenario::model::Target;
 use regatta_scenario::random::Random;
 use regatta_scenario::{Scenario, World};
+use regatta_text::name_text;
 
 use super::error::StepError;
 use super::faults::FaultLog;
@@ -129,20 +130,35 @@ impl Session {
         all.filter(|name| self.cluster.is_running(name)).collect()
     }
 
+    /// The running nodes among which a target chooses.
+    pub(crate) fn candidates(&self, target: &Target) -> Vec<String> {
+        let mut running = self.running();
+        running.retain(|node| match target {
+            Target::Nodes(nodes) => nodes.contains(node),
+            Target::InState(state) => {
+                self.cluster.node(node).is_ok_and(|node| node.control.view().counted.states.contains(state))
+            }
+            _ => target.group().is_none_or(|group| group.contains(node)),
+        });
+        running
+    }
+
     /// The nodes that a target stands for.
     ///
     /// # Errors
     /// If it stands for no node: such a step would prove nothing.
     pub(crate) fn targets(&self, target: &Target) -> Result<Vec<String>, StepError> {
-        let mut running = self.running();
-        if let Some(group) = target.group() {
-            running.retain(|node| group.contains(node));
-        }
-
+        let running = self.candidates(target);
         let count = match target {
             Target::Nodes(nodes) => return Ok(nodes.clone()),
             Target::All => running.len(),
-            Target::One | Target::OneOf(_) => 1,
+            Target::InState(state) if running.is_empty() => {
+                let state = name_text(state);
+                return Err(
+                    format!("no node is meant: none reports the state `{state}`; `await` it first").into()
+                );
+            }
+            Target::One | Target::OneOf(_) | Target::InState(_) => 1,
             Target::Minority | Target::MinorityOf(_) => running.len().saturating_sub(1) / 2,
             Target::Majority | Target::MajorityOf(_) => running.len() / 2 + 1,
         };

@@ -1,6 +1,6 @@
 //! What explains a run: kept for the report of one that did not pass.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta::{Incarnation, Pid};
@@ -45,6 +45,8 @@ pub(crate) struct Artifacts {
     pub(crate) registries: Vec<(String, Vec<(String, String)>)>,
     /// What checkers add to the folder, by file name.
     pub(crate) files: BTreeMap<String, String>,
+    /// The first files that nodes have written to their simulated disks.
+    pub(crate) written: BTreeSet<String>,
     /// When the run ended.
     pub(crate) ended: Duration,
 }
@@ -82,6 +84,7 @@ impl Artifacts {
             nemeses: faults.nemeses.lock().clone(),
             captured,
             datagrams_forgotten,
+            written: shared.folders.writes.files(),
             ended,
             ..Self::default()
         }

@@ -16,14 +16,18 @@ pub(crate) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding
         return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
     };
 
-    let named = |busy: &Busy| format!("`{}` on {}", name_text(&busy.process), busy.node);
+    let named = |busy: &Busy| match busy.process.as_str() {
+        "" => format!("a task of tokio on {}", busy.node),
+        process => format!("`{}` on {}", name_text(process), busy.node),
+    };
     let Some(busiest) = busy.first() else {
         let cause = "no process was running; look for a task that a process has spawned, or a destructor";
         return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
     };
 
     let cause = if busiest.is_blocking() { ", which does not yield" } else { "" };
-    let message = format!("{message}\nthe busiest process is {}{cause}", named(busiest));
+    let subject = if busiest.process.is_empty() { "code" } else { "process" };
+    let message = format!("{message}\nthe busiest {subject} is {}{cause}", named(busiest));
     let rows = busy.iter().take(BUSY_SHOWN_MAX);
     let rows = rows.map(|busy| format!("{} ran in {} of {} samples", named(busy), busy.hits, busy.samples));
     let values = (busy.len() > 1).then(|| rows.collect::<Vec<_>>().join("\n"));

@@ -10,8 +10,10 @@ use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
 use regatta_text::name_text;
 
-use super::linear;
-use crate::history::{AppliedFault, EVENTS_MAX, FinishedRun, History, Rules, Subject};
+use super::{linear, reach};
+use crate::history::{
+    AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, Rules, SERVICE_FAILED, Subject,
+};
 use crate::run::inject::rule_of;
 use crate::run::observe::{Monitor, Views};
 use crate::run::session::{FaultOrigin, Session, finding};
@@ -160,8 +162,23 @@ pub(crate) fn judge_exits(session: &Session) {
             ..finding(Outcome::Fail, EXITED, message)
         })
     });
-    let exits: Vec<Finding> = exits.collect();
+    let exits: Vec<Finding> = exits.chain(failed_service(session)).collect();
     session.results.lock().findings.splice(..0, exits);
+}
+
+/// The first service that has ended with an error.
+fn failed_service(session: &Session) -> Option<Finding> {
+    if session.options.behaviours.services.is_empty() {
+        return None;
+    }
+    let is_error =
+        |event: &Event| matches!(&event.kind, EventKind::Recorded { kind, .. } if kind == SERVICE_FAILED);
+    let Event { at_ns, kind } = session.shared.recorder.select(is_error).into_iter().next()?;
+    let EventKind::Recorded { node, value, .. } = kind else { return None };
+
+    let seconds = at_ns as f64 / 1e9;
+    let values = Some(format!("on `{node}`, {seconds:.3} s into the run: {}", value.as_str()?));
+    Some(Finding { values, ..finding(Outcome::Fail, EXITED, "a service has ended with an error") })
 }
 
 /// One finding for each rule that is broken, with its first violation.
@@ -234,7 +251,8 @@ pub(crate) fn judge_always(session: &Session) {
         session.find(finding(Outcome::Invalid, "by hand", message));
         return;
     }
-    if session.scenario.tolerates(Tolerance::IdleFaults) {
+    reach::judge(session);
+    if session.has_findings() || session.scenario.tolerates(Tolerance::IdleFaults) {
         return;
     }
     for (origin, what) in session.faults.without_effect(&session.scenario, &session.cluster.counts()) {

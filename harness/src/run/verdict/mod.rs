@@ -4,6 +4,7 @@ mod artifacts;
 mod blame;
 mod judge;
 pub(super) mod linear;
+mod reach;
 mod report;
 pub(super) mod timeline;
 

@@ -1,6 +1,7 @@
 //! The functions through which a program sleeps, waits and gets randomness on Linux.
 
 use std::ffi::{c_int, c_long, c_uint, c_void};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use libc::{clockid_t, timespec};
@@ -54,33 +55,44 @@ unsafe extern "C" fn syscall(
     f: c_long,
 ) -> c_long {
     // SAFETY: the type is that of the function, and the caller answers for the arguments.
-    let pass_on = |d: c_long| unsafe {
+    let call = |c: c_long, d: c_long| unsafe {
         original!(c"syscall" as unsafe extern "C" fn(c_long, ...) -> c_long)(number, a, b, c, d, e, f)
     };
 
-    let answer = match number {
+    let answer = match (number, b as c_int & libc::FUTEX_CMD_MASK) {
         // SAFETY: the caller gives room for so many bytes.
-        libc::SYS_getrandom if b > 0 => unsafe { fill(a as *mut u8, b as usize) }.then_some(b),
-        libc::SYS_futex
-            if matches!(b as c_int & libc::FUTEX_CMD_MASK, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) =>
-        {
-            // SAFETY: a wait has a timeout there, or none.
-            simulated(|system| wait(system, b as c_int, unsafe { (d as *const timespec).as_ref() }, pass_on))
+        (libc::SYS_getrandom, _) if b > 0 => unsafe { fill(a as *mut u8, b as usize) }.then_some(b),
+        (libc::SYS_futex, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) => simulated(|system| {
+            // SAFETY: a wait has a timeout there, or none, and a futex has 32 bits that are changed atomically.
+            let (timeout, futex) =
+                unsafe { ((d as *const timespec).as_ref(), AtomicU32::from_ptr(a as *mut u32)) };
+            match timeout {
+                Some(timeout) => wait(system, b as c_int, timeout, |timeout| call(c, timeout)),
+                // A caller looks at the futex again after any wake-up, so it may always be told of one.
+                None if futex.load(Relaxed) != c as u32 => 0,
+                None => {
+                    system.waits_on(a as usize, &mut || _ = call(c, 0));
+                    0
+                }
+            }
+        }),
+        (libc::SYS_futex, libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET) => {
+            let wakes_all = simulated(|system| system.wakes(a as usize)) == Some(true);
+            wakes_all.then(|| call(c_int::MAX.into(), d).min(c))
         }
         _ => None,
     };
-    answer.unwrap_or_else(|| pass_on(d))
+    answer.unwrap_or_else(|| call(c, d))
 }
 
 /// Waits on a futex. A deadline is one of the simulated clock, which the kernel does not know.
 fn wait(
     system: &dyn Simulated,
     operation: c_int,
-    timeout: Option<&timespec>,
+    timeout: &timespec,
     call: impl Fn(c_long) -> c_long,
 ) -> c_long {
     system.waits();
-    let Some(timeout) = timeout else { return call(0) };
 
     let is_deadline = operation & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT_BITSET;
     let is_wall = operation & libc::FUTEX_CLOCK_REALTIME != 0;

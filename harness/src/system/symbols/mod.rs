@@ -5,3 +5,5 @@ mod glibc;
 #[cfg(target_os = "macos")]
 mod macos;
 mod posix;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), not(regatta_portable)))]
+mod sockets;

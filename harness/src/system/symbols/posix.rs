@@ -7,7 +7,7 @@ use std::{ptr, slice};
 
 use libc::{clockid_t, pthread_attr_t, timespec};
 
-use crate::system::{CURRENT, Escape, Simulated, real};
+use crate::system::{CURRENT, ON_SOCKET, Simulated, real};
 
 /// Asks the simulated system of this thread, if it has one.
 #[inline]
@@ -77,9 +77,21 @@ unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_
     }
 }
 
+#[cfg(not(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    not(regatta_portable)
+)))]
 #[unsafe(no_mangle)]
-unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
-    simulated(|system| system.escapes(Escape::Socket));
+extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    simulated(|system| system.escapes(crate::system::Escape::Socket));
+    real_socket(domain, kind, protocol)
+}
+
+pub(super) fn real_socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    if let Some(call) = ON_SOCKET.get().filter(|_| [libc::AF_INET, libc::AF_INET6].contains(&domain)) {
+        call();
+    }
     // SAFETY: the type is that of the function.
     unsafe {
         original!(c"socket" as unsafe extern "C" fn(c_int, c_int, c_int) -> c_int)(domain, kind, protocol)
@@ -89,7 +101,14 @@ unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_in
 /// The standard library calls this for each new thread. `pthread_create` itself is left to sanitizers.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
-    simulated(|system| system.escapes(Escape::Thread));
+    if simulated(|system| system.starts_thread()) == Some(true) {
+        #[cfg(all(
+            target_os = "linux",
+            any(target_arch = "x86_64", target_arch = "aarch64"),
+            not(regatta_portable)
+        ))]
+        super::sockets::before_new_thread();
+    }
     // SAFETY: the type is that of the function, and the caller answers for the argument.
     unsafe {
         original!(c"pthread_attr_init" as unsafe extern "C" fn(*mut pthread_attr_t) -> c_int)(attributes)
@@ -102,7 +121,7 @@ pub(super) fn note_allocation(alignment: usize) {
     /// Tokio gives its tasks this alignment, and little else has it.
     const TASK_ALIGNMENT: usize = 128;
 
-    if alignment >= TASK_ALIGNMENT {
+    if !crate::system::HAS_SOCKETS && alignment >= TASK_ALIGNMENT {
         simulated(|system| system.may_spawn());
     }
 }
@@ -114,10 +133,14 @@ pub(super) fn note_allocation(alignment: usize) {
 pub(super) unsafe fn fill(buffer: *mut u8, length: usize) -> bool {
     let fill = |system: &dyn Simulated| {
         // SAFETY: the bytes are initialised before they are lent.
-        system.fill(unsafe {
+        let bytes = unsafe {
             ptr::write_bytes(buffer, 0, length);
             slice::from_raw_parts_mut(buffer, length)
-        });
+        };
+        let mut random = system.random();
+        for chunk in bytes.chunks_mut(8) {
+            chunk.copy_from_slice(&random.next_u64().to_le_bytes()[..chunk.len()]);
+        }
     };
     length > 0 && simulated(fill).is_some()
 }

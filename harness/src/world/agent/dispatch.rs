@@ -104,6 +104,7 @@ impl Agent {
             seed: context.settings.seed,
             starts_before,
             workers: platform.workers(),
+            states: Arc::default(),
             shared: shared.clone(),
         };
         context.behaviours.register_factories(&node, &setup);
@@ -145,7 +146,8 @@ impl Agent {
             .calls
             .long(self.node.runtime(), shared.recorder.now(), |pid| shared.registry.label_in_runtime(pid));
         let gauges = self.sampler.as_ref().map(|sampler| sampler.gauges(&self.node, &self.context));
-        let counted = Counted { calls, gauges, ..Counted::of(&self.node, parts) };
+        let states = self.setup.states.0.lock().clone();
+        let counted = Counted { calls, gauges, states, ..Counted::of(&self.node, parts) };
         let view = match last.take().filter(|(before, _)| *before == changes) {
             Some((_, view)) if view.counted == counted => view,
             Some((_, mut view)) => {

@@ -76,7 +76,11 @@ impl Cluster {
             state.network.addresses.push((handle.addr, index));
             state.running.insert(name.to_owned(), Running { handle: handle.clone(), paused: false });
             match &node.connect {
-                Connect::First => before.into_iter().filter(|other| other != name).collect(),
+                Connect::First => {
+                    let is_peer =
+                        |other: &String| other != name && scenario.nodes[index_of(scenario, other)].cluster;
+                    before.into_iter().filter(is_peer).collect()
+                }
                 Connect::To(nodes) => nodes.clone(),
             }
         };

@@ -148,7 +148,8 @@ impl Cluster {
 
         let mut all = self.context.pulse.rest(|| unless_deadlocked(move || busy::sample(&here)))?;
         all.extend(elsewhere.into_iter().flatten());
-        all.sort_by_key(|busy| Reverse(busy.hits));
+        all.extend(self.backend.busy_tasks());
+        all.sort_by_key(|busy| Reverse(busy.per_mille()));
         Some(all)
     }
 

@@ -37,6 +37,8 @@ pub(crate) struct DockerRun {
     /// The engine that has the network.
     manager: Engine,
     network: OnceLock<Arc<Network>>,
+    /// For each node. They are chosen together, so that a service knows those of its peers.
+    first_ips: OnceLock<Vec<Ipv4Addr>>,
     /// For each program; the first one is that of the suite.
     programs: Vec<(PathBuf, Bundle)>,
     state: Mutex<State>,
@@ -80,6 +82,7 @@ impl DockerRun {
                 .map(|host| RunHost { host, images: OnceLock::new(), clock: OnceLock::new() })
                 .collect(),
             network: OnceLock::new(),
+            first_ips: OnceLock::new(),
             state: Mutex::default(),
         }))
     }
@@ -96,7 +99,10 @@ impl DockerRun {
         each(&self.hosts, |host| self.import(host)).into_iter().collect::<Result<(), _>>()?;
         go_on()?;
         let network = Network::create(&self.manager, self.hosts.len(), &self.labels)?;
-        self.network.get_or_init(|| Arc::new(network));
+        let network = self.network.get_or_init(|| Arc::new(network));
+        let first_ips =
+            self.scenario.nodes.iter().map(|_| network.fresh_address()).collect::<Result<_, _>>()?;
+        self.first_ips.get_or_init(|| first_ips);
         go_on()?;
 
         let nodes = self.scenario.nodes.iter().enumerate().filter(|(_, node)| node.start == StartMode::Auto);
@@ -233,7 +239,11 @@ impl DockerRun {
         (&images[number], &self.programs[number].1.entry)
     }
 
-    /// Starts a container, at a new address unless `ip` is given, and waits until its program answers.
+    fn first_ip(&self, index: NodeIndex) -> Ipv4Addr {
+        self.first_ips.get().expect("`prepare` has chosen them")[index]
+    }
+
+    /// Starts a container, at the node's first address unless `ip` is given, and waits until its program answers.
     fn boot(
         &self,
         index: NodeIndex,
@@ -250,7 +260,7 @@ impl DockerRun {
             name: format!("{}-{node:.32}", self.labels.name()),
             image: image.clone(),
             entry: entry.clone(),
-            ip: ip.map_or_else(|| network.fresh_address(), Ok)?,
+            ip: ip.unwrap_or_else(|| self.first_ip(index)),
         };
 
         patiently(|| {
@@ -318,6 +328,10 @@ impl DockerRun {
 struct DockerLauncher(Arc<DockerRun>);
 
 impl Launcher for DockerLauncher {
+    fn first_ip(&self, node: NodeIndex) -> IpAddr {
+        self.0.first_ip(node).into()
+    }
+
     fn start(
         &self,
         launch: NodeLaunch,

@@ -59,6 +59,7 @@ pub(crate) struct ProcessBackend {
 
 impl ProcessBackend {
     pub(crate) fn new(context: Arc<RunContext>, launcher: Arc<dyn Launcher>, programs: Programs) -> Self {
+        context.shared.set_hosts(&context.scenario, |node| launcher.first_ip(node));
         Self { context, programs, launcher, nodes: Arc::default() }
     }
 
@@ -91,6 +92,7 @@ impl ProcessBackend {
                 data: launched.data,
                 have_fault_points_ended: context.shared.instruments.have_fault_points_ended(),
                 fresh: launched.fresh,
+                ips: context.shared.hosts().iter().map(|host| host.ip).collect(),
                 settings: context.settings,
                 started_ns: monotonic_ns(context.shared.recorder.started)
                     .saturating_add_signed(launched.clock_ahead_ns),

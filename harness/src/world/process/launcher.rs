@@ -9,11 +9,15 @@ use std::sync::Arc;
 use futures_util::future::ready;
 use rustix::process::Signal;
 
+use crate::fault::network::NodeIndex;
 use crate::world::backend::{Boxed, ContainerChange, NodeLaunch};
 use crate::world::error::{NodeError, StartError};
 
 /// Starts the programs of nodes.
 pub(crate) trait Launcher: Send + Sync {
+    /// The address with which a node starts for the first time.
+    fn first_ip(&self, node: NodeIndex) -> IpAddr;
+
     /// Starts `program` for one start of a node, whose identity is in the folder `identity`.
     fn start(
         &self,

@@ -1,5 +1,6 @@
 //! Starts the program of a node as a child of this OS process.
 
+use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,22 +11,22 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::launcher::{Enclosure, Launched, Launcher};
 use super::protocol::NODE_VARIABLE;
+use crate::fault::network::NodeIndex;
 use crate::platform;
 use crate::world::backend::{Boxed, NodeLaunch};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
-use crate::world::udp::{address, network};
+use crate::world::udp::LoopbackNetwork;
 
 /// The launcher of the world `process`.
 pub(crate) struct LocalLauncher {
     context: Arc<RunContext>,
-    /// The third byte of the loopback addresses.
-    network: u8,
+    network: LoopbackNetwork,
 }
 
 impl LocalLauncher {
     pub(crate) fn new(context: Arc<RunContext>) -> Self {
-        Self { context, network: network() }
+        Self { context, network: LoopbackNetwork::new() }
     }
 
     /// The process dies with the thread that calls this, which is that of the run.
@@ -41,13 +42,17 @@ impl LocalLauncher {
             process,
             identity: identity.to_owned(),
             data,
-            fresh: address(self.network, launch.index),
+            fresh: self.network.address(launch.index),
             clock_ahead_ns: 0,
         })
     }
 }
 
 impl Launcher for LocalLauncher {
+    fn first_ip(&self, node: NodeIndex) -> IpAddr {
+        self.network.address(node).ip()
+    }
+
     fn start(
         &self,
         launch: NodeLaunch,

@@ -188,6 +188,9 @@ fn start(
         pulse: Arc::default(),
     });
     context.shared.folders.set_root(spec.data);
+    if spec.ips.len() == context.scenario.nodes.len() {
+        context.shared.set_hosts(&context.scenario, |node| spec.ips[node]);
+    }
     if spec.have_fault_points_ended {
         context.shared.instruments.end_fault_points();
     }
@@ -264,9 +267,13 @@ async fn serve(
     let stopped = node.agent.clone().perform(NodeCommand::Stop).await;
     let mut left: Vec<String> = serde_json::from_value(stopped.unwrap_or_default()).unwrap_or_default();
     reporter.report();
+    // The tasks of a service with sockets end with its program.
+    let has_own_sockets = context.shared.instruments.has_own_sockets(node.agent.node.name());
     drop(node);
-    let metrics = tokio::runtime::Handle::current().metrics();
-    left.extend(leftover_tasks(|| metrics.num_alive_tasks()).await);
+    if !has_own_sockets {
+        let metrics = tokio::runtime::Handle::current().metrics();
+        left.extend(leftover_tasks(|| metrics.num_alive_tasks()).await);
+    }
     output.write(&FromNode::Reply { number: STOPPED, reply: reply(left) });
     // The harness may still ask for datagrams. It ends the process by closing its stdin.
     while lines.recv().await.is_some() {}

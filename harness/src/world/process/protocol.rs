@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::{self, JoinHandle};
@@ -73,6 +73,9 @@ pub(super) struct NodeSpec {
     pub(super) have_fault_points_ended: bool,
     /// The address if the node had none before.
     pub(super) fresh: SocketAddr,
+    /// The first address of each node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) ips: Vec<IpAddr>,
     pub(super) settings: RunSettings,
     /// When the run started, on the monotonic clock that all processes of the machine share.
     pub(super) started_ns: u64,

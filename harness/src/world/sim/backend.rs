@@ -17,18 +17,24 @@ use tokio::sync::oneshot;
 
 use super::crypto;
 use super::executor::{Kind, OwnerId};
+use super::machine::Machine;
 use super::network::SocketId;
 use super::order::SeededOrder;
-use super::simulation::{Sim, SimClock, SimSocket};
+use super::simulation::Sim;
+use super::socket::SimSocket;
+use super::timer::SimClock;
 use super::workers::SimWorkers;
 use crate::behaviour::Workers;
 use crate::fault::capture::Capture as CapturedDatagrams;
 use crate::fault::emulator::{Counts, LostPacket};
-use crate::fault::network::{Key, Network};
+use crate::fault::network::{Key, Network, NodeIndex};
 use crate::history::enter;
 use crate::load::SocketCounts;
+use crate::sockets::address_of;
+use crate::system::Escape;
 use crate::world::agent::{Agent, NodePlatform};
 use crate::world::backend::{Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
+use crate::world::busy::Busy;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
@@ -48,6 +54,10 @@ pub(crate) struct SimBackend {
 impl SimBackend {
     pub(crate) fn new(sim: Arc<Sim>, context: Arc<RunContext>) -> Self {
         context.shared.folders.simulate(context.settings.seed);
+        context.shared.set_hosts(&context.scenario, |node| address_of(node).into());
+        sim.system.with_sockets(|sockets| {
+            context.scenario.nodes.iter().for_each(|node| sockets.stack.hosts.add(&node.name));
+        });
         Self { sim, context, starts_us: Mutex::default() }
     }
 
@@ -61,7 +71,10 @@ impl SimBackend {
     fn start(&self, launch: &NodeLaunch, identity: &Identity) -> Result<NodeHandle, StartError> {
         let (sim, context) = (&self.sim, &self.context);
         let name = context.scenario.nodes[launch.index].name.clone();
-        let owner = sim.executor.add_owner(&name);
+        let machine = sim.machines.start(&name, &sim.system)?;
+        let _inside = machine.as_deref().map(Machine::enter);
+        sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(launch.index, true));
+        let owner = sim.executor.add_owner(&name, machine.clone());
         let socket = sim.network.lock().open(launch.index, launch.addr);
         let has_tcp = context.scenario.nodes[launch.index].tcp != Tcp::Off;
         if has_tcp {
@@ -100,7 +113,14 @@ impl SimBackend {
         let agent = Agent::new(launch.index, launch.before, node, context, clock, Arc::new(platform.clone()));
         let control_pid = agent.control_pid;
         let (agent, context) = (Mutex::new(Some(agent)), context.clone());
-        let control = Arc::new(SimControl { name: name.clone(), context, platform, agent });
+        let control = Arc::new(SimControl {
+            name: name.clone(),
+            index: launch.index,
+            machine: machine.clone(),
+            context,
+            platform,
+            agent,
+        });
         Ok(NodeHandle { name, control_pid, addr, control })
     }
 }
@@ -116,6 +136,10 @@ impl Backend for SimBackend {
 
     fn between_tasks(&self, hook: Hook) {
         self.sim.executor.between_tasks.get_or_init(|| hook);
+    }
+
+    fn busy_tasks(&self) -> Vec<Busy> {
+        self.sim.machines.busy()
     }
 
     fn set_network(&self, network: &Network) -> bool {
@@ -190,6 +214,8 @@ impl NodePlatform for SimPlatform {
 
 struct SimControl {
     name: String,
+    index: NodeIndex,
+    machine: Option<Arc<Machine>>,
     context: Arc<RunContext>,
     platform: SimPlatform,
     /// `None` once the node has ended.
@@ -199,6 +225,23 @@ struct SimControl {
 impl SimControl {
     fn agent(&self) -> Option<Arc<Agent>> {
         self.agent.lock().clone()
+    }
+
+    /// Drops all that the node runs.
+    fn end(&self) {
+        let SimPlatform { sim, owner, .. } = &self.platform;
+        let _inside = self.machine.as_deref().map(Machine::enter);
+        sim.executor.end_owner(*owner);
+        drop(self.agent.lock().take());
+        self.machine.iter().for_each(|machine| sim.machines.end(machine));
+
+        // A blocking socket that is still open has never been given to tokio.
+        let has_real_socket = sim.system.with_sockets(|sockets| {
+            sockets.descriptors.undecided.values().any(|it| it.kind.host == self.index && it.steps_done > 0)
+        });
+        if has_real_socket {
+            sim.system.note(Escape::Socket, Some(self.name.as_str().into()));
+        }
     }
 }
 
@@ -231,6 +274,10 @@ impl NodeControl for SimControl {
 
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {
         self.platform.sim.executor.pause(self.platform.owner, paused);
+        if let Some(machine) = &self.machine {
+            machine.is_paused.store(paused, Relaxed);
+            machine.wake();
+        }
         Box::pin(ready(()))
     }
 
@@ -239,23 +286,25 @@ impl NodeControl for SimControl {
             drop(self.agent.lock().take());
             let SimPlatform { sim, owner, .. } = &self.platform;
             let left = leftover_tasks(|| sim.executor.tasks_of(*owner)).await;
-            sim.executor.end_owner(*owner);
+            self.end();
+            sim.system.with_sockets(|sockets| sockets.stack.close_all(self.index));
             left.into_iter().collect()
         })
     }
 
     fn kill(self: Arc<Self>) -> Boxed<()> {
         self.context.shared.remove_node(&self.name);
-        self.abandon();
+        // First, so that no destructor reaches the disk.
         self.context.shared.folders.crash(&self.name);
+        self.abandon();
         Box::pin(ready(()))
     }
 
     fn abandon(&self) {
-        let SimPlatform { sim, owner, socket, .. } = &self.platform;
+        let SimPlatform { sim, socket, .. } = &self.platform;
         // First, so that nothing leaves the node while it ends.
         sim.network.lock().close(*socket);
-        sim.executor.end_owner(*owner);
-        drop(self.agent.lock().take());
+        sim.system.with_sockets(|sockets| sockets.stack.crash(self.index));
+        self.end();
     }
 }

@@ -15,6 +15,7 @@ use futures_util::task::{ArcWake, waker_ref};
 use parking_lot::Mutex;
 use regatta_scenario::random::Random;
 
+use super::machine::Machine;
 use crate::history::enter;
 use crate::world::backend::{Boxed, Hook};
 
@@ -63,6 +64,8 @@ struct State {
 struct Owner {
     /// The node's name, for its log.
     node: Option<Arc<str>>,
+    /// The node's runtime, if it has its own.
+    machine: Option<Arc<Machine>>,
     /// Shared with its tasks.
     holds: Arc<Holds>,
     tasks: BTreeMap<TaskId, Arc<Task>>,
@@ -84,6 +87,7 @@ struct Task {
     id: TaskId,
     owner: OwnerId,
     node: Option<Arc<str>>,
+    machine: Option<Arc<Machine>>,
     holds: Arc<Holds>,
     is_worker: bool,
     /// Whether it is among the ready or the parked tasks.
@@ -127,10 +131,10 @@ impl Executor {
     }
 
     /// Adds an owner for a node.
-    pub(super) fn add_owner(&self, node: &str) -> OwnerId {
+    pub(super) fn add_owner(&self, node: &str, machine: Option<Arc<Machine>>) -> OwnerId {
         let mut state = self.state.lock();
         let id = OwnerId(state.owners.keys().last().map_or(1, |last| last.0 + 1));
-        state.owners.insert(id, Owner { node: Some(node.into()), ..Owner::default() });
+        state.owners.insert(id, Owner { node: Some(node.into()), machine, ..Owner::default() });
         id
     }
 
@@ -156,6 +160,7 @@ impl Executor {
             id,
             owner,
             node: of.node.clone(),
+            machine: of.machine.clone(),
             holds: of.holds.clone(),
             is_worker,
             is_queued: AtomicBool::new(true),
@@ -174,6 +179,7 @@ impl Executor {
     pub(super) fn end_owner(&self, owner: OwnerId) {
         let Some(ended) = self.state.lock().owners.remove(&owner) else { return };
         let bodies: Vec<_> = ended.tasks.values().rev().filter_map(|task| task.end()).collect();
+        let _inside = ended.machine.as_deref().map(Machine::enter);
         // Dropped in order and without a lock: a body's destructor may run anything.
         bodies.into_iter().for_each(drop);
     }
@@ -274,7 +280,8 @@ impl Executor {
     fn run(&self, task: &Arc<Task>) {
         // An earlier task of this turn may have ended this one.
         let Some(mut body) = task.body.lock().take() else { return };
-        let _entered = enter(task.node.clone());
+        let inside = task.machine.as_deref().map(Machine::enter);
+        let _entered = inside.is_none().then(|| enter(task.node.clone()));
         let poll = body.as_mut().poll(&mut Context::from_waker(&waker_ref(task)));
         if task.is_worker {
             self.has_run_worker.store(true, Relaxed);

@@ -6,8 +6,10 @@
 //!   matter in which order they were woken. The processes of one node are one task, its scheduler, which runs
 //!   them first in, first out, or with `process_order = "seeded"` in an [order] that follows from the seed.
 //! - Datagrams and the timers of the nodes' loops are events in a queue, in nanoseconds. Processes use the
-//!   timers of tokio, on its paused clock with a resolution of a millisecond; those fire before the events of
+//!   timers of tokio, with a resolution of a millisecond; those fire before the events of
 //!   the same millisecond.
+//! - Each node has a tokio runtime and [sockets](crate::sockets) of its own, a [machine]. The runtime of the harness has the paused
+//!   clock, and moves it to the next timer of any machine. Where the C library allows no machines, all nodes share that runtime.
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
 //! - The clocks and the randomness of the operating system are [simulated](system) too, and [blocking] tasks take turns.
 //!
@@ -18,13 +20,18 @@ mod backend;
 mod blocking;
 mod crypto;
 mod executor;
+mod machine;
+mod machines;
 mod network;
 mod order;
 mod queue;
 mod signatures;
 mod simulation;
+mod socket;
 mod system;
+mod timer;
 mod workers;
 
 pub(crate) use backend::SimBackend;
-pub(crate) use simulation::{Sim, SimClock};
+pub(crate) use simulation::Sim;
+pub(crate) use timer::SimClock;

@@ -5,6 +5,7 @@ use std::collections::BinaryHeap;
 use std::task::Waker;
 
 use super::network::{InFlight, TcpEvent};
+use crate::sockets::{Packet, SocketId};
 
 /// What happens at a moment.
 pub(super) enum SimEvent {
@@ -12,6 +13,10 @@ pub(super) enum SimEvent {
     Arrival(InFlight),
     /// A segment arrives, or something else happens to a TCP stream.
     Tcp(TcpEvent),
+    /// A packet of a service's own socket arrives.
+    Packet(Box<Packet>),
+    /// A timer of such a socket is due.
+    Socket(SocketId),
     /// A timer is due for which this task waits.
     Timer(Waker),
 }

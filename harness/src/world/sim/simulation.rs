@@ -1,19 +1,15 @@
-//! The simulation as a whole: its loop, and the clock, timers and sockets that nodes get.
+//! The simulation as a whole, and its loop.
 
-use std::collections::VecDeque;
-use std::future::pending;
+use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::task::{Context, Poll, Waker};
+use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use regatta::net::{PathKind, Received, Route, Socket, StreamCommand, StreamEvent, Streams, Transmit};
-use regatta::{Clock, Timer};
 use regatta_scenario::random::Random;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, RuntimeMetrics};
 use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 use tokio::time::sleep_until;
@@ -21,17 +17,17 @@ use tokio::time::sleep_until;
 use super::blocking;
 use super::crypto::SeededCrypto;
 use super::executor::{Executor, Kind, OwnerId, Turn};
-use super::network::{Network, SocketId, Timeline};
-use super::queue::{EventKey, EventQueue, SimEvent};
-use super::system::{START_UNIX_US, SimSystem};
+use super::machines::Machines;
+use super::network::{Network, Timeline};
+use super::queue::{EventQueue, SimEvent};
+use super::system::{SimSystem, TICK_NS};
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
-use crate::system;
+use crate::sockets::Output;
+use crate::system::{self, Escape};
 use crate::world::pulse::Pulse;
 
-/// The resolution of tokio's clock.
-const TICK_NS: u64 = 1_000_000;
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
 const TURN_NS: u64 = 1_000;
 /// Each event takes a turn, so all nodes together handle a million in a second at most. More nodes than this would overload
@@ -39,17 +35,14 @@ const TURN_NS: u64 = 1_000;
 /// [`LATE_NS_MAX`] late.
 const FEW_NODES: usize = 32;
 const LATE_NS_MAX: u64 = 1_000_000;
-/// Datagrams in one transmit, like with segmentation offload.
-const SEGMENTS_MAX: usize = 10;
 
 /// One simulation.
 pub(crate) struct Sim {
     seed: u64,
-    started: Instant,
-    /// Nanoseconds since the start. Never decreases.
-    now_ns: AtomicU64,
+    pub(super) started: Instant,
     pub(super) executor: Executor,
-    queue: Mutex<EventQueue>,
+    pub(super) machines: Machines,
+    pub(super) queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
     pub(super) system: Arc<SimSystem>,
 }
@@ -67,8 +60,8 @@ impl Sim {
         Arc::new(Self {
             seed,
             started,
-            now_ns: AtomicU64::new(0),
             executor: Executor::new(Random::apart(seed, "order")),
+            machines: Machines::new(Random::apart(seed, "machines")),
             queue: Mutex::default(),
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
             system,
@@ -82,7 +75,12 @@ impl Sim {
 
     /// What the run has used that a simulation cannot repeat, each as a sentence.
     pub(crate) fn escapes(&self) -> Vec<String> {
-        self.system.causes()
+        self.system.causes(|_| true)
+    }
+
+    /// What limits the worth of the run, each as a sentence.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        [self.system.causes(Escape::is_of_network), self.machines.notes()].concat()
     }
 
     /// Makes [`run`](Self::run) return as soon as the task that it polls yields. Any thread may call this.
@@ -109,16 +107,30 @@ impl Sim {
         let spawners = Spawners::new()?;
         spawners.adopt_thread();
 
-        let mut builder = Builder::new_current_thread();
-        blocking::configure(&mut builder, &self.system, move || {
-            spawners.adopt_thread();
-            adopt();
-        });
-        // The clock of tokio advances only while it parks.
+        let adopt = Arc::new(adopt);
+        let system = self.system.clone();
+        let adopted = spawners.clone();
+        let new_builder = move || {
+            let mut builder = Builder::new_current_thread();
+            let adopt = adopt.clone();
+            let spawners = adopted.clone();
+            blocking::configure(&mut builder, &system, move || {
+                spawners.adopt_thread();
+                adopt();
+            });
+            builder
+        };
+
+        let mut builder = new_builder();
+        // The paused clock advances only while its runtime parks.
         let system = self.system.clone();
         let started = self.started;
         builder.on_thread_unpark(move || system.set_tick(tokio::time::Instant::now().into_std() - started));
         let tokio = builder.enable_time().start_paused(true).build()?;
+        spawners.set_outside(tokio.handle().clone());
+        if system::HAS_SOCKETS {
+            self.machines.new_builder.get_or_init(|| Box::new(new_builder));
+        }
         // Dropped before the runtime, which waits for its threads.
         let _gate = OpenAtEnd(&self.system);
 
@@ -127,57 +139,95 @@ impl Sim {
             let _unwanted = done.send(root.await);
         });
         self.executor.spawn(OwnerId::HARNESS, Kind::Harness, root);
-        // To tokio, the whole simulation is one task, and it would throttle one that never yields.
-        let result = tokio.block_on(unconstrained(self.drive(result, pulse)));
+
+        let mut driver =
+            Driver { result, turn: Turn::default(), metrics: tokio.metrics(), tick_ns: 0, pulse };
+        let result = loop {
+            // To tokio, the whole simulation is one task, and it would throttle one that never yields.
+            match tokio.block_on(unconstrained(self.drive(&mut driver))) {
+                Pause::End(result) => break result,
+                // One `block_on` cannot run within another.
+                Pause::Machines => self.machines.step_woken(driver.tick_ns, || self.after_task()),
+            }
+        };
+
         let _inside = tokio.enter();
         self.executor.clear();
+        self.machines.end_all();
         Ok(result)
     }
 
-    /// Runs tasks and lets time pass, until there is a result or the simulation is halted.
-    async fn drive<T>(&self, mut result: oneshot::Receiver<T>, pulse: &Pulse) -> Option<T> {
-        let metrics = Handle::current().metrics();
-        let begun = tokio::time::Instant::now();
-        let mut turn = Turn::default();
-        // The time of tokio, which passes only while this waits.
-        let mut tick_ns = 0;
-
+    /// Runs tasks and lets time pass, until a machine has work, there is a result, or the simulation is halted.
+    async fn drive<T>(&self, driver: &mut Driver<'_, T>) -> Pause<T> {
         while !self.executor.is_halted() {
-            while self.executor.turn(&mut turn, || blocking::run(&self.system)) {
+            while self.executor.turn(&mut driver.turn, || self.after_task()) {
                 self.system.begin_turn();
-                self.advance_to(self.now_ns() + TURN_NS);
+                self.system.advance_to(self.now_ns() + TURN_NS);
             }
-            if let Ok(result) = result.try_recv() {
-                return Some(result);
+            if let Ok(result) = driver.result.try_recv() {
+                return Pause::End(Some(result));
             }
 
             // Tasks that processes have given to tokio run now, at the same moment. So does a busy worker that has yielded
             // to tokio, which wakes it only when this task yields too.
-            let mut has_waited = self.executor.take_has_run_worker() || metrics.num_alive_tasks() > 0;
-            if has_waited {
+            if self.executor.take_has_run_worker() || driver.metrics.num_alive_tasks() > 0 {
                 tokio::task::yield_now().await;
-                blocking::run(&self.system);
+                self.after_task();
             }
-            if !self.executor.is_ready()
-                && let Step::Wait(until_ns) = self.step(tick_ns, pulse)
+            if !self.has_work()
+                && let Step::Wait(event_ns) = self.step(driver.tick_ns, driver.pulse)
             {
-                has_waited = true;
-                match until_ns {
-                    Some(ns) => self.executor.sleep(sleep_until(begun + Duration::from_nanos(ns))).await,
-                    None => self.executor.sleep(pending()).await,
-                }
+                self.wait(event_ns.into_iter().chain(self.machines.next_ns()).min()).await;
             }
 
-            if has_waited {
-                let now_ns = u64::try_from(begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
-                if std::mem::replace(&mut tick_ns, now_ns) != now_ns {
-                    pulse.beat();
-                }
-                // A task that a tokio timer has woken runs at the time of that timer.
-                self.advance_to(tick_ns);
+            let tick_ns = self.system.tick_ns();
+            if std::mem::replace(&mut driver.tick_ns, tick_ns) != tick_ns {
+                driver.pulse.beat();
+            }
+            self.machines.wake_due(tick_ns);
+            if self.machines.are_woken() {
+                return Pause::Machines;
             }
         }
-        None
+        Pause::End(None)
+    }
+
+    fn has_work(&self) -> bool {
+        self.executor.is_ready() || self.machines.are_woken() || self.executor.is_halted()
+    }
+
+    /// Lets time pass until this tick, or until an earlier timer of the harness or another thread has brought work.
+    async fn wait(&self, until_ns: Option<u64>) {
+        if system::HAS_SOCKETS && blocking::hold_time(&self.system, || self.has_work()) {
+            return self.after_task();
+        }
+
+        let until = until_ns.map(|ns| sleep_until((self.started + Duration::from_nanos(ns)).into()));
+        let mut until = pin!(until);
+        let is_over = poll_fn(|cx| match until.as_mut().as_pin_mut().map(|until| until.poll(cx)) {
+            Some(Poll::Ready(())) => Poll::Ready(()),
+            Some(Poll::Pending) | None => self.machines.poll_woken(cx),
+        });
+        self.executor.sleep(is_over).await;
+    }
+
+    /// Runs the blocking tasks that a task has spawned, and sends what it has written to its sockets.
+    fn after_task(&self) {
+        blocking::run(&self.system);
+        for output in self.system.take_output().into_iter().flatten() {
+            match output {
+                Output::Send(packet) => {
+                    let arrivals = self.network.lock().carry(self.now_ns(), &packet);
+                    for at_ns in arrivals {
+                        self.queue.lock().add(at_ns, SimEvent::Packet(Box::new(packet.clone())));
+                    }
+                }
+                Output::Timer(at_ns, socket) => drop(self.queue.lock().add(at_ns, SimEvent::Socket(socket))),
+                Output::Overflow(address) => {
+                    tracing::debug!(target: "sockets", %address, "a datagram is dropped, because its socket is full");
+                }
+            }
+        }
     }
 
     /// Lets the next event happen if tokio has reached its tick: tokio's timers fire before the events of their tick.
@@ -192,7 +242,7 @@ impl Sim {
         drop(queue);
 
         pulse.beat();
-        self.advance_to(at_ns);
+        self.system.advance_to(at_ns);
         self.happen(event);
 
         if at_ns - due_ns > LATE_NS_MAX && self.network.lock().open_sockets() > FEW_NODES {
@@ -210,6 +260,14 @@ impl Sim {
             Some(SimEvent::Tcp(event)) => {
                 return self.with_streams(|network, time| network.happen(time, event));
             }
+            Some(SimEvent::Packet(packet)) => {
+                self.system.with_sockets(|sockets| sockets.stack.handle_packet(&packet));
+                return self.after_task();
+            }
+            Some(SimEvent::Socket(id)) => {
+                self.system.with_sockets(|sockets| sockets.stack.handle_timeout(id));
+                return self.after_task();
+            }
             Some(SimEvent::Timer(waker)) => Some(waker),
             None => None,
         };
@@ -217,7 +275,7 @@ impl Sim {
     }
 
     /// Acts on TCP streams, and schedules what follows from that.
-    fn with_streams(&self, act: impl FnOnce(&mut Network, &mut Timeline)) {
+    pub(super) fn with_streams(&self, act: impl FnOnce(&mut Network, &mut Timeline)) {
         let mut time = Timeline::at(self.now_ns());
         act(&mut self.network.lock(), &mut time);
 
@@ -227,15 +285,26 @@ impl Sim {
         time.woken.into_iter().for_each(Waker::wake);
     }
 
-    fn now_ns(&self) -> u64 {
-        self.now_ns.load(Relaxed)
+    pub(super) fn now_ns(&self) -> u64 {
+        self.system.now_ns()
     }
+}
 
-    /// Advances to a time, unless it is over.
-    fn advance_to(&self, at_ns: u64) {
-        // Only the simulation's thread writes, so this needs no locked instruction.
-        self.now_ns.store(self.now_ns().max(at_ns), Relaxed);
-    }
+/// What the loop of a simulation keeps while machines run.
+struct Driver<'a, T> {
+    result: oneshot::Receiver<T>,
+    turn: Turn,
+    metrics: RuntimeMetrics,
+    /// The time of tokio, which passes only while the loop waits.
+    tick_ns: u64,
+    pulse: &'a Pulse,
+}
+
+/// Why [`Sim::drive`] has returned.
+enum Pause<T> {
+    /// `None` if the simulation was halted.
+    End(Option<T>),
+    Machines,
 }
 
 /// Lets the blocking tasks run that are left.
@@ -254,149 +323,12 @@ enum Step {
     Wait(Option<u64>),
 }
 
-/// The clock of a simulation.
-#[derive(Clone)]
-pub(crate) struct SimClock(pub(crate) Arc<Sim>);
-
-impl Clock for SimClock {
-    fn unix_us(&self) -> u64 {
-        START_UNIX_US + self.0.now_ns() / 1_000
-    }
-
-    fn now(&self) -> Instant {
-        self.0.started + Duration::from_nanos(self.0.now_ns())
-    }
-
-    fn timer(&self) -> Box<dyn Timer> {
-        Box::new(SimTimer { sim: self.0.clone(), at_ns: None, event: None })
-    }
-}
-
-struct SimTimer {
-    sim: Arc<Sim>,
-    /// When it is due. It stays due until it is set again.
-    at_ns: Option<u64>,
-    /// Its event, once a task has waited for it.
-    event: Option<EventKey>,
-}
-
-impl SimTimer {
-    fn cancel(&mut self) {
-        if let Some(event) = self.event.take() {
-            self.sim.queue.lock().cancel(event);
-        }
-    }
-}
-
-impl Timer for SimTimer {
-    fn set(&mut self, at: Instant) {
-        self.cancel();
-        let at_ns = at.saturating_duration_since(self.sim.started).as_nanos();
-        self.at_ns = Some(u64::try_from(at_ns).unwrap_or(u64::MAX));
-    }
-
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(at_ns) = self.at_ns else { return Poll::Pending };
-        if at_ns <= self.sim.now_ns() {
-            return Poll::Ready(());
-        }
-
-        let mut queue = self.sim.queue.lock();
-        match self.event.and_then(|key| queue.get_mut(key)) {
-            Some(SimEvent::Timer(waker)) => waker.clone_from(cx.waker()),
-            _ => self.event = Some(queue.add(at_ns, SimEvent::Timer(cx.waker().clone()))),
-        }
-        Poll::Pending
-    }
-}
-
-impl Drop for SimTimer {
-    fn drop(&mut self) {
-        self.cancel();
-    }
-}
-
-/// A socket on the virtual network.
-pub(super) struct SimSocket {
-    pub(super) sim: Arc<Sim>,
-    pub(super) id: SocketId,
-    pub(super) has_tcp: bool,
-}
-
-impl Drop for SimSocket {
-    fn drop(&mut self) {
-        self.sim.network.lock().close(self.id);
-    }
-}
-
-impl Socket for SimSocket {
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.sim.network.lock().address(self.id)
-    }
-
-    fn poll_receive(
-        &mut self,
-        cx: &mut Context<'_>,
-        received: &mut VecDeque<Received>,
-    ) -> Poll<io::Result<()>> {
-        let any = self.sim.network.lock().receive(self.id, received, Some(cx.waker()));
-        if any { Poll::Ready(Ok(())) } else { Poll::Pending }
-    }
-
-    fn try_receive(&mut self, received: &mut VecDeque<Received>) -> io::Result<()> {
-        let any = self.sim.network.lock().receive(self.id, received, None);
-        if any { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
-    }
-
-    fn try_send(&mut self, transmit: &Transmit<'_>) -> io::Result<()> {
-        if Route::decode(transmit.destination).kind() == PathKind::Tcp {
-            self.sim.with_streams(|network, time| network.send_on_stream(time, self.id, transmit));
-            return Ok(());
-        }
-
-        let mut queue = self.sim.queue.lock();
-        self.sim.network.lock().send(self.sim.now_ns(), self.id, transmit, |at_ns, datagram| {
-            queue.add(at_ns, SimEvent::Arrival(datagram));
-        });
-        Ok(())
-    }
-
-    fn poll_writable(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn max_segments(&self) -> usize {
-        SEGMENTS_MAX
-    }
-
-    fn may_fragment(&self) -> bool {
-        false
-    }
-
-    fn streams(&mut self) -> Option<&mut dyn Streams> {
-        if self.has_tcp { Some(self) } else { None }
-    }
-}
-
-impl Streams for SimSocket {
-    fn command(&mut self, route: Route, command: StreamCommand) {
-        self.sim.with_streams(|network, time| network.command(time, self.id, route, command));
-    }
-
-    fn next_event(&mut self) -> Option<(Route, StreamEvent)> {
-        self.sim.network.lock().next_stream_event(self.id)
-    }
-
-    fn has_event(&self) -> bool {
-        self.sim.network.lock().has_stream_event(self.id)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::future::poll_fn;
+    use regatta::Clock;
 
     use super::*;
+    use crate::world::sim::SimClock;
 
     #[test]
     fn a_worker_that_yields_to_tokio_goes_on_before_the_next_event() {

@@ -1,24 +1,30 @@
-//! The operating system, as the code in a simulation sees it: virtual clocks, and randomness from the seed.
+//! The operating system, as the code in a simulation sees it: virtual clocks, randomness from the seed, and sockets in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use regatta::Clock;
 use regatta_scenario::random::Random;
 
 use super::blocking::{self, BlockingPool};
 use crate::history::{Spawners, current_node};
-use crate::system::{Escape, Simulated};
+use crate::sockets::{Output, Sockets};
+use crate::system::{self, Escape, Simulated};
 use crate::world::clock::NodeClock;
 
 /// When every simulation starts, in microseconds since 1970: 2026-01-01.
 pub(super) const START_UNIX_US: u64 = 1_767_225_600_000_000;
+/// The resolution of tokio's clock.
+pub(super) const TICK_NS: u64 = 1_000_000;
 /// Code that reads a clock more often within one turn waits for it. Each further reading then takes [`READING_NS`].
 const READINGS_FREE: u64 = 10_000;
 const READING_NS: u64 = 1_000;
+
+/// How many different ways out are kept. A service may look up any number of names.
+const ESCAPES_MAX: usize = 1_000;
 
 /// A way out, and the node whose code has taken it.
 type Used = (Escape, Option<Arc<str>>);
@@ -27,6 +33,8 @@ type Used = (Escape, Option<Arc<str>>);
 pub(super) struct SimSystem {
     /// What `Instant` reads at the start. Some crates seed their random numbers with it, so it follows from the seed.
     origin: Duration,
+    /// Nanoseconds since the start. Never decreases.
+    now_ns: AtomicU64,
     /// The time of tokio. `Instant` follows that, so that a sleep never seems too short.
     tick_ns: AtomicU64,
     /// The time that code has spent asleep or spinning, while the simulation stood still. Without it, such a wait would not end.
@@ -35,6 +43,9 @@ pub(super) struct SimSystem {
     /// Those of the nodes, by name.
     clocks: Mutex<BTreeMap<Arc<str>, Weak<NodeClock>>>,
     random: Mutex<Random>,
+    sockets: Mutex<Sockets>,
+    /// Whether the sockets were used since their output was last taken.
+    has_output: AtomicBool,
     /// A lock of the standard library, because this is noted from within the waits of `parking_lot`.
     escapes: std::sync::Mutex<BTreeSet<Used>>,
     pub(super) blocking: BlockingPool,
@@ -45,11 +56,14 @@ impl SimSystem {
         let mut random = Random::apart(seed, "system");
         Self {
             origin: Duration::from_nanos(random.below(1 << 32)),
+            now_ns: 0.into(),
             tick_ns: 0.into(),
             spent_ns: 0.into(),
             readings: 0.into(),
             clocks: Mutex::default(),
             random: Mutex::new(random),
+            sockets: Mutex::default(),
+            has_output: false.into(),
             escapes: std::sync::Mutex::default(),
             blocking: BlockingPool::default(),
         }
@@ -59,32 +73,80 @@ impl SimSystem {
         self.clocks.lock().insert(node.into(), Arc::downgrade(clock));
     }
 
+    pub(super) fn now_ns(&self) -> u64 {
+        self.now_ns.load(Relaxed)
+    }
+
+    /// Advances to a time, unless it is over.
+    pub(super) fn advance_to(&self, at_ns: u64) {
+        // Only the simulation's thread writes, so this needs no locked instruction.
+        self.now_ns.store(self.now_ns().max(at_ns), Relaxed);
+    }
+
+    pub(super) fn tick_ns(&self) -> u64 {
+        self.tick_ns.load(Relaxed)
+    }
+
+    /// A task that a timer of tokio wakes runs at the time of that timer.
     pub(super) fn set_tick(&self, tick: Duration) {
         self.tick_ns.store(u64::try_from(tick.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+        self.advance_to(self.tick_ns());
     }
 
     pub(super) fn begin_turn(&self) {
         self.readings.store(0, Relaxed);
     }
 
-    /// Notes a way out that the code of this node has used.
-    pub(super) fn note(&self, escape: Escape, node: Option<Arc<str>>) {
-        self.escapes.lock().unwrap_or_else(PoisonError::into_inner).insert((escape, node));
+    /// Sets how far the clocks are ahead, for the code of another machine. Returns how far they were.
+    pub(super) fn replace_spent(&self, spent_ns: u64) -> u64 {
+        self.begin_turn();
+        let before_ns = self.spent_ns.load(Relaxed);
+        if before_ns != spent_ns {
+            self.spent_ns.store(spent_ns, Relaxed);
+        }
+        before_ns
     }
 
-    /// What may keep the run from repeating, each as a sentence.
-    pub(super) fn causes(&self) -> Vec<String> {
+    /// Acts on the sockets. The functions of the C library would wait for the same lock, so they are real meanwhile.
+    pub(super) fn with_sockets<T>(&self, act: impl FnOnce(&mut Sockets) -> T) -> T {
+        system::real(|| {
+            let mut sockets = self.sockets();
+            let result = act(&mut sockets);
+            sockets.notify();
+            result
+        })
+    }
+
+    /// What the sockets have sent and scheduled since the last call.
+    #[inline]
+    pub(super) fn take_output(&self) -> Option<Vec<Output>> {
+        let has_output = self.has_output.load(Relaxed) && self.has_output.swap(false, Relaxed);
+        has_output.then(|| system::real(|| std::mem::take(&mut self.sockets.lock().stack.output)))
+    }
+
+    /// Notes a way out that the code of this node has used.
+    pub(super) fn note(&self, escape: Escape, node: Option<Arc<str>>) {
+        let mut escapes = self.escapes.lock().unwrap_or_else(PoisonError::into_inner);
+        if escapes.len() < ESCAPES_MAX {
+            escapes.insert((escape, node));
+        }
+    }
+
+    /// The ways out that were used and are wanted, each as a sentence.
+    pub(super) fn causes(&self, is_wanted: impl Fn(&Escape) -> bool) -> Vec<String> {
         let describe = |(escape, node): &Used| {
             let who = node.as_ref().map_or_else(|| "a task".to_owned(), |node| format!("`{node}`"));
-            match escape {
-                Escape::Socket => format!("{who} has opened a real socket"),
-                Escape::Thread => format!("{who} has started a thread"),
-                Escape::BlockingTask => {
-                    format!("{who} has a blocking task that waited for other code, or took seconds")
-                }
-            }
+            format!("{who} {}", escape.describe())
         };
-        self.escapes.lock().unwrap_or_else(PoisonError::into_inner).iter().map(describe).collect()
+        let escapes = self.escapes.lock().unwrap_or_else(PoisonError::into_inner);
+        escapes.iter().filter(|(escape, _)| is_wanted(escape)).map(describe).collect()
+    }
+
+    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
+    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
+    fn spend(&self, time_ns: u64) {
+        let _never_refused =
+            self.spent_ns.fetch_update(Relaxed, Relaxed, |ns| Some(ns.saturating_add(time_ns)));
     }
 
     /// Counts a reading of a clock, and returns the time that was spent.
@@ -93,7 +155,7 @@ impl SimSystem {
         let readings = self.readings.load(Relaxed);
         self.readings.store(readings + 1, Relaxed);
         if readings > READINGS_FREE {
-            self.has_slept(Duration::from_nanos(READING_NS));
+            self.spend(READING_NS);
         }
         Duration::from_nanos(self.spent_ns.load(Relaxed))
     }
@@ -110,15 +172,31 @@ impl Simulated for SimSystem {
         Duration::from_micros(clock.map_or_else(true_us, |clock| clock.unix_us())) + self.read()
     }
 
-    fn fill(&self, bytes: &mut [u8]) {
-        let mut random = self.random.lock();
-        for chunk in bytes.chunks_mut(8) {
-            chunk.copy_from_slice(&random.next_u64().to_le_bytes()[..chunk.len()]);
-        }
+    fn random(&self) -> MutexGuard<'_, Random> {
+        self.random.lock()
+    }
+
+    fn node(&self) -> Option<Arc<str>> {
+        current_node()
+    }
+
+    fn sockets(&self) -> MutexGuard<'_, Sockets> {
+        let mut sockets = self.sockets.lock();
+        sockets.stack.now_ns = self.now_ns();
+        self.has_output.store(true, Relaxed);
+        sockets
     }
 
     fn waits(&self) {
         blocking::waits(self);
+    }
+
+    fn waits_on(&self, address: usize, wait: &mut dyn FnMut()) {
+        blocking::waits_on(self, address, wait);
+    }
+
+    fn wakes(&self, address: usize) -> bool {
+        self.blocking.wakes(address)
     }
 
     #[cfg(target_os = "macos")]
@@ -126,12 +204,9 @@ impl Simulated for SimSystem {
         blocking::has_tasks_to_run(self)
     }
 
-    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
-    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
     fn has_slept(&self, time: Duration) {
-        let time_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        let _never_refused =
-            self.spent_ns.fetch_update(Relaxed, Relaxed, |ns| Some(ns.saturating_add(time_ns)));
+        self.spend(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
+        blocking::has_slept(self);
     }
 
     fn may_spawn(&self) {
@@ -139,8 +214,15 @@ impl Simulated for SimSystem {
     }
 
     fn escapes(&self, escape: Escape) {
-        if escape != Escape::Thread || !self.blocking.is_starting_thread() {
-            self.note(escape, current_node());
+        self.note(escape, current_node());
+    }
+
+    fn starts_thread(&self) -> bool {
+        let is_foreign = !self.blocking.is_starting_thread();
+        if is_foreign {
+            self.blocking.has_foreign_threads.store(true, Relaxed);
+            self.escapes(Escape::Thread);
         }
+        is_foreign
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -15,11 +15,12 @@ use crate::fault::emulator::{NetworkEmulator, PacketFate};
 use crate::fault::network::{NodeIndex, OWN};
 use crate::history::Digest;
 use crate::load::SocketCounts;
+use crate::sockets::address_of;
 
 /// The latency without any rule: about that of loopback with a wake-up.
 pub(super) const LATENCY_NS: u64 = 50_000;
 /// The largest datagram: an Ethernet frame without its headers.
-const DATAGRAM_BYTES_MAX: usize = 1_472;
+pub(super) const DATAGRAM_BYTES_MAX: usize = 1_472;
 /// Bytes that a socket buffers.
 const SOCKET_BYTES_MAX: usize = 4 << 20;
 /// Datagrams that one read returns.
@@ -89,8 +90,7 @@ impl Network {
     fn fresh_address(&mut self, node: NodeIndex) -> SocketAddr {
         let port = self.ports.entry(node).or_insert(PORT_BEFORE_FIRST);
         *port += 1;
-        let [_, _, high, low] = u32::try_from(node).unwrap_or(u32::MAX).to_be_bytes();
-        SocketAddr::from((Ipv4Addr::new(10, 77, high, low.wrapping_add(1)), *port))
+        SocketAddr::from((address_of(node), *port))
     }
 
     /// Opens a socket on a node's host, at its last address if that is free.

@@ -1,0 +1,134 @@
+//! A service with sockets of its own: how it is started, where its peers are, and which states it reports.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+
+use parking_lot::Mutex;
+
+use super::behaviours::Behaviours;
+use super::inbox::Inbox;
+use super::setup::Setup;
+use crate::history::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
+
+/// How many states a node may have at once. Every observation copies them.
+const STATES_MAX: usize = 64;
+
+/// A node as a machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Host {
+    /// The name of the node, such as `n2`. In `sim`, it is also the node's host name.
+    pub name: String,
+    /// The name in its `[[node]]` table, such as `n`.
+    pub group: String,
+    /// Its place in that table, from 1.
+    pub number: u64,
+    /// Its address, which it keeps when it restarts. On macOS, all nodes outside of `sim` have 127.0.0.1.
+    pub ip: IpAddr,
+}
+
+/// The states that one start of a node reports.
+#[derive(Debug, Default)]
+pub(crate) struct States(pub(crate) Mutex<BTreeSet<String>>);
+
+impl Host {
+    /// A port at its address.
+    #[must_use]
+    pub const fn port(&self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.ip, port)
+    }
+}
+
+impl Behaviours {
+    /// Adds the entry function of a tokio service as a behaviour. It runs again whenever its node starts.
+    ///
+    /// The service may spawn tasks and use `tokio::net`. Its tasks and sockets end with the node. If it returns an error, the
+    /// run fails.
+    ///
+    /// ```
+    /// use regatta_harness::behaviour::Behaviours;
+    /// use tokio::net::TcpListener;
+    ///
+    /// let mut behaviours = Behaviours::default();
+    /// behaviours.add_service("web", async |setup| {
+    ///     let listener = TcpListener::bind(setup.host().port(8080)).await?;
+    ///     let routes = axum::Router::new().route("/", axum::routing::get("hello"));
+    ///     axum::serve(listener, routes).await
+    /// });
+    /// ```
+    ///
+    /// In `sim`, such a service needs Linux with a dynamically linked glibc. Elsewhere, its simulated tests are ignored.
+    pub fn add_service<F, E>(
+        &mut self,
+        name: impl Into<String>,
+        run: impl Fn(Setup) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<(), E>> + Send + 'static,
+        E: Display,
+    {
+        let name = name.into();
+        self.add(&name, move |inbox: Inbox, setup: Setup| {
+            setup.shared.instruments.note_own_sockets(&setup.node);
+            let service = run(setup.clone());
+            async move {
+                let _process = inbox;
+                if let Err(error) = service.await {
+                    // With this flag, anyhow and eyre write the causes too.
+                    setup.record(SERVICE_FAILED, &format!("{error:#}"));
+                }
+            }
+        });
+        self.services.insert(name);
+    }
+}
+
+impl Setup {
+    /// The machine that the process runs on.
+    ///
+    /// # Panics
+    /// If the harness that has started this node is of a release without addresses.
+    #[must_use]
+    pub fn host(&self) -> Host {
+        let mut hosts = self.shared.hosts().iter();
+        hosts
+            .find(|host| host.name == self.node)
+            .expect("the harness has told the addresses of all nodes")
+            .clone()
+    }
+
+    /// The machines of a `[[node]]` table, or the one machine with this name. That includes nodes which do not run.
+    #[must_use]
+    pub fn hosts(&self, name: &str) -> Vec<Host> {
+        self.shared.hosts().iter().filter(|host| host.group == name || host.name == name).cloned().collect()
+    }
+
+    /// How often the node was started before.
+    #[must_use]
+    pub const fn starts_before(&self) -> u64 {
+        self.starts_before
+    }
+
+    /// Says whether the node is in a state, such as `leader`. A node starts without any, and can have up to 64 at once.
+    ///
+    /// Conditions read `'leader' in n.states`, and a fault can choose `{ in_state = "leader" }`. `regatta explore` aims some of
+    /// its faults at the states that it has seen.
+    pub fn report_state(&self, state: &str, holds: bool) {
+        let mut states = self.states.0.lock();
+        if holds == states.contains(state) {
+            return;
+        }
+        if !holds {
+            states.remove(state);
+        } else if states.len() < STATES_MAX {
+            states.insert(state.to_owned());
+        } else {
+            return tracing::warn!(state, "a state is ignored, because the node has {STATES_MAX} already");
+        }
+        drop(states);
+
+        tracing::info!(target: "state", "{} {state:?}", if holds { "enters" } else { "leaves" });
+        self.record(if holds { STATE_ENTERED } else { STATE_LEFT }, &state);
+        self.shared.touch();
+    }
+}

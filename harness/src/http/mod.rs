@@ -1,0 +1,27 @@
+//! A small HTTP/1.1 client for the clients and audits of a scenario. It needs no further crate, and each of its errors says
+//! whether the request may have taken effect.
+//!
+//! It opens a connection for each request, and has neither TLS nor a timeout. Any other client for tokio works in a scenario too.
+//!
+//! ```
+//! use regatta_harness::behaviour::Failure;
+//! use regatta_harness::http::Request;
+//!
+//! async fn deposit(node: std::net::SocketAddr, id: u64) -> Result<u64, Failure> {
+//!     let request = Request::new("POST", "/wallets/ann").header("Idempotency-Key", id).json(&5);
+//!     let response = request.send(node).await?;
+//!     match response.status() {
+//!         200 => response.json().await,
+//!         503 => Err(Failure::NoEffect(response.text().await?)),
+//!         _ => Err(Failure::Unknown(response.text().await?)),
+//!     }
+//! }
+//! ```
+
+mod events;
+mod request;
+mod response;
+
+pub use events::{Event, Events};
+pub use request::Request;
+pub use response::Response;

@@ -1,0 +1,116 @@
+//! The names and addresses of the nodes, and which of them a packet goes to.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::ops::RangeInclusive;
+
+use rustix::io::Errno;
+
+use super::options::Protocol;
+use crate::fault::network::NodeIndex;
+
+/// The address of a node. It is in the loopback range, so a real socket that is given it cannot leave the machine.
+pub(crate) const fn address_of(node: NodeIndex) -> Ipv4Addr {
+    Ipv4Addr::from_bits(FIRST_ADDRESS.to_bits() + node as u32)
+}
+
+/// The machines of all nodes.
+#[derive(Default)]
+pub(crate) struct Hosts {
+    by_name: BTreeMap<String, NodeIndex>,
+    /// By index. A host without power answers nothing.
+    has_power: Vec<bool>,
+    /// The hosts that have ever bound an address such as `127.0.0.1:7001`, the latest last.
+    local_ports: BTreeMap<(Protocol, SocketAddr), Vec<NodeIndex>>,
+    /// How many ports were chosen. All hosts share this count, so their choices seldom meet in `local_ports`.
+    ports_chosen: usize,
+}
+
+impl Hosts {
+    /// Adds the host with the next index.
+    pub(crate) fn add(&mut self, name: &str) {
+        self.by_name.insert(name.to_owned(), self.has_power.len());
+        self.has_power.push(true);
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Option<NodeIndex> {
+        self.by_name.get(name).copied()
+    }
+
+    pub(super) fn has_power(&self, host: NodeIndex) -> bool {
+        self.has_power[host]
+    }
+
+    pub(crate) fn set_power(&mut self, host: NodeIndex, has_power: bool) {
+        self.has_power[host] = has_power;
+    }
+
+    fn at(&self, ip: IpAddr) -> Option<NodeIndex> {
+        let IpAddr::V4(ip) = ip else { return None };
+        let index = ip.to_bits().checked_sub(FIRST_ADDRESS.to_bits())? as usize;
+        (index < self.has_power.len()).then_some(index)
+    }
+
+    /// Whether every host has this address, as it has 127.0.0.1.
+    fn is_local(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() && self.at(ip).is_none()
+    }
+
+    pub(super) fn can_bind(&self, host: NodeIndex, ip: IpAddr) -> bool {
+        ip.is_unspecified() || self.is_local(ip) || self.at(ip) == Some(host)
+    }
+
+    /// Notes that a host receives at this address.
+    pub(super) fn has_bound(&mut self, host: NodeIndex, protocol: Protocol, address: SocketAddr) {
+        if self.is_local(address.ip()) {
+            let hosts = self.local_ports.entry((protocol, address)).or_default();
+            hosts.retain(|other| *other != host);
+            hosts.push(host);
+        }
+    }
+
+    /// The host that gets a packet. `is_bound_here` tells whether the sender's own host has a socket for the address.
+    ///
+    /// A port of 127.0.0.1 that only another host has bound leads to that host. Many services are configured that way to run as a
+    /// cluster on one machine, and that configuration works in the other worlds too.
+    pub(super) fn route(
+        &self,
+        from: NodeIndex,
+        protocol: Protocol,
+        to: SocketAddr,
+        is_bound_here: bool,
+    ) -> Result<NodeIndex, Errno> {
+        if !self.is_local(to.ip()) {
+            return self.at(to.ip()).ok_or(Errno::NETUNREACH);
+        }
+        let others =
+            self.local_ports.get(&(protocol, to)).filter(|all| !is_bound_here && !all.contains(&from));
+        Ok(others.and_then(|all| all.last().copied()).unwrap_or(from))
+    }
+
+    /// The address from which a host sends, if its socket has none.
+    pub(super) fn source(&self, from: NodeIndex, to_host: NodeIndex, to: IpAddr) -> IpAddr {
+        match to {
+            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+            IpAddr::V4(_) if from == to_host && self.is_local(to) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V4(_) => address_of(from).into(),
+        }
+    }
+
+    /// The next port that `is_free`, for a socket that has asked for none.
+    pub(super) fn choose_port(&mut self, is_free: impl Fn(u16) -> bool) -> Result<u16, Errno> {
+        let count = EPHEMERAL_PORTS.len();
+        for _ in 0..count {
+            let port = EPHEMERAL_PORTS.start() + (self.ports_chosen % count) as u16;
+            self.ports_chosen += 1;
+            if is_free(port) {
+                return Ok(port);
+            }
+        }
+        Err(Errno::ADDRNOTAVAIL)
+    }
+}
+
+const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
+/// The default of `net.ipv4.ip_local_port_range`.
+const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;

@@ -1,0 +1,52 @@
+//! What a socket is, and the options that change what it does.
+
+use std::time::Duration;
+
+use crate::fault::network::NodeIndex;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Protocol {
+    Tcp,
+    Udp,
+}
+
+/// What is fixed when a socket is opened.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SocketKind {
+    pub(crate) host: NodeIndex,
+    pub(crate) protocol: Protocol,
+    pub(crate) is_v6: bool,
+}
+
+/// The options of `setsockopt` that are simulated.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Options {
+    pub(crate) reuses_address: bool,
+    pub(crate) reuses_port: bool,
+    pub(crate) is_v6_only: bool,
+    /// `SO_LINGER` with a time of zero.
+    pub(crate) resets_on_close: bool,
+    pub(crate) keeps_alive: bool,
+    pub(crate) keepalive_idle: Duration,
+    pub(crate) keepalive_interval: Duration,
+    pub(crate) keepalive_probes: u32,
+    /// How long sent data may stay unacknowledged.
+    pub(crate) user_timeout: Option<Duration>,
+}
+
+impl Default for Options {
+    /// The defaults of Linux, from tcp(7).
+    fn default() -> Self {
+        Self {
+            reuses_address: false,
+            reuses_port: false,
+            is_v6_only: false,
+            resets_on_close: false,
+            keeps_alive: false,
+            keepalive_idle: Duration::from_secs(7_200),
+            keepalive_interval: Duration::from_secs(75),
+            keepalive_probes: 9,
+            user_timeout: None,
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! What travels between sockets.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::fault::network::NodeIndex;
+
+/// A packet on its way. It names its hosts, because every host has the address 127.0.0.1.
+#[derive(Debug, Clone)]
+pub(crate) struct Packet {
+    pub(crate) from_host: NodeIndex,
+    pub(crate) to_host: NodeIndex,
+    pub(crate) from: SocketAddr,
+    pub(crate) to: SocketAddr,
+    pub(crate) body: Body,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Body {
+    Tcp(Segment),
+    Udp(Bytes),
+    /// ICMP's answer to a datagram for a port that no socket has.
+    PortUnreachable,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Segment {
+    pub(crate) header: TcpHeader,
+    pub(crate) data: Bytes,
+}
+
+/// The fields of RFC 9293. Its numbers have 64 bits here, so they never wrap.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TcpHeader {
+    pub(crate) sequence: u64,
+    /// The next number that the sender expects.
+    pub(crate) acknowledged: Option<u64>,
+    /// How many bytes after that number it can take.
+    pub(crate) window: usize,
+    pub(crate) is_syn: bool,
+    pub(crate) is_fin: bool,
+    pub(crate) is_reset: bool,
+}
+
+impl Packet {
+    /// A packet in the opposite direction.
+    pub(super) const fn reply(&self, body: Body) -> Self {
+        Self { from_host: self.to_host, to_host: self.from_host, from: self.to, to: self.from, body }
+    }
+}
+
+impl Segment {
+    /// The number after this segment. A SYN and a FIN each take one.
+    pub(super) fn end(&self) -> u64 {
+        let flags = u64::from(self.header.is_syn) + u64::from(self.header.is_fin);
+        self.header.sequence + self.data.len() as u64 + flags
+    }
+
+    /// The answer of a host that knows no connection for this segment.
+    pub(super) fn reset(&self) -> Self {
+        let sequence = self.header.acknowledged.unwrap_or(0);
+        let header =
+            TcpHeader { sequence, acknowledged: Some(self.end()), is_reset: true, ..TcpHeader::default() };
+        Self { header, data: Bytes::new() }
+    }
+}

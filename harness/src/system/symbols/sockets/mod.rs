@@ -1,0 +1,231 @@
+//! The functions of glibc through which tokio uses sockets. They give the calls of a simulated node to [`Sockets`].
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `connections` | opens, binds, connects and closes |
+//! | `transfer` | sends and receives |
+//! | `options` | `setsockopt` and `getsockopt` |
+//! | `epoll` | the event loop of a node |
+//! | `names` | host names |
+//! | `undecided` | makes a new socket simulated, or real for good |
+//! | `addresses` | the C form of an address |
+
+mod addresses;
+mod connections;
+mod epoll;
+mod names;
+mod options;
+mod transfer;
+mod undecided;
+
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
+use std::sync::atomic::AtomicPtr;
+
+use libc::{addrinfo, epoll_event, iovec, mmsghdr, msghdr, nfds_t, pollfd, sockaddr, socklen_t, timespec};
+use parking_lot::MutexGuard;
+use rustix::io::Errno;
+
+use self::addresses::{AddressIn, AddressOut};
+use super::posix::{look_up, real_socket, simulated};
+use crate::sockets::Sockets;
+use crate::system::Simulated;
+
+/// The result of a call, or `None` if the C library is to make it.
+type Answer = Option<Result<isize, Errno>>;
+
+/// A call of a thread that has a simulation. The functions of the C library are the real ones meanwhile.
+struct Call<'a> {
+    system: &'a dyn Simulated,
+    sockets: MutexGuard<'a, Sockets>,
+}
+
+fn in_simulation<T>(act: impl FnOnce(&mut Call<'_>) -> Option<T>) -> Option<T> {
+    simulated(|system| {
+        let mut call = Call { system, sockets: system.sockets() };
+        let answer = act(&mut call);
+        call.sockets.notify();
+        answer
+    })?
+}
+
+/// A socket that is still undecided may be on its way to the new thread, whose calls are not simulated.
+pub(super) fn before_new_thread() {
+    in_simulation(|call| {
+        for number in call.sockets.descriptors.undecided_numbers() {
+            call.make_real(number);
+        }
+        Some(())
+    });
+}
+
+/// The one symbol of this module that is not weak. It makes the linker take the object file that has the others.
+#[unsafe(no_mangle)]
+extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
+    let number = real_socket(domain, kind, protocol);
+    if number >= 0 {
+        in_simulation(|call| call.opened(number, domain, kind));
+    }
+    number
+}
+
+/// Defines functions of the C library again. Each body gives an [`Answer`]. The symbols are weak, so a program that defines one
+/// of these functions itself still links.
+macro_rules! redefine {
+    ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty $body:block)*) => {$(
+        #[cfg(target_arch = "x86_64")]
+        redefine!(@weak $name, "jmp {}");
+        #[cfg(target_arch = "aarch64")]
+        redefine!(@weak $name, "b {}");
+
+        #[expect(clippy::allow_attributes, reason = "most bodies ignore an argument or two")]
+        #[allow(unused_variables, reason = "the original gets them all")]
+        unsafe extern "C" fn $name($($argument: $type),*) -> $result {
+            static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+            const NAME: &CStr = match CStr::from_bytes_with_nul(concat!(stringify!($name), "\0").as_bytes()) {
+                Ok(name) => name,
+                Err(_) => panic!("an identifier has no zero"),
+            };
+            type Original = unsafe extern "C" fn($($type),*) -> $result;
+
+            // SAFETY: the caller answers for the arguments, as the manual of the function demands, and the type is the function's.
+            unsafe {
+                let answer: Answer = $body;
+                match answer {
+                    Some(Ok(result)) => result as $result,
+                    Some(Err(error)) => {
+                        *libc::__errno_location() = error.raw_os_error();
+                        -1
+                    }
+                    None => std::mem::transmute::<*mut c_void, Original>(look_up(NAME, &ORIGINAL))($($argument),*),
+                }
+            }
+        }
+    )*};
+    (@weak $name:ident, $jump:literal) => {
+        std::arch::global_asm!(
+            ".balign 4",
+            concat!(".weak ", stringify!($name)),
+            concat!(".type ", stringify!($name), ", %function"),
+            concat!(stringify!($name), ":"),
+            $jump,
+            sym $name,
+        );
+    };
+}
+
+redefine! {
+    fn bind(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
+        in_simulation(|call| call.bind(number, AddressIn::new(address, length)))
+    }
+    fn listen(number: c_int, backlog: c_int) -> c_int {
+        in_simulation(|call| call.listen(number, backlog))
+    }
+    fn connect(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
+        in_simulation(|call| call.connect(number, AddressIn::new(address, length)))
+    }
+    fn accept(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
+        in_simulation(|call| call.accept(number, AddressOut::new(address, length), 0))
+    }
+    fn accept4(number: c_int, address: *mut sockaddr, length: *mut socklen_t, flags: c_int) -> c_int {
+        in_simulation(|call| call.accept(number, AddressOut::new(address, length), flags))
+    }
+    fn getsockname(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
+        in_simulation(|call| call.local_address(number, AddressOut::new(address, length)))
+    }
+    fn getpeername(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
+        in_simulation(|call| call.peer_address(number, AddressOut::new(address, length)))
+    }
+    fn shutdown(number: c_int, how: c_int) -> c_int {
+        in_simulation(|call| call.shut_down(number, how))
+    }
+    fn close(number: c_int) -> c_int {
+        in_simulation(|call| call.closes(number))
+    }
+    // The original has variable arguments, which Linux passes like these.
+    fn fcntl(number: c_int, command: c_int, argument: c_long) -> c_int {
+        in_simulation(|call| call.duplicate(number, command, argument as c_int))
+    }
+
+    fn setsockopt(number: c_int, level: c_int, name: c_int, value: *const c_void, length: socklen_t) -> c_int {
+        in_simulation(|call| call.set_option(number, level, name, transfer::bytes(value, length as usize)))
+    }
+    fn getsockopt(number: c_int, level: c_int, name: c_int, value: *mut c_void, length: *mut socklen_t) -> c_int {
+        in_simulation(|call| call.get_option(number, (level, name), value, length))
+    }
+
+    fn write(number: c_int, data: *const c_void, length: usize) -> isize {
+        epoll::wake(number, length).or_else(|| in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE)))
+    }
+    fn writev(number: c_int, parts: *const iovec, count: c_int) -> isize {
+        in_simulation(|call| call.send(number, transfer::list(parts, count as usize), AddressIn::NONE))
+    }
+    fn send(number: c_int, data: *const c_void, length: usize, flags: c_int) -> isize {
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE))
+    }
+    fn sendto(number: c_int, data: *const c_void, length: usize, flags: c_int, to: *const sockaddr, to_length: socklen_t) -> isize {
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::new(to, to_length)))
+    }
+    fn sendmsg(number: c_int, message: *const msghdr, flags: c_int) -> isize {
+        in_simulation(|call| call.send_message(number, message.as_ref()?))
+    }
+    fn sendmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int {
+        in_simulation(|call| transfer::each(messages, count, |message| call.send_message(number, message)))
+    }
+
+    fn read(number: c_int, data: *mut c_void, length: usize) -> isize {
+        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], 0, AddressOut::NONE))
+    }
+    fn readv(number: c_int, parts: *const iovec, count: c_int) -> isize {
+        in_simulation(|call| call.receive(number, transfer::list(parts, count as usize), 0, AddressOut::NONE))
+    }
+    fn recv(number: c_int, data: *mut c_void, length: usize, flags: c_int) -> isize {
+        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], flags, AddressOut::NONE))
+    }
+    fn recvfrom(number: c_int, data: *mut c_void, length: usize, flags: c_int, from: *mut sockaddr, from_length: *mut socklen_t) -> isize {
+        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], flags, AddressOut::new(from, from_length)))
+    }
+    fn recvmsg(number: c_int, message: *mut msghdr, flags: c_int) -> isize {
+        in_simulation(|call| call.receive_message(number, message.as_mut()?, flags))
+    }
+    fn recvmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int, timeout: *mut timespec) -> c_int {
+        in_simulation(|call| transfer::each(messages, count, |message| call.receive_message(number, message, flags)))
+    }
+
+    fn epoll_create1(flags: c_int) -> c_int {
+        in_simulation(|call| call.create_poller(flags))
+    }
+    fn eventfd(value: c_uint, flags: c_int) -> c_int {
+        in_simulation(|call| call.create_waker(value, flags))
+    }
+    fn epoll_ctl(poller: c_int, operation: c_int, number: c_int, event: *mut epoll_event) -> c_int {
+        in_simulation(|call| call.control_poller(poller, operation, number, event.as_ref().copied()))
+    }
+    fn epoll_wait(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout_ms: c_int) -> c_int {
+        in_simulation(|call| call.take_events(poller, events, count_max, timeout_ms))
+    }
+    fn poll(polled: *mut pollfd, count: nfds_t, timeout_ms: c_int) -> c_int {
+        in_simulation(|call| call.polls(transfer::list(polled, count as usize)))
+    }
+
+    fn getaddrinfo(name: *const c_char, service: *const c_char, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int {
+        let address = in_simulation(|call| call.resolve(CStr::from_ptr(name.as_ref()?)));
+        // The original makes the list from the address as text, so its `freeaddrinfo` can free the list.
+        address.map(|address| Ok(crate::system::real(|| libc::getaddrinfo(address.as_ptr(), service, hints, found)) as isize))
+    }
+    fn gethostname(name: *mut c_char, length: usize) -> c_int {
+        in_simulation(|call| call.host_name(name, length))
+    }
+}
+
+/// The result of a function of the C library that returns -1 for an error.
+fn checked(result: c_int) -> Result<c_int, Errno> {
+    if result >= 0 {
+        return Ok(result);
+    }
+    Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+}
+
+/// The answer of a call that returns zero.
+fn done(result: Result<(), Errno>) -> Answer {
+    Some(result.map(|()| 0))
+}

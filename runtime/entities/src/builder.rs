@@ -237,7 +237,7 @@ impl<E: Entity> EntitiesBuilder<E> {
     pub async fn host(self, node: &ClusterNode) -> Result<Entities<E>, HostError> {
         let kind = self.into_any();
         kind.check()?;
-        kind.prepare(node).await?.start().await?;
+        Prepared::start_all(vec![kind.prepare(node).await?]).await?;
         Ok(Entities::new(node.runtime()))
     }
 

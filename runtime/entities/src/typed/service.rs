@@ -12,7 +12,7 @@ use crate::builder::{AnyKind, EntitiesBuilder};
 use crate::caller::Entities;
 use crate::entity::{AnyEffect, Effect, EffectAttempt, Entity, EntityContext, Projection};
 use crate::error::HostError;
-use crate::host::wait_for_shards;
+use crate::host::{Prepared, wait_for_shards};
 use crate::store::{SharedStore, Store};
 
 /// The entities of a program, with their projections, effects and settings.
@@ -123,12 +123,12 @@ impl Service {
 
     /// Hosts all kinds on this node, as [`EntitiesBuilder::host`] does for one. Give all nodes the same store.
     ///
-    /// It returns when each shard has an owner and this node has opened its own, or at most 10 s after it has begun to take shards.
-    /// So begin to serve requests after it.
+    /// It takes no shard before the projections of all kinds are built. It returns when each shard has an owner and this node has
+    /// opened its own, or at most 10 s after it has begun to take shards. So begin to serve requests after it.
     ///
     /// # Errors
     /// [`HostError`]. A mistake in the declaration, such as an effect without a function, is found before the store is touched. After
-    /// any other error, or if the future is dropped, some kinds may be hosted, so shut the node down.
+    /// [`HostError::AlreadyHosted`], or if the future is dropped, some kinds may be hosted, so shut the node down.
     pub async fn host(self, node: &ClusterNode, store: impl Store) -> Result<Client, HostError> {
         let kinds = self.into_kinds(&SharedStore::new(store))?;
 
@@ -137,12 +137,8 @@ impl Service {
         for kind in kinds {
             prepared.push(kind.prepare(node).await?);
         }
-        let mut hosts = Vec::new();
-        for kind in prepared {
-            hosts.push(kind.start().await?);
-        }
 
-        wait_for_shards(&hosts).await;
+        wait_for_shards(&Prepared::start_all(prepared).await?).await;
         Ok(Client::new(node.runtime()))
     }
 

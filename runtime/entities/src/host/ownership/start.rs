@@ -42,12 +42,16 @@ impl Prepared {
         Ok(Self { host: Arc::new(Host::new(kind, layout, settings, node, has_tables)), activate })
     }
 
-    /// If the future is dropped, nothing is hosted.
-    pub(crate) async fn start(self) -> Result<Arc<Host>, HostError> {
-        let Self { host, activate } = self;
-        host.node.add_reporter(&host);
-        bring_up_to_date(&host).await?;
+    /// No kind takes shards before the projections of all are built, so a release with a broken one gets no traffic. If the future
+    /// is dropped, nothing is hosted.
+    pub(crate) async fn start_all(all: Vec<Self>) -> Result<Vec<Arc<Host>>, HostError> {
+        all.iter().for_each(|Self { host, .. }| host.node.add_reporter(host));
+        bring_up_to_date(all.iter().map(|prepared| &*prepared.host).collect()).await?;
+        all.into_iter().map(Self::spawn_balancer).collect()
+    }
 
+    fn spawn_balancer(self) -> Result<Arc<Host>, HostError> {
+        let Self { host, activate } = self;
         let kind = host.kind;
         let runtime = &host.runtime;
         let options =

@@ -29,19 +29,24 @@ struct Goal {
     outdated: Option<TableSetId>,
 }
 
-/// Returns when the sets of all projections are up to date together.
-pub(crate) async fn bring_up_to_date(host: &Host) -> Result<(), HostError> {
-    let projections = host.settings.outbox.projections.iter().filter(|projection| projection.has_sets());
-    let behind = Mutex::new(projections.clone().map(|projection| projection.name).collect());
-    try_join_all(projections.map(|projection| keep_up_to_date(host, *projection, &behind))).await.map(drop)
+/// The kinds and names of the projections that have not reached their goal.
+type Behind = Mutex<BTreeSet<(&'static str, &'static str)>>;
+
+/// Returns when the sets of all projections of these hosts are up to date together.
+pub(crate) async fn bring_up_to_date(hosts: Vec<&Host>) -> Result<(), HostError> {
+    let mut all = Vec::new();
+    for host in hosts {
+        let projections = host.settings.outbox.projections.iter();
+        all.extend(projections.filter(|it| it.has_sets()).map(|projection| (host, *projection)));
+    }
+
+    let behind = Mutex::new(all.iter().map(|(host, projection)| (host.kind, projection.name)).collect());
+    let builds = all.into_iter().map(|(host, projection)| keep_up_to_date(host, projection, &behind));
+    try_join_all(builds).await.map(drop)
 }
 
 /// Goes on for as long as any projection is `behind`, so that one with a short rebuild is still current after a long one.
-async fn keep_up_to_date(
-    host: &Host,
-    projection: AnyProjection,
-    behind: &Mutex<BTreeSet<&'static str>>,
-) -> Result<(), HostError> {
+async fn keep_up_to_date(host: &Host, projection: AnyProjection, behind: &Behind) -> Result<(), HostError> {
     let name = projection.name;
     let mut projector = Projector::new(host, projection);
     let mut goal = None;
@@ -52,7 +57,7 @@ async fn keep_up_to_date(
         let result = match caught(look(host, &projection, &mut projector, &mut goal)).await {
             Ok(Ok(None)) => {
                 host.concerns.set(Concern::Projection(name), None);
-                behind.lock().remove(name);
+                behind.lock().remove(&(host.kind, name));
                 advanced_at = host.now();
                 if let Some(goal) = &mut goal {
                     goal.cursor = None;
@@ -61,7 +66,7 @@ async fn keep_up_to_date(
                 Ok(())
             }
             Ok(Ok(Some(latest))) => {
-                behind.lock().insert(name);
+                behind.lock().insert((host.kind, name));
                 if std::mem::replace(&mut seen, latest) != seen {
                     advanced_at = host.now();
                 }
@@ -92,7 +97,7 @@ async fn keep_up_to_date(
     Ok(())
 }
 
-async fn pause_unless_done(host: &Host, behind: &Mutex<BTreeSet<&'static str>>) {
+async fn pause_unless_done(host: &Host, behind: &Behind) {
     let until = host.now() + POLL_EVERY;
     while !behind.lock().is_empty() && host.now() < until {
         sleep(&host.runtime, LOOK_EVERY).await;

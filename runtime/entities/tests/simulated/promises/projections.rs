@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use regatta::always;
 use regatta_entities::store::{SharedStore, Simulated, Sql, SqlStore};
 use regatta_entities::transfer::{export, import};
+use regatta_entities::typed::Service;
 use regatta_entities::{Entities, HostError, Projection, QueryError, Start};
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +16,7 @@ use crate::simulated::rig::jar::{
     Build, Change, Counts, HasTable, InPlace, InSets, Jar, Order, counts, stored_counts,
 };
 use crate::simulated::rig::pad::has_text;
+use crate::simulated::rig::purse::Purse;
 use crate::simulated::rig::{Rig, ms};
 
 async fn deploy(rig: &Rig, node: usize, build: Build) {
@@ -300,5 +302,12 @@ pub(super) async fn broken(rig: Rig) {
     let (hosted, ()): (Result<Entities<Jar>, _>, _) = tokio::join!(builder.host(&rig.nodes[0]), report);
     let is_named = matches!(&hosted, Err(HostError::Projection(text)) if text.contains("TABEL"));
     always!(is_named, "a node does not host with tables that cannot be built", "{hosted:?}");
+
+    let shards = rig.shards;
+    let service = Service::new().entity::<Purse>().projection::<Broken>();
+    let service = service.settings(move |all| all.shards(shards).start_timeout(ms(3_000)));
+    let hosted = service.host(&rig.nodes[0], rig.store.clone()).await;
+    always!(matches!(hosted, Err(HostError::Projection(_))), "a service needs its tables", "{hosted:?}");
+    same!(rig.gauge("shards").await, 0, "no kind takes shards before the tables of all are built");
     deploy(&rig, 0, Build::First).await;
 }

@@ -127,7 +127,13 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 #[cfg_attr(
-    not(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))),
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        any(target_arch = "x86_64", target_arch = "aarch64"),
+        not(target_feature = "crt-static"),
+        not(regatta_portable)
+    )),
     expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
 )]
 mod sockets;

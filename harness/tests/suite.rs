@@ -77,6 +77,7 @@ fn main() -> ExitCode {
         neither_a_retry_without_a_pause_nor_a_lasting_worker_stops_virtual_time,
         a_task_that_never_yields_is_named_with_its_node_long_before_the_timeout,
         a_service_that_ends_with_an_error_fails_its_run_in_every_world,
+        the_panic_of_a_task_is_reported_before_its_consequences,
         in_real_time_a_listener_ends_with_its_node_and_a_partition_does_not_count,
         the_packets_of_a_service_are_in_the_capture_and_the_diagram_and_no_quic_is,
         a_fault_is_aimed_at_a_state_and_at_a_write,

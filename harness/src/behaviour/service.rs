@@ -10,6 +10,7 @@ use super::behaviours::Behaviours;
 use super::inbox::Inbox;
 use super::setup::Setup;
 use crate::history::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
+use crate::system::SocketUse;
 
 /// How many states a node may have at once. Every observation copies them.
 const STATES_MAX: usize = 64;
@@ -18,7 +19,7 @@ const STATES_MAX: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Host {
-    /// The name of the node, such as `n2`. In `sim`, it is also the node's host name.
+    /// The name of the node, such as `n2`. On Linux, the code of every node can look it up as a host name.
     pub name: String,
     /// The name in its `[[node]]` table, such as `n`.
     pub group: String,
@@ -69,11 +70,13 @@ impl Behaviours {
     {
         let name = name.into();
         self.add(&name, move |inbox: Inbox, setup: Setup| {
-            setup.shared.instruments.note_own_sockets(&setup.node);
+            setup.shared.instruments.note_socket(&setup.node, SocketUse::Listen);
             let service = run(setup.clone());
             async move {
-                let _process = inbox;
-                if let Err(error) = service.await {
+                // A service that is being killed in `inproc` may still see its tasks cancelled.
+                if let Err(error) = service.await
+                    && setup.shared.registry.runs_here(&setup.node, inbox.context.pid())
+                {
                     // With this flag, anyhow and eyre write the causes too.
                     setup.record(SERVICE_FAILED, &format!("{error:#}"));
                 }

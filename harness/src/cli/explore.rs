@@ -264,7 +264,8 @@ impl Explore {
             explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);
         }
         if cfg!(debug_assertions) {
-            let text = "this build is not optimised; `--profile release` explores several times as fast";
+            let text =
+                "this is a debug build; `--profile release` explores faster, but has no debug assertions";
             explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);
         }
     }
@@ -300,7 +301,8 @@ fn why_not(scenario: &Scenario, is_named: bool) -> Option<String> {
     } else if !scenario.worlds.contains(&World::Sim) {
         Some("its file does not list `sim` in `worlds`; name the file to explore it anyway".to_owned())
     } else {
-        scenario.is_long(World::Sim).then(|| "tagged `long`; name the file to explore it anyway".to_owned())
+        let tag = scenario.long_tag();
+        scenario.is_long(World::Sim).then(|| format!("tagged `{tag}`; name the file to explore it anyway"))
     }
 }
 

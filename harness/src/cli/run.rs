@@ -250,7 +250,7 @@ impl Run {
         let first = *fitting.unwrap_or(&scenario.worlds[0]);
         let world = self.world.unwrap_or(if self.needs_docker() { World::Docker } else { first });
         if scenario.is_long(world) && !self.long {
-            Err("tagged `long`; run it with --long".to_owned())
+            Err(format!("tagged `{}`; run it with --long", scenario.long_tag()))
         } else if world == World::Docker && self.world.is_none() && !self.needs_docker() {
             Err("it starts containers; run it with --world docker".to_owned())
         } else if !scenario.runs_in(world) {

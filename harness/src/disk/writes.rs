@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use regatta_scenario::model::{WriteAim, WriteMoment};
-use tokio::sync::oneshot;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 /// How many names of files are kept. A service may make a new file for each segment of its log.
 const FILES_MAX: usize = 16;
@@ -15,25 +15,19 @@ pub(crate) struct Writes(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    waiting: Vec<Waiting>,
+    waiting: Vec<(WriteAim, UnboundedSender<String>)>,
     files: BTreeSet<String>,
 }
 
-#[derive(Debug)]
-struct Waiting {
-    aim: WriteAim,
-    nodes: Vec<String>,
-    writer: oneshot::Sender<String>,
-}
-
 impl Writes {
-    /// Gives the name of the first of these nodes that makes such a write.
-    pub(crate) fn next(&self, aim: WriteAim, nodes: Vec<String>) -> oneshot::Receiver<String> {
-        let (writer, found) = oneshot::channel();
-        let waiting = &mut self.0.lock().waiting;
-        waiting.retain(|it| !it.writer.is_closed());
-        waiting.push(Waiting { aim, nodes, writer });
-        found
+    /// Waits for such a write. Returns the nodes that make one at that moment.
+    pub(crate) async fn next(&self, aim: WriteAim) -> Vec<String> {
+        let (sender, mut writers) = unbounded_channel();
+        self.0.lock().waiting.push((aim, sender));
+
+        let mut nodes = Vec::new();
+        writers.recv_many(&mut nodes, usize::MAX).await;
+        nodes
     }
 
     /// The first files that were written.
@@ -47,13 +41,9 @@ impl Writes {
             files.insert(file.to_owned());
         }
 
-        let is_meant = |it: &mut Waiting| {
-            it.aim.moment == moment
-                && it.aim.file.as_ref().is_none_or(|wanted| wanted == file)
-                && it.nodes.iter().any(|wanted| wanted == node)
-        };
-        for Waiting { writer, .. } in waiting.extract_if(.., is_meant) {
-            let _given_up = writer.send(node.to_owned());
-        }
+        waiting.retain(|(aim, writers)| {
+            let is_meant = aim.moment == moment && aim.file.as_ref().is_none_or(|wanted| wanted == file);
+            if is_meant { writers.send(node.to_owned()).is_ok() } else { !writers.is_closed() }
+        });
     }
 }

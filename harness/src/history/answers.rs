@@ -1,6 +1,6 @@
 //! The service answers again once the faults have ended. A service that answers nothing is linearizable too.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize as _;
@@ -18,13 +18,21 @@ pub(crate) const OPERATIONS_OF: &str = "operations of ";
 
 /// Clients whose last failure is longer ago at the end of the run have stopped asking, as those with a `count` do.
 const STILL_ASKING: Duration = Duration::from_secs(15);
+/// An operation that is open at the end of the run is a failure once it has had so long.
+const OPEN_TOO_LONG: Duration = Duration::from_secs(10);
 
-/// What the clients of one name have got since some time.
+/// What one client has got since some time.
 #[derive(Default)]
-pub(crate) struct Unanswered {
+pub(crate) struct Outcomes<'a> {
+    /// The name that it was added with.
+    name: &'a str,
+    node: &'a str,
+    is_answered: bool,
     failures: u64,
-    last_failure_ns: u64,
-    last_reason: String,
+    /// With its time.
+    last_failure: Option<(u64, String)>,
+    /// When the operation began that has not ended.
+    open_ns: Option<u64>,
 }
 
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
@@ -38,45 +46,57 @@ pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     let last_step_ns = run.history.events.iter().rfind(is_step_end).map_or(0, |event| event.at_ns);
     let since_ns = ends.into_iter().map(|end| end.as_nanos() as u64).fold(last_step_ns, u64::max);
 
-    let still_asks = |it: &Unanswered| Duration::from_nanos(it.last_failure_ns) + STILL_ASKING >= run.ended;
-    let stuck = unanswered(&run.history.events, since_ns).into_iter().filter(|(_, it)| still_asks(it));
-    let violation = |(client, it): (&str, Unanswered)| {
-        let Unanswered { failures, last_failure_ns, last_reason } = it;
-        let (since, last) = (seconds(since_ns), seconds(last_failure_ns));
-        Violation::new(
-            format!("`{client}` gets an answer once the faults have ended"),
-            format!(
-                "since {since}, {failures} operations have failed and none was answered\nthe last one, at {last}: {last_reason}"
-            ),
-        )
+    let age = |at_ns| run.ended.saturating_sub(Duration::from_nanos(at_ns));
+    let violation = |(label, of): (&str, Outcomes<'_>)| {
+        let last = match (of.last_failure, of.open_ns) {
+            (Some((at_ns, reason)), _) if age(at_ns) <= STILL_ASKING => {
+                format!("the last failure, at {}: {reason}", seconds(at_ns))
+            }
+            (_, Some(at_ns)) if age(at_ns.max(since_ns)) >= OPEN_TOO_LONG => {
+                format!("the operation of {} has not ended", seconds(at_ns))
+            }
+            _ => return None,
+        };
+        let since = seconds(since_ns);
+        Some(Violation::new(
+            format!("`{}` gets an answer once the faults have ended", of.name),
+            format!("since {since}, `{label}` has had {} failures and no answer\n{last}", of.failures),
+        ))
     };
-    stuck.map(violation).collect()
+    unanswered(&run.history.events, since_ns).into_iter().filter_map(violation).collect()
 }
 
-/// The clients, by name, whose operations since this time have all failed.
-pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Unanswered> {
-    let mut invoked = BTreeSet::new();
-    let mut answered = BTreeSet::new();
-    let mut failed: BTreeMap<&str, Unanswered> = BTreeMap::new();
-    for event in events.iter().filter(|event| event.at_ns >= since_ns) {
-        let EventKind::Recorded { kind, value, .. } = &event.kind else { continue };
-        let Some(client) = kind.strip_prefix(OPERATIONS_OF) else { continue };
+/// Whether [`unanswered`] reads an event.
+pub(crate) fn is_about_answers(event: &Event) -> bool {
+    match &event.kind {
+        EventKind::Recorded { kind, .. } => kind.starts_with(OPERATIONS_OF),
+        kind => matches!(kind, EventKind::Node { .. }),
+    }
+}
+
+/// The clients, by label, that have asked since this time and have got no answer.
+pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
+    let mut clients: BTreeMap<&str, Outcomes<'_>> = BTreeMap::new();
+    for Event { at_ns, kind } in events {
+        if let EventKind::Node { node, runs: false } = kind {
+            clients.retain(|_, of| of.node != node);
+        }
+        let EventKind::Recorded { node, label, kind, value } = kind else { continue };
+        let Some(name) = kind.strip_prefix(OPERATIONS_OF) else { continue };
+        let of = clients.entry(label).or_insert_with(|| Outcomes { name, node, ..Outcomes::default() });
+
+        // A client does one operation at a time. One that began under the faults says nothing.
+        let counts = of.open_ns.take().is_some_and(|open_ns| open_ns >= since_ns);
         match ClientEvent::<IgnoredAny, IgnoredAny>::deserialize(value) {
-            Ok(ClientEvent::Invoked(id, _)) => drop(invoked.insert(id)),
-            Ok(ClientEvent::Answered(id, _)) if invoked.contains(&id) => drop(answered.insert(client)),
-            Ok(ClientEvent::Failed(id, reason) | ClientEvent::GivenUp(id, reason))
-                if invoked.contains(&id) =>
-            {
-                let of = failed.entry(client).or_default();
-                *of = Unanswered {
-                    failures: of.failures + 1,
-                    last_failure_ns: event.at_ns,
-                    last_reason: reason,
-                };
+            Ok(ClientEvent::Invoked(..)) => of.open_ns = Some(*at_ns),
+            Ok(ClientEvent::Answered(..)) => of.is_answered |= counts,
+            Ok(ClientEvent::Failed(_, reason) | ClientEvent::GivenUp(_, reason)) if counts => {
+                of.failures += 1;
+                of.last_failure = Some((*at_ns, reason));
             }
             _ => {}
         }
     }
-    failed.retain(|client, _| !answered.contains(client));
-    failed
+    clients.retain(|_, of| !of.is_answered && (of.failures > 0 || of.open_ns.is_some()));
+    clients
 }

@@ -23,7 +23,7 @@ pub(crate) fn built_in() -> BTreeMap<String, Checker> {
 /// Those that name the rule that is broken.
 pub(crate) fn built_in_rules() -> BTreeMap<String, Rules> {
     let all: [(&str, Rules); 2] =
-        [("no-panic", Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
+        [(panics::NO_PANIC, Arc::new(panics::check)), (answers::ANSWERS_AGAIN, Arc::new(answers::check))];
     all.map(|(name, check)| (name.to_owned(), check)).into()
 }
 

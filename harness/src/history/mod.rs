@@ -28,7 +28,7 @@ mod spawners;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use answers::{ANSWERS_AGAIN, OPERATIONS_OF, unanswered};
+pub(crate) use answers::{ANSWERS_AGAIN, OPERATIONS_OF, is_about_answers, unanswered};
 pub(crate) use built_in::{Subject, built_in, built_in_rules};
 pub use checker::{Checker, History};
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
@@ -36,6 +36,7 @@ pub(crate) use event::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
 pub(crate) use finished::{BEGUN, DONE, FINISHED, check as check_finished};
 pub(crate) use linearizable::{ClientEvent, Linearizability, Progress};
 pub(crate) use logs::{Entered, Logs, current_node, enter, enter_for_good, line_time, subscriber};
+pub(crate) use panics::NO_PANIC;
 pub(crate) use recorder::{Digest, EVENTS_MAX, Recorder};
 pub(crate) use register::{LINEARIZABLE, checker as register_checker};
 pub(crate) use rules::Rules;

@@ -3,6 +3,8 @@
 use super::event::EventKind;
 use super::rules::{FinishedRun, Violation};
 
+pub(crate) const NO_PANIC: &str = "no-panic";
+
 /// Each message is a rule of its own, so that different panics are different findings.
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
     let panics = run.history.events.iter().filter_map(|event| {

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::io;
 // Not that of parking_lot, which may allocate while it waits.
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::task::{Id, JoinHandle, try_id};
@@ -29,7 +29,7 @@ pub(crate) struct Spawners {
     /// A runtime that has ended. A spawn on it draws an id, and does nothing else.
     ids: Handle,
     /// The runtime of the harness, which no fault reaches.
-    outside: OnceLock<Handle>,
+    outside: parking_lot::Mutex<Option<Handle>>,
     /// By ascending id. Neighbours have different spawners.
     marks: Mutex<Vec<(Id, Spawner)>>,
 }
@@ -37,11 +37,12 @@ pub(crate) struct Spawners {
 impl Spawners {
     pub(crate) fn new() -> io::Result<Arc<Self>> {
         let ids = Builder::new_current_thread().build()?.handle().clone();
-        Ok(Arc::new(Self { ids, outside: OnceLock::new(), marks: Mutex::default() }))
+        Ok(Arc::new(Self { ids, outside: None.into(), marks: Mutex::default() }))
     }
 
-    pub(crate) fn set_outside(&self, runtime: Handle) {
-        self.outside.get_or_init(|| runtime);
+    /// The runtime keeps this alive, so it must be taken out at the end of the run.
+    pub(crate) fn set_outside(&self, runtime: Option<Handle>) {
+        *self.outside.lock() = runtime;
     }
 
     /// Covers the tasks that this thread spawns or runs from now on.
@@ -66,7 +67,7 @@ impl Spawners {
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
         system::real(|| {
-            let outside = Self::of_thread().and_then(|spawners| spawners.outside.get().cloned());
+            let outside = Self::of_thread().and_then(|spawners| spawners.outside.lock().clone());
             let task = outside.unwrap_or_else(Handle::current).spawn(task);
             if !system::HAS_SOCKETS {
                 Self::note(None);

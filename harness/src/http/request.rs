@@ -1,6 +1,6 @@
 //! A request, and how it is sent.
 
-use std::fmt::{Display, Write as _};
+use std::fmt::{self, Display, Write as _};
 use std::net::SocketAddr;
 
 use serde::Serialize;
@@ -11,7 +11,7 @@ use super::response::{Response, unknown};
 use crate::behaviour::Failure;
 
 /// A request. It can be sent any number of times, and to any node.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 #[must_use]
 pub struct Request {
     method: String,
@@ -85,5 +85,12 @@ impl Request {
             let _ = write!(head, "{name}: {value}\r\n");
         }
         Ok([head.as_bytes(), b"\r\n", body].concat())
+    }
+}
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { method, path, headers, body } = self;
+        write!(f, "{} {path} {headers:?} {}", method.escape_debug(), body.escape_ascii())
     }
 }

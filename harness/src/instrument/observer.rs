@@ -1,7 +1,8 @@
 //! Takes the reports of the macros on one thread, and decides which fault points fire.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -11,11 +12,13 @@ use regatta_scenario::random::Random;
 
 use super::observed::{Observed, Violation};
 use crate::history::{Recorder, current_node};
+use crate::system::SocketUse;
 
 /// What the observers of a run share within one OS process.
 #[derive(Debug, Default)]
 pub(crate) struct Instruments {
     pub(crate) observed: Mutex<Observed>,
+    servers: Mutex<BTreeSet<String>>,
     fault_points: Mutex<FaultPoints>,
 }
 
@@ -33,15 +36,16 @@ impl Instruments {
         self.fault_points.lock().have_ended = true;
     }
 
-    pub(crate) fn note_own_sockets(&self, node: &str) {
-        let nodes = &mut self.observed.lock().own_sockets;
-        if !nodes.contains(node) {
-            nodes.insert(node.to_owned());
+    pub(crate) fn note_socket(&self, node: &str, what: SocketUse) {
+        self.observed.lock().own_sockets.insert(node.to_owned());
+        if what == SocketUse::Listen {
+            self.servers.lock().insert(node.to_owned());
         }
     }
 
-    pub(crate) fn has_own_sockets(&self, node: &str) -> bool {
-        self.observed.lock().own_sockets.contains(node)
+    /// Whether the node runs a service or has listened. Its tasks then end with it, as when a program exits.
+    pub(crate) fn is_server(&self, node: &str) -> bool {
+        self.servers.lock().contains(node)
     }
 
     pub(crate) fn have_fault_points_ended(&self) -> bool {
@@ -62,6 +66,8 @@ pub(crate) struct ThreadObserver {
     pub(crate) starts_before: u64,
     /// Whether any node of the cluster uses TCP.
     pub(crate) cluster_uses_tcp: bool,
+    /// Those of the nodes, by name.
+    pub(crate) addresses: Arc<BTreeMap<String, IpAddr>>,
 }
 
 impl ThreadObserver {
@@ -69,7 +75,7 @@ impl ThreadObserver {
     pub(crate) fn adopt_thread(&self) {
         set_observer(Some(Rc::new(self.clone())));
         super::panics::adopt_thread(self.recorder.clone());
-        super::sockets::adopt_thread(self.instruments.clone(), self.cluster_uses_tcp);
+        super::sockets::adopt_thread(self.clone());
     }
 
     fn source(&self, name: &str, node: Option<&str>) -> Option<Random> {

@@ -1,26 +1,21 @@
-//! Notices that the code of a node opens sockets of its own. Outside of `sim`, no fault of packets reaches those.
+//! Notices that the code of a node opens sockets of its own, which no fault of packets reaches outside of `sim`. It also answers
+//! when that code looks up the name of a node.
 
 use std::cell::RefCell;
-use std::sync::Arc;
+use std::net::IpAddr;
 
-use super::observer::Instruments;
+use super::observer::ThreadObserver;
 use crate::history::current_node;
-use crate::system;
+use crate::system::{self, SocketUse};
 
 thread_local! {
-    static WATCHER: RefCell<Option<Watcher>> = const { RefCell::new(None) };
+    static WATCHER: RefCell<Option<ThreadObserver>> = const { RefCell::new(None) };
 }
 
-struct Watcher {
-    instruments: Arc<Instruments>,
-    /// The tasks of such a cluster dial too, so only the sockets of processes count.
-    cluster_uses_tcp: bool,
-}
-
-/// Notices the sockets of this thread from now on.
-pub(super) fn adopt_thread(instruments: Arc<Instruments>, cluster_uses_tcp: bool) {
-    WATCHER.set(Some(Watcher { instruments, cluster_uses_tcp }));
-    system::on_socket(note);
+/// Watches the sockets of this thread from now on.
+pub(super) fn adopt_thread(observer: ThreadObserver) {
+    WATCHER.set(Some(observer));
+    system::watch(system::Watcher { note, resolve });
 }
 
 /// Opens sockets for the harness on the thread of a node.
@@ -31,13 +26,18 @@ pub(crate) fn for_the_harness<T>(open: impl FnOnce() -> T) -> T {
     opened
 }
 
-fn note() {
+fn note(what: SocketUse) {
     let _thread_ends = WATCHER.try_with(|watcher| {
-        let Some(Watcher { instruments, cluster_uses_tcp }) = &*watcher.borrow() else { return };
+        let Some(ThreadObserver { instruments, cluster_uses_tcp, .. }) = &*watcher.borrow() else { return };
+        // The tasks of a cluster with TCP dial too, so only the sockets of its processes count.
         let is_of_service =
             regatta::actor::current().is_some() || !cluster_uses_tcp && tokio::task::try_id().is_some();
         if let Some(node) = current_node().filter(|_| is_of_service) {
-            instruments.note_own_sockets(&node);
+            instruments.note_socket(&node, what);
         }
     });
+}
+
+fn resolve(name: &str) -> Option<IpAddr> {
+    WATCHER.try_with(|watcher| watcher.borrow().as_ref()?.addresses.get(name).copied()).ok()?
 }

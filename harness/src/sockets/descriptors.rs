@@ -30,6 +30,8 @@ pub(crate) struct Undecided {
     pub(crate) options: Options,
     /// The names of the options that it has set and that are not simulated.
     pub(crate) unknown_options: Vec<String>,
+    /// Each call of `setsockopt`: level, name and value.
+    pub(crate) option_calls: Vec<(i32, i32, Vec<u8>)>,
     pub(crate) steps: Vec<Step>,
     /// How many of the steps the kernel has seen. A blocking socket does each at once, and the others put them off.
     pub(crate) steps_done: usize,
@@ -53,6 +55,8 @@ pub(crate) struct Descriptors {
     opened: u64,
     /// Until there is a duplicate, no call has to look for one.
     has_duplicates: bool,
+    /// Whether the service has threads of its own. The table does not learn of the sockets that those close.
+    pub(crate) may_be_stale: bool,
 }
 
 impl Descriptors {
@@ -70,6 +74,7 @@ impl Descriptors {
             kind,
             options: Options::default(),
             unknown_options: Vec::new(),
+            option_calls: Vec::new(),
             steps: Vec::new(),
             steps_done: 0,
             refusal: None,

@@ -20,7 +20,7 @@ pub(crate) struct Hosts {
     by_name: BTreeMap<String, NodeIndex>,
     /// By index. A host without power answers nothing.
     has_power: Vec<bool>,
-    /// The hosts that have ever bound an address such as `127.0.0.1:7001`, the latest last.
+    /// The hosts that have ever bound an address such as `127.0.0.1:7001` or `0.0.0.0:7001`, the latest last.
     local_ports: BTreeMap<(Protocol, SocketAddr), Vec<NodeIndex>>,
     /// How many ports were chosen. All hosts share this count, so their choices seldom meet in `local_ports`.
     ports_chosen: usize,
@@ -62,7 +62,7 @@ impl Hosts {
 
     /// Notes that a host receives at this address.
     pub(super) fn has_bound(&mut self, host: NodeIndex, protocol: Protocol, address: SocketAddr) {
-        if self.is_local(address.ip()) {
+        if address.ip().is_unspecified() || self.is_local(address.ip()) {
             let hosts = self.local_ports.entry((protocol, address)).or_default();
             hosts.retain(|other| *other != host);
             hosts.push(host);
@@ -83,16 +83,22 @@ impl Hosts {
         if !self.is_local(to.ip()) {
             return self.at(to.ip()).ok_or(Errno::NETUNREACH);
         }
-        let others =
-            self.local_ports.get(&(protocol, to)).filter(|all| !is_bound_here && !all.contains(&from));
+        let hosts_at = |ip: IpAddr| self.local_ports.get(&(protocol, SocketAddr::new(ip, to.port())));
+        let exact = hosts_at(to.ip()).map(Vec::as_slice);
+        // If several hosts have a port on all of their addresses, each has its own.
+        let wildcards =
+            [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()].into_iter().filter_map(hosts_at);
+        let only = || wildcards.map(Vec::as_slice).find(|all| all.len() == 1);
+
+        let others = exact.or_else(only).filter(|all| !is_bound_here && !all.contains(&from));
         Ok(others.and_then(|all| all.last().copied()).unwrap_or(from))
     }
 
     /// The address from which a host sends, if its socket has none.
-    pub(super) fn source(&self, from: NodeIndex, to_host: NodeIndex, to: IpAddr) -> IpAddr {
+    pub(crate) fn source(&self, from: NodeIndex, to: IpAddr) -> IpAddr {
         match to {
             IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
-            IpAddr::V4(_) if from == to_host && self.is_local(to) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V4(_) if self.is_local(to) => Ipv4Addr::LOCALHOST.into(),
             IpAddr::V4(_) => address_of(from).into(),
         }
     }

@@ -24,6 +24,8 @@ pub(crate) struct Options {
     pub(crate) reuses_address: bool,
     pub(crate) reuses_port: bool,
     pub(crate) is_v6_only: bool,
+    /// What a UDP socket holds unread.
+    pub(crate) datagram_buffer_bytes: usize,
     /// `SO_LINGER` with a time of zero.
     pub(crate) resets_on_close: bool,
     pub(crate) keeps_alive: bool,
@@ -35,12 +37,13 @@ pub(crate) struct Options {
 }
 
 impl Default for Options {
-    /// The defaults of Linux, from tcp(7).
+    /// The defaults of Linux, from tcp(7) and `net.core.rmem_default`.
     fn default() -> Self {
         Self {
             reuses_address: false,
             reuses_port: false,
             is_v6_only: false,
+            datagram_buffer_bytes: 212_992,
             resets_on_close: false,
             keeps_alive: false,
             keepalive_idle: Duration::from_secs(7_200),

@@ -29,6 +29,9 @@ pub(crate) enum Body {
 pub(crate) struct Segment {
     pub(crate) header: TcpHeader,
     pub(crate) data: Bytes,
+    /// When it was sent, and when the latest segment that its sender has got was sent (RFC 7323).
+    pub(super) sent_ns: u64,
+    pub(super) echoed_ns: u64,
 }
 
 /// The fields of RFC 9293. Its numbers have 64 bits here, so they never wrap.
@@ -63,6 +66,6 @@ impl Segment {
         let sequence = self.header.acknowledged.unwrap_or(0);
         let header =
             TcpHeader { sequence, acknowledged: Some(self.end()), is_reset: true, ..TcpHeader::default() };
-        Self { header, data: Bytes::new() }
+        Self { header, ..Self::default() }
     }
 }

@@ -9,7 +9,7 @@ use super::stack::SocketId;
 
 /// The event loop of a node's tokio runtime.
 pub(crate) trait EventLoop: Send + Sync {
-    /// It has something to do. Any thread may call this.
+    /// One of its sockets has changed.
     fn wake(&self);
 
     /// It has asked for events. A real loop without any would now wait for `timeout`, or for ever.
@@ -47,7 +47,7 @@ pub(crate) struct Pollers {
     all: BTreeMap<PollerId, Poller>,
     registrations: BTreeMap<SocketId, Vec<Registration>>,
     added: u64,
-    /// The poller whose runtime is being built. It gets the `epoll` and the `eventfd` that are made meanwhile.
+    /// The poller whose runtime is being built. It gets the `epoll` that is made meanwhile.
     pub(crate) building: Option<PollerId>,
 }
 

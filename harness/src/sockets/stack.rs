@@ -233,7 +233,7 @@ impl Stack {
 
         let mut from = self.bind_if_needed(id)?;
         if from.ip().is_unspecified() {
-            from.set_ip(self.hosts.source(host, to_host, to.ip()));
+            from.set_ip(self.hosts.source(host, to.ip()));
             // An answer to a datagram finds its way by this address alone.
             if protocol == Protocol::Udp && host != to_host {
                 self.hosts.has_bound(host, protocol, from);
@@ -281,12 +281,13 @@ impl Stack {
         bytes_max: usize,
         mode: ReceiveMode,
     ) -> Result<(Bytes, Option<SocketAddr>), Errno> {
+        let now_ns = self.now_ns;
         match &mut self.socket(id)?.role {
             Role::Unused | Role::Listener { .. } => Err(Errno::NOTCONN),
             Role::Stream(stream) => {
                 let data = stream.connection.peek(bytes_max)?;
                 if mode == ReceiveMode::Take {
-                    stream.connection.consume(data.len());
+                    stream.connection.consume(now_ns, data.len());
                     self.flush(id);
                 }
                 Ok((data, None))
@@ -437,11 +438,12 @@ impl Stack {
             _ => false,
         };
         let id = self.receiver(packet, Protocol::Udp, wants_it);
-        let role = id.and_then(|id| self.sockets.get_mut(&id)).map(|socket| &mut socket.role);
+        let socket = id.and_then(|id| self.sockets.get_mut(&id));
+        let bytes_max = socket.as_ref().map_or(0, |socket| socket.options.datagram_buffer_bytes);
 
-        match (&packet.body, role) {
+        match (&packet.body, socket.map(|socket| &mut socket.role)) {
             (Body::Udp(data), Some(Role::Datagrams { datagrams, .. })) => {
-                if !datagrams.push(packet.from, data.clone()) {
+                if !datagrams.push(packet.from, data.clone(), bytes_max) {
                     self.output.push(Output::Overflow(packet.to));
                 }
             }

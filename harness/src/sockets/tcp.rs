@@ -23,8 +23,11 @@ pub(super) struct Connection {
     receiver: Receiver,
     /// When the program closed its socket.
     orphaned_ns: Option<u64>,
+    /// The time of the call that it handles.
+    now_ns: u64,
     heard_ns: u64,
-    /// Timeouts or probes since then.
+    probed_ns: u64,
+    /// Timeouts or probes since it has last heard of the other end.
     unanswered: u32,
 }
 
@@ -54,8 +57,6 @@ struct Sender {
     duplicate_acks: u32,
     /// A recovery from a loss lasts until this number is acknowledged.
     recovers_until: u64,
-    /// The end of the segment whose round trip is being measured, and when it left.
-    timed: Option<(u64, u64)>,
     round_trip_ns: Option<u64>,
     /// How often the timeout has doubled.
     backoff: u32,
@@ -73,6 +74,8 @@ struct Receiver {
     has_fin: bool,
     is_shut: bool,
     advertised: usize,
+    /// When the latest segment was sent.
+    echoed_ns: u64,
 }
 
 impl Connection {
@@ -85,7 +88,6 @@ impl Connection {
             highest: first + 1,
             congestion_window: FIRST_WINDOW_BYTES,
             slow_start_below: usize::MAX,
-            timed: Some((first + 1, now_ns)),
             ..Sender::default()
         };
         let mut connection = Self {
@@ -93,9 +95,15 @@ impl Connection {
             error: None,
             sent: Vec::new(),
             sender,
-            receiver: Receiver { expected: syn.map_or(0, Segment::end), ..Receiver::default() },
+            receiver: Receiver {
+                expected: syn.map_or(0, Segment::end),
+                echoed_ns: syn.map_or(0, |syn| syn.sent_ns),
+                ..Receiver::default()
+            },
             orphaned_ns: None,
+            now_ns,
             heard_ns: now_ns,
+            probed_ns: now_ns,
             unanswered: 0,
         };
         connection.send_syn();
@@ -161,7 +169,8 @@ impl Connection {
     }
 
     /// Removes bytes that were read.
-    pub(super) fn consume(&mut self, bytes: usize) {
+    pub(super) fn consume(&mut self, now_ns: u64, bytes: usize) {
+        self.now_ns = now_ns;
         self.receiver.buffer.drain(..bytes);
         // A sender that has stopped learns of the room once that is worth a segment.
         let has_doubled = self.receiver.window() >= 2 * self.receiver.advertised.max(SEGMENT_BYTES);
@@ -203,6 +212,8 @@ impl Connection {
     }
 
     pub(super) fn handle_segment(&mut self, now_ns: u64, segment: Segment) {
+        self.now_ns = now_ns;
+        self.receiver.echoed_ns = self.receiver.echoed_ns.max(segment.sent_ns);
         let header = segment.header;
         if header.is_reset {
             return self.handle_reset();
@@ -224,7 +235,7 @@ impl Connection {
         self.heard_ns = now_ns;
         self.unanswered = 0;
         let is_bare = segment.end() == header.sequence;
-        self.handle_ack(now_ns, acknowledged, header.window, is_bare);
+        self.handle_ack(now_ns - segment.echoed_ns, acknowledged, header.window, is_bare);
 
         // A probe is a bare segment with an old number.
         let wants_ack = !is_bare || header.sequence < self.receiver.expected;
@@ -252,13 +263,17 @@ impl Connection {
         self.end(error);
     }
 
-    fn handle_ack(&mut self, now_ns: u64, acknowledged: u64, window: usize, is_bare: bool) {
+    fn handle_ack(&mut self, round_trip_ns: u64, acknowledged: u64, window: usize, is_bare: bool) {
         let sender = &mut self.sender;
         let Some(newly) = acknowledged.checked_sub(sender.acknowledged) else { return };
-        let has_same_window = std::mem::replace(&mut sender.peer_window, window) == window;
+        let window_before = std::mem::replace(&mut sender.peer_window, window);
+        if window > window_before && sender.highest == sender.acknowledged {
+            // The pauses between the probes of a full receiver say nothing about the path.
+            sender.restart_timeout();
+        }
 
         if newly == 0 {
-            if is_bare && has_same_window && sender.next > acknowledged {
+            if is_bare && window == window_before && sender.next > acknowledged {
                 sender.duplicate_acks += 1;
                 if sender.duplicate_acks == DUPLICATE_ACKS && acknowledged >= sender.recovers_until {
                     sender.note_loss();
@@ -275,7 +290,7 @@ impl Connection {
             sender.grow_window(bytes);
         }
         self.state = State::Established;
-        sender.advance(now_ns, acknowledged);
+        sender.advance(acknowledged, round_trip_ns);
         // Only a part of what was in flight at the loss has arrived, so the next segment is lost too.
         if acknowledged < sender.recovers_until && sender.next > acknowledged {
             self.repeat_first();
@@ -290,9 +305,9 @@ impl Connection {
         match self.sender.timeout_ns {
             Some(timeout_ns) => Some(timeout_ns.min(self.gives_up_ns(options))),
             None if self.orphaned_ns.is_some() => self.orphaned_ns.map(|at_ns| at_ns + ORPHAN_NS),
-            None => options.keeps_alive.then(|| {
-                self.heard_ns + nanos(options.keepalive_idle + options.keepalive_interval * self.unanswered)
-            }),
+            None if !options.keeps_alive => None,
+            None if self.unanswered == 0 => Some(self.heard_ns + nanos(options.keepalive_idle)),
+            None => Some(self.probed_ns + nanos(options.keepalive_interval)),
         }
     }
 
@@ -300,6 +315,7 @@ impl Connection {
         if self.poll_timeout(options).is_none_or(|due_ns| due_ns > now_ns) {
             return;
         }
+        self.now_ns = now_ns;
         if self.sender.timeout_ns.is_some() {
             return self.retransmit(now_ns, options);
         }
@@ -315,6 +331,7 @@ impl Connection {
             return self.reset(Some(Errno::TIMEDOUT));
         }
         self.unanswered += 1;
+        self.probed_ns = now_ns;
         self.send_probe();
     }
 
@@ -332,7 +349,6 @@ impl Connection {
         let sender = &mut self.sender;
         sender.backoff = (sender.backoff + 1).min(DATA_RETRIES);
         sender.timeout_ns = Some(now_ns + sender.pause_ns());
-        sender.timed = None;
         if self.state != State::Established {
             self.send_syn();
         } else if sender.highest == sender.acknowledged {
@@ -348,6 +364,7 @@ impl Connection {
 
     /// Sends what both windows allow, and starts the timeout if anything is open.
     fn transmit(&mut self, now_ns: u64) {
+        self.now_ns = now_ns;
         while self.state == State::Established {
             let sender = &mut self.sender;
             let in_flight = (sender.next - sender.acknowledged) as usize;
@@ -360,11 +377,7 @@ impl Connection {
             }
 
             self.sender.next += self.send_data(in_flight, bytes);
-            let sender = &mut self.sender;
-            if sender.next > sender.highest {
-                sender.highest = sender.next;
-                sender.timed.get_or_insert((sender.next, now_ns));
-            }
+            self.sender.highest = self.sender.highest.max(self.sender.next);
         }
 
         let sender = &mut self.sender;
@@ -377,8 +390,7 @@ impl Connection {
 
     /// Returns how many numbers the segment takes.
     fn repeat_first(&mut self) -> u64 {
-        let sender = &mut self.sender;
-        sender.timed = None;
+        let sender = &self.sender;
         let in_flight = (sender.highest - sender.acknowledged) as usize;
         let bytes = in_flight.min(sender.buffer.len()).min(SEGMENT_BYTES);
         self.send_data(0, bytes)
@@ -390,7 +402,7 @@ impl Connection {
         let is_fin = sender.is_shut && offset + bytes == sender.buffer.len();
         let data = copy(&sender.buffer, offset, bytes);
         let header = TcpHeader { is_fin, ..self.header(self.sender.acknowledged + offset as u64) };
-        self.sent.push(Segment { header, data });
+        self.send(header, data);
         bytes as u64 + u64::from(is_fin)
     }
 
@@ -416,7 +428,11 @@ impl Connection {
     }
 
     fn send_bare(&mut self, header: TcpHeader) {
-        self.sent.push(Segment { header, data: Bytes::new() });
+        self.send(header, Bytes::new());
+    }
+
+    fn send(&mut self, header: TcpHeader, data: Bytes) {
+        self.sent.push(Segment { header, data, sent_ns: self.now_ns, echoed_ns: self.receiver.echoed_ns });
     }
 
     fn header(&mut self, sequence: u64) -> TcpHeader {
@@ -434,16 +450,18 @@ impl Connection {
 
 impl Sender {
     /// Notes progress up to this number.
-    fn advance(&mut self, now_ns: u64, acknowledged: u64) {
+    fn advance(&mut self, acknowledged: u64, round_trip_ns: u64) {
         self.acknowledged = acknowledged;
         self.next = self.next.max(acknowledged);
         self.highest = self.highest.max(acknowledged);
         self.duplicate_acks = 0;
+        self.round_trip_ns = Some(round_trip_ns);
+        self.restart_timeout();
+    }
+
+    fn restart_timeout(&mut self) {
         self.backoff = 0;
         self.timeout_ns = None;
-        if let Some((_, sent_ns)) = self.timed.take_if(|(end, _)| *end <= acknowledged) {
-            self.round_trip_ns = Some(now_ns - sent_ns);
-        }
     }
 
     fn grow_window(&mut self, bytes: usize) {
@@ -531,6 +549,35 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn the_timeout_follows_a_path_that_has_become_slow() {
+        let mut dialer = Connection::open(0, 1, None);
+        let mut acceptor = Connection::open(0, 2, dialer.sent.pop().as_ref());
+        let carry = |from: &mut Connection, to: &mut Connection, at_ns| {
+            from.sent.drain(..).for_each(|segment| to.handle_segment(at_ns, segment));
+        };
+        carry(&mut acceptor, &mut dialer, 0);
+
+        dialer.write(0, &[b"x"]).expect("it has room");
+        carry(&mut dialer, &mut acceptor, 250_000_000);
+        dialer.handle_timeout(TIMEOUT_NS_MIN, &Options::default());
+        carry(&mut acceptor, &mut dialer, 500_000_000);
+        assert_eq!(dialer.sender.pause_ns(), 700_000_000);
+    }
+
+    #[test]
+    fn probes_keep_their_interval_if_keepalive_is_set_late() {
+        let mut dialer = Connection::open(0, 1, None);
+        let syn_ack = Connection::open(0, 2, dialer.sent.first()).sent.remove(0);
+        dialer.handle_segment(0, syn_ack);
+
+        let options =
+            Options { keeps_alive: true, keepalive_idle: Duration::from_secs(1), ..Options::default() };
+        let late_ns = 3_600_000_000_000;
+        dialer.handle_timeout(late_ns, &options);
+        assert_eq!(dialer.poll_timeout(&options), Some(late_ns + nanos(options.keepalive_interval)));
+    }
+
     /// Both ends send a stream and close it, over a path that loses, repeats and reorders, to readers that often wait.
     #[test]
     fn streams_arrive_whole_over_a_bad_path() {
@@ -560,7 +607,7 @@ mod tests {
                     }
                     if random.happens(0.002 + seed as f64 / 100.0) {
                         let bytes = end.peek(usize::MAX).unwrap_or_default();
-                        end.consume(bytes.len());
+                        end.consume(now_ns, bytes.len());
                         read[side].extend_from_slice(&bytes);
                     }
                     path.extend(end.sent.drain(..).map(|segment| (1 - side, segment)));

@@ -18,8 +18,8 @@ pub(super) struct Datagrams {
 
 impl Datagrams {
     /// Returns whether there was room.
-    pub(super) fn push(&mut self, from: SocketAddr, data: Bytes) -> bool {
-        let has_room = self.bytes < BUFFER_BYTES;
+    pub(super) fn push(&mut self, from: SocketAddr, data: Bytes, bytes_max: usize) -> bool {
+        let has_room = self.bytes < bytes_max;
         if has_room {
             self.bytes += data.len() + OVERHEAD_BYTES;
             self.waiting.push_back((from, data));
@@ -38,7 +38,5 @@ impl Datagrams {
     }
 }
 
-/// The default of `net.core.rmem_default`.
-const BUFFER_BYTES: usize = 212_992;
 /// About what Linux counts for a datagram beside its data.
 const OVERHEAD_BYTES: usize = 768;

@@ -11,6 +11,8 @@ pub(crate) enum Escape {
     RealDescriptor,
     /// A simulated socket has kept the port that the kernel chose for it.
     RealPort,
+    /// A real socket has not got its address, although `bind` has seemed to succeed. With the error.
+    RefusedPort(String),
     /// A simulated socket is waited for without tokio.
     BlockingCall,
     /// With the name of the option.
@@ -30,6 +32,7 @@ impl Escape {
             }
             Self::RealDescriptor => "has let tokio wait for a real socket, pipe or program".to_owned(),
             Self::RealPort => "has read the port that the kernel chose for a blocking socket".to_owned(),
+            Self::RefusedPort(error) => format!("has a real socket that is not bound: {error}"),
             Self::BlockingCall => "has tried to block on a simulated socket, which cannot wait".to_owned(),
             Self::SocketOption(name) => format!("has set the socket option {name}, which is not simulated"),
             Self::Lookup(name) => format!("has asked the real resolver for {name:?}"),

@@ -8,10 +8,15 @@
 //! |---|---|
 //! | `symbols` | those functions |
 //! | `escape` | what a simulation does not control |
-//! | `wakers` | the descriptors that wake simulated nodes |
 
 #![cfg_attr(
-    not(all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))),
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        any(target_arch = "x86_64", target_arch = "aarch64"),
+        not(target_feature = "crt-static"),
+        not(regatta_portable)
+    )),
     expect(dead_code, reason = "only the functions of glibc call all of it")
 )]
 
@@ -22,9 +27,9 @@ mod escape;
     all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))
 ))]
 mod symbols;
-pub(crate) mod wakers;
 
 use std::cell::Cell;
+use std::net::IpAddr;
 use std::ptr::NonNull;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,13 +95,30 @@ pub(crate) trait Simulated: Send + Sync {
 thread_local! {
     /// It has no destructor, so that it can be read at any time. An [`Entered`] of this thread keeps it alive.
     static CURRENT: Cell<Option<NonNull<dyn Simulated>>> = const { Cell::new(None) };
-    /// See [`on_socket`].
-    static ON_SOCKET: Cell<Option<fn()>> = const { Cell::new(None) };
+    /// See [`watch`].
+    static WATCHER: Cell<Option<Watcher>> = const { Cell::new(None) };
 }
 
-/// Calls a function whenever this thread opens a real socket of IPv4 or IPv6.
-pub(crate) fn on_socket(call: fn()) {
-    ON_SOCKET.set(Some(call));
+/// What the harness does about the real sockets of a node's thread.
+#[derive(Clone, Copy)]
+pub(crate) struct Watcher {
+    pub(crate) note: fn(SocketUse),
+    /// The address of the node with this name. It is asked only where sockets can be simulated.
+    pub(crate) resolve: fn(&str) -> Option<IpAddr>,
+}
+
+/// What a thread does with a socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SocketUse {
+    /// It opens one of IPv4 or IPv6.
+    Open,
+    /// It listens. This is seen only where sockets can be simulated.
+    Listen,
+}
+
+/// Has this thread watched from now on.
+pub(crate) fn watch(watcher: Watcher) {
+    WATCHER.set(Some(watcher));
 }
 
 /// Gives this thread a simulated system, until the result is dropped.

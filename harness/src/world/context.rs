@@ -45,6 +45,9 @@ impl RunContext {
             seed: self.settings.seed,
             chance: self.scenario.fault_points,
             starts_before: 0,
+            addresses: Arc::new(
+                self.shared.hosts().iter().map(|host| (host.name.clone(), host.ip)).collect(),
+            ),
             cluster_uses_tcp: self.scenario.nodes.iter().any(|node| node.tcp != Tcp::Off),
         }
     }

@@ -184,8 +184,8 @@ impl NodeControl for InprocControl {
             let running = self.running.lock().take();
             let Some(Running { node, tokio, .. }) = running else { return Vec::new() };
             drop(node);
-            // The tasks of a service with sockets end with its node, as when its program exits. Its next start needs the ports.
-            if self.context.shared.instruments.has_own_sockets(&self.name) {
+            // Its next start needs the ports, which are free once the worker has dropped the tasks.
+            if self.context.shared.instruments.is_server(&self.name) {
                 let _ended = tokio::task::spawn_blocking(move || tokio.shutdown_timeout(END_WITHIN)).await;
                 return Vec::new();
             }

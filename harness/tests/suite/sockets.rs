@@ -27,8 +27,9 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add_service("idler", idler);
     behaviours.add_service("trick", trick);
     behaviours.add_service("web", web);
-    behaviours.add_workload("visitor", async |client, _| {
-        let response = Request::new("GET", "/").send(client.setup.hosts("n")[0].port(PORT)).await?;
+    behaviours.add_workload("visitor", async |_, _| {
+        let server = tokio::net::lookup_host(("n1", PORT)).await?.next().expect("an address");
+        let response = Request::new("GET", "/").send(server).await?;
         if response.status() == 200 { Ok(()) } else { Err(Failure::NoEffect(response.text().await?)) }
     });
 }
@@ -157,6 +158,11 @@ async fn trick(setup: Setup) -> io::Result<()> {
             })
             .await?
         }
+        "panic" => {
+            let (sender, receiver) = tokio::sync::oneshot::channel::<()>();
+            tokio::spawn(async move { panic!("the index is out of range, says {sender:?}") });
+            receiver.await.map_err(io::Error::other)?;
+        }
         "worker" => {
             let (jobs, waiting) = mpsc::channel::<tokio::sync::oneshot::Sender<u64>>();
             spawn_blocking(move || waiting.into_iter().for_each(|reply| _ = reply.send(rand::random())));
@@ -269,8 +275,12 @@ const EACH_FAULT: &str = "step = [
 ]";
 
 pub(crate) fn faults_reach_the_sockets_of_a_service_by_any_of_its_addresses() {
-    let ways =
-        [("0.0.0.0:7001", "n1:7001"), ("[::]:7001", "127.77.0.1:7001"), ("127.0.0.1:7001", "localhost:7001")];
+    let ways = [
+        ("0.0.0.0:7001", "n1:7001"),
+        ("0.0.0.0:7001", "127.0.0.1:7001"),
+        ("[::]:7001", "127.77.0.1:7001"),
+        ("127.0.0.1:7001", "localhost:7001"),
+    ];
     let has_ipv6 = socket2::Socket::new(socket2::Domain::IPV6, socket2::Type::STREAM, None).is_ok();
     let ways = ways
         .into_iter()
@@ -372,6 +382,20 @@ pub(crate) fn a_service_that_ends_with_an_error_fails_its_run_in_every_world() {
     assert!(output.contains("the configuration is missing") && output.contains("3 failed"), "{output}");
 }
 
+pub(crate) fn the_panic_of_a_task_is_reported_before_its_consequences() {
+    let file = format!("worlds = ['sim']\nnode = [{{ name = 'n1' }}]\n{}", with_trick("panic"));
+    let output = project(&file).suite("regatta run", 1);
+    assert!(
+        output.contains("before that, a task had panicked in harness/tests/suite/sockets.rs"),
+        "{output}"
+    );
+
+    let file = format!("{file}\nexpect = [{{ id = 'calm', history = 'no-panic' }}]");
+    let output = project(&file).suite("regatta run", 1);
+    let (panic, error) = (output.find("no task panics with"), output.find("a service has ended"));
+    assert!(panic.is_some() && panic < error, "{output}");
+}
+
 pub(crate) fn in_real_time_a_listener_ends_with_its_node_and_a_partition_does_not_count() {
     let file = |cluster: bool, fault: &str| {
         project(&format!(
@@ -385,7 +409,7 @@ pub(crate) fn in_real_time_a_listener_ends_with_its_node_and_a_partition_does_no
         let run = format!("regatta run --time-factor 4 --world {world}");
         file(false, "{ restart = { node = 'n1' } }, { fault = { crash = 'n1', hold = '10ms' } }")
             .suite(&run, 0);
-        let output = file(true, "{ fault = { isolate = 'n1', hold = '1200ms' } }").suite(&run, 2);
+        let output = file(true, "{ await = 'nodes.all(n, n.members.size() == 2)' }, { fault = { isolate = 'n1', hold = '1200ms' } }").suite(&run, 2);
         assert!(output.contains("the fault `isolate` has not reached the service"), "{output}");
     }
 }

@@ -154,6 +154,12 @@ impl Scenario {
         heavy || self.has_tag(LONG_TAG) && (world != World::Sim || self.worlds == [World::Sim])
     }
 
+    /// The tag that makes it [long](Self::is_long).
+    #[must_use]
+    pub fn long_tag(&self) -> &'static str {
+        if self.has_tag(HEAVY_TAG) { HEAVY_TAG } else { LONG_TAG }
+    }
+
     /// Whether this does not keep a run from passing.
     #[must_use]
     pub fn tolerates(&self, tolerance: Tolerance) -> bool {

@@ -6,7 +6,8 @@
 use super::push;
 use crate::draft::{Draft, Part, words};
 use crate::model::{
-    Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Rule, Scenario,
+    Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Process, Rule,
+    Scenario,
 };
 use crate::tree::{Node, Table};
 
@@ -66,14 +67,17 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
 }
 
 /// The expectations that every file gets: id, rule and value.
-fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, &str)> {
-    let mut added = vec![("explore-no-panic", "history", "no-panic")];
-    // Only a suite's own behaviours can be clients of a model.
-    if scenario.processes.iter().any(|process| crate::behaviours().all(|known| known != process.behaviour)) {
-        added.push(("explore-answers-again", "history", "answers-again"));
-    }
+fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
+    let mut added = vec![("explore-no-panic", "history", "no-panic".to_owned())];
     if is_mesh(scenario) {
-        added.push(("explore-converges", "finally", CONVERGES));
+        // Only a suite's own behaviours can be clients. A crash undoes what a step did to a process.
+        let is_own = |process: &Process| crate::behaviours().all(|known| known != process.behaviour);
+        if scenario.processes.iter().any(is_own)
+            && !scenario.steps.iter().any(|step| step.action.changes_processes())
+        {
+            added.push(("explore-answers-again", "history", "answers-again".to_owned()));
+        }
+        added.extend(converges(scenario).map(|condition| ("explore-converges", "finally", condition)));
     }
 
     let is_of_end = |it: &Expectation| matches!(it.rule, Rule::Finally { .. } | Rule::Eventually { .. });
@@ -85,9 +89,24 @@ fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, &str)> {
         && !scenario.expectations.iter().any(is_of_end)
         && is_regained(condition, scenario)
     {
-        added.push(("explore-last-await", "finally", condition));
+        added.push(("explore-last-await", "finally", condition.to_owned()));
     }
     added
+}
+
+/// The condition that the running nodes of the cluster are each other's members, and know the same names.
+fn converges(scenario: &Scenario) -> Option<String> {
+    let apart = scenario.nodes.iter().filter(|node| !node.cluster);
+    let apart: Vec<String> = apart.map(|node| format!("'{}'", node.name)).collect();
+    let members = match apart.len() {
+        0 => "nodes".to_owned(),
+        count if count == scenario.nodes.len() => return None,
+        _ => format!("nodes.filter(k, !(k.name in [{}]))", apart.join(", ")),
+    };
+    Some(format!(
+        "{members}.filter(n, n.running).all(n, {members}.all(m, \
+         m.running ? m.name in n.members && m.names_digest == n.names_digest : !(m.name in n.members)))"
+    ))
 }
 
 /// Whether a condition is about a state that the cluster returns to by itself, whatever has happened before.
@@ -120,7 +139,7 @@ fn is_mesh(scenario: &Scenario) -> bool {
     }
 
     let trust = &scenario.nodes[0].trust;
-    let mut nodes = scenario.nodes.iter();
+    let mut nodes = scenario.nodes.iter().filter(|node| node.cluster);
     nodes.all(|node| {
         node.connect == Connect::First && node.connect_all && !node.hidden && node.trust == *trust
     }) && !scenario.steps.iter().any(|step| by_steps(&step.action))
@@ -159,10 +178,6 @@ fn free_from_expectations(scenario: &Scenario, tree: &mut Table) {
     }
 }
 
-/// The nodes that run are each other's members, and know the same names.
-const CONVERGES: &str = "nodes.filter(n, n.running).all(n, nodes.all(m, \
-                         m.running ? m.name in n.members && m.names_digest == n.names_digest : !(m.name in n.members)))";
-
 /// Variables and fields that count or remember what has happened, or that never settle.
 const OF_THE_PAST: &[&str] = &[
     "received",
@@ -180,4 +195,4 @@ const OF_THE_PAST: &[&str] = &[
     "mailbox",
 ];
 /// Those that depend on which processes run.
-const OF_PROCESSES: &[&str] = &["names", "names_count", "groups", "processes"];
+const OF_PROCESSES: &[&str] = &["names", "names_count", "groups", "processes", "states"];

@@ -8,7 +8,7 @@ use regatta_scenario::model::{Distribution, Fault, Nemesis, Strikes};
 use regatta_scenario::random::Random;
 use tokio::time::{Instant, sleep_until};
 
-use super::aim::when_due;
+use super::aim::{WRITE_WITHIN, when_due};
 use super::injector::FaultInjector;
 use crate::fault::network::Key;
 use crate::run::session::FaultOrigin;
@@ -48,19 +48,27 @@ impl FaultInjector {
         let mut ends = pin!(ends);
         self.session.faults.nemeses.lock().insert(index, self.session.points.now());
         let mut plan = Plan::new(nemesis, self.session.options.seed, index);
-        while let Some((at, chosen, fault)) = plan.next() {
-            let due = async {
-                sleep_until(at).await;
-                when_due(&self.session, &fault).await
-            };
-            let due = tokio::select! {
+        while let Some((at, chosen, mut fault)) = plan.next() {
+            tokio::select! {
                 biased;
                 () = &mut ends => return,
-                due = due => due,
-            };
-            let Ok(fault) = due.inspect_err(|error| tracing::debug!(error.message, "a strike missed")) else {
-                continue;
-            };
+                () = sleep_until(at) => {}
+            }
+            if fault.aim.is_some() {
+                // Ending the last strike takes time, which must not come between the write and this strike.
+                if let Some(before) = plan.active[chosen].take() {
+                    let _one = self.striking.lock().await;
+                    self.end_or_report(before, "nemesis").await;
+                }
+                let due = tokio::select! {
+                    biased;
+                    () = &mut ends => return,
+                    due = when_due(&self.session, &fault, plan.time_to_wait()) => due,
+                };
+                // A strike whose write has not come is better made late than left out.
+                fault = due.unwrap_or(fault);
+            }
+
             let _one = self.striking.lock().await;
             if *self.over.borrow() {
                 return;
@@ -96,6 +104,13 @@ impl<'a> Plan<'a> {
         let random = Random::apart(seed, &format!("nemesis {index}"));
         let active = vec![None; nemesis.faults().count()];
         Self { strikes: &nemesis.strikes, started: Instant::now(), random, next: 0, active }
+    }
+
+    /// How long a strike may wait for a write without making the next one late.
+    fn time_to_wait(&self) -> Duration {
+        let Strikes::Listed(strikes) = self.strikes else { return WRITE_WITHIN };
+        let until_next = |(after, _): &(Duration, Fault)| after.saturating_sub(self.started.elapsed());
+        strikes.get(self.next).map_or(WRITE_WITHIN, until_next).min(WRITE_WITHIN)
     }
 
     /// When the next strike comes, and the index of its fault.

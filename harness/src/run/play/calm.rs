@@ -7,7 +7,7 @@ use regatta_scenario::model::Rule;
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::history::{ANSWERS_AGAIN, unanswered};
+use crate::history::{ANSWERS_AGAIN, is_about_answers, unanswered};
 use crate::run::session::finding;
 use crate::run::verdict::is_judged;
 
@@ -40,9 +40,8 @@ impl ScenarioRunner {
             .iter()
             .any(|it| matches!(&it.rule, Rule::History(name) if name == ANSWERS_AGAIN));
         let begun_ns = session.shared.recorder.now_ns();
-        let is_answered = || {
-            unanswered(&session.shared.recorder.select(|event| event.at_ns >= begun_ns), begun_ns).is_empty()
-        };
+        let is_answered =
+            || unanswered(&session.shared.recorder.select(is_about_answers), begun_ns).is_empty();
 
         let settles = async {
             session.cluster.repeat_missed_dials().await;

@@ -85,7 +85,11 @@ impl ScenarioRunner {
 
     async fn audit(&self, name: &str) -> Result<(), String> {
         let cluster = &self.session.cluster;
-        let node = self.unpaused_nodes().min_by_key(|node| cluster.build(&node.name) == Build::Previous);
+        // An audit may call the cluster, and may be missing in the previous build.
+        let is_apart = |name: &str| self.session.scenario.node(name).is_some_and(|node| !node.cluster);
+        let nodes = self.unpaused_nodes();
+        let node =
+            nodes.min_by_key(|node| (cluster.build(&node.name) == Build::Previous, is_apart(&node.name)));
         let asked = node.ok_or("no node runs")?.ask(NodeCommand::Audit { name: name.to_owned() });
         asked.await.map_err(|error| error.to_string())?
     }

@@ -21,8 +21,8 @@ use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
-    Artifacts, RunReport, blame, collect_history, is_judged, judge_always, judge_exits, judge_expectations,
-    judge_violations, linear,
+    Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_exits,
+    judge_expectations, judge_violations, linear,
 };
 use crate::system;
 use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
@@ -110,10 +110,11 @@ impl ScenarioRunner {
             );
             self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
         }
-        if let Some(within) = scenario.calm.filter(|_| !self.session.has_findings()) {
+        let has_failed = || self.session.has_findings() || failed_service(&self.session).is_some();
+        if let Some(within) = scenario.calm.filter(|_| !has_failed()) {
             self.calm(within).await;
         }
-        if !self.session.has_findings() {
+        if !has_failed() {
             self.rest().await;
         }
         observing.abort();

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::attach;
 use super::runner::ScenarioRunner;
 use super::upgrade::upgrade;
-use crate::run::inject::when_due;
+use crate::run::inject::{WRITE_WITHIN, when_due};
 use crate::run::observe::Unmet;
 use crate::run::session::{FaultOrigin, Session, StepError, StepOutcome};
 use crate::world::{Cause, NodeCommand, NodeError, NodeHandle};
@@ -108,7 +108,9 @@ impl ScenarioRunner {
                 self.command(process, |pid| NodeCommand::Suspend { pid, suspended: *suspended }).await?;
             }
             Action::Fault(fault) => {
-                self.injector.start(&when_due(&self.session, fault).await?, FaultOrigin::Step(index)).await?;
+                self.injector
+                    .start(&when_due(&self.session, fault, WRITE_WITHIN).await?, FaultOrigin::Step(index))
+                    .await?;
             }
             Action::Heal(Heal::All) => self.injector.heal_all().await?,
             Action::Heal(Heal::Ids(ids)) => self.injector.heal(ids).await?,

@@ -12,7 +12,8 @@ use regatta_text::name_text;
 
 use super::{linear, reach};
 use crate::history::{
-    AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, Rules, SERVICE_FAILED, Subject,
+    AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, NO_PANIC, Rules, SERVICE_FAILED,
+    Subject,
 };
 use crate::run::inject::rule_of;
 use crate::run::observe::{Monitor, Views};
@@ -24,6 +25,8 @@ pub(crate) const EXITED: &str = "always on: the program does not end";
 
 /// Gives the final verdict on the expectations. If the run has already failed, only those that have failed
 /// count: the others did not get the time to be met.
+///
+/// Panics are looked for all the same, and come first: what else went wrong is likely their consequence.
 pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Duration) {
     let last = monitor.observe();
     let complete = !session.has_findings();
@@ -37,18 +40,21 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
         }
         if complete {
             verdict.end(expectation, monitor.since(expectation), &last);
-            if let Rule::History(checker) = &expectation.rule {
-                let history = history.get_or_insert_with(|| collect_history(session, until));
-                let found = match (session.options.behaviours.rules.get(checker), &history) {
-                    (Some(rules), Some(history)) => check_rules(session, rules, history, until),
-                    _ => Vec::from_iter(check_history(
-                        session,
-                        checker,
-                        history.as_ref(),
-                        expectation.answered,
-                    )),
-                };
-                found.into_iter().for_each(|found| session.find(about(expectation, found)));
+        }
+        if let Rule::History(checker) = &expectation.rule
+            && (complete || checker == NO_PANIC)
+        {
+            let history = history.get_or_insert_with(|| collect_history(session, until));
+            let found = match (session.options.behaviours.rules.get(checker), &history) {
+                (Some(rules), Some(history)) => check_rules(session, rules, history, until),
+                _ if !complete => Vec::new(),
+                _ => Vec::from_iter(check_history(session, checker, history.as_ref(), expectation.answered)),
+            };
+            let found = found.into_iter().map(|found| about(expectation, found));
+            if checker == NO_PANIC {
+                session.results.lock().findings.splice(..0, found);
+            } else {
+                found.for_each(|found| session.find(found));
             }
         }
         if let Some(failed) = failed(expectation, &verdict) {
@@ -167,7 +173,7 @@ pub(crate) fn judge_exits(session: &Session) {
 }
 
 /// The first service that has ended with an error.
-fn failed_service(session: &Session) -> Option<Finding> {
+pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
     if session.options.behaviours.services.is_empty() {
         return None;
     }
@@ -177,8 +183,22 @@ fn failed_service(session: &Session) -> Option<Finding> {
     let EventKind::Recorded { node, value, .. } = kind else { return None };
 
     let seconds = at_ns as f64 / 1e9;
-    let values = Some(format!("on `{node}`, {seconds:.3} s into the run: {}", value.as_str()?));
-    Some(Finding { values, ..finding(Outcome::Fail, EXITED, "a service has ended with an error") })
+    let mut values = format!("on `{node}`, {seconds:.3} s into the run: {}", value.as_str()?);
+
+    // To the service, a task that has panicked often looks like a closed channel.
+    let is_panic = |event: &Event| {
+        event.at_ns <= at_ns
+            && matches!(&event.kind, EventKind::TaskPanicked { node: Some(on), .. } if *on == node)
+    };
+    if let Some(Event { kind: EventKind::TaskPanicked { place, message, .. }, .. }) =
+        session.shared.recorder.select(is_panic).pop()
+    {
+        values += &format!("\nbefore that, a task had panicked in {place}: {message}");
+    }
+    Some(Finding {
+        values: Some(values),
+        ..finding(Outcome::Fail, EXITED, "a service has ended with an error")
+    })
 }
 
 /// One finding for each rule that is broken, with its first violation.

@@ -11,7 +11,8 @@ pub(super) mod timeline;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
 pub(crate) use judge::{
-    EXITED, collect_history, is_judged, judge_always, judge_exits, judge_expectations, judge_violations,
+    EXITED, collect_history, failed_service, is_judged, judge_always, judge_exits, judge_expectations,
+    judge_violations,
 };
 pub(crate) use report::COMMAND;
 pub use report::RunReport;

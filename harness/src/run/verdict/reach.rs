@@ -3,10 +3,9 @@
 use regatta_scenario::World;
 use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{FaultKind, Tolerance};
+use regatta_scenario::model::{Action, FaultKind, Tolerance};
 
 use crate::run::session::{FaultOrigin, Session, finding};
-use crate::world::conditions;
 
 /// The fields of conditions that tell what the cluster has noticed.
 const OF_THE_CLUSTER: [&str; 9] = [
@@ -30,7 +29,18 @@ pub(super) fn judge(session: &Session) {
     drop(observed);
     let why = format!("`{node}` has sockets of its own, and faults of packets reach those only in `sim`");
 
-    let mut words = conditions(&session.scenario).flat_map(Condition::words);
+    // Before the first fault, a file only waits for its cluster to form.
+    let scenario = &session.scenario;
+    let has_nemesis = !scenario.nemeses.is_empty();
+    let steps =
+        scenario.steps.iter().skip_while(|step| !has_nemesis && !matches!(step.action, Action::Fault(_)));
+    let awaited = steps.filter_map(|step| match &step.action {
+        Action::Await { condition, .. } => Some(condition),
+        _ => None,
+    });
+    let expected = scenario.expectations.iter().filter_map(|expectation| expectation.rule.condition());
+
+    let mut words = awaited.chain(expected).flat_map(Condition::words);
     let uses_cluster = words.any(|word| OF_THE_CLUSTER.contains(&word))
         || session.cluster.views().any(|(_, view)| view.counted.has_received_signals);
     let is_tolerated = uses_cluster || session.scenario.tolerates(Tolerance::IdleFaults);

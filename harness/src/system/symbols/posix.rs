@@ -7,7 +7,7 @@ use std::{ptr, slice};
 
 use libc::{clockid_t, pthread_attr_t, timespec};
 
-use crate::system::{CURRENT, ON_SOCKET, Simulated, real};
+use crate::system::{CURRENT, Simulated, SocketUse, WATCHER, real};
 
 /// Asks the simulated system of this thread, if it has one.
 #[inline]
@@ -89,8 +89,8 @@ extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
 }
 
 pub(super) fn real_socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
-    if let Some(call) = ON_SOCKET.get().filter(|_| [libc::AF_INET, libc::AF_INET6].contains(&domain)) {
-        call();
+    if let Some(watcher) = WATCHER.get().filter(|_| [libc::AF_INET, libc::AF_INET6].contains(&domain)) {
+        (watcher.note)(SocketUse::Open);
     }
     // SAFETY: the type is that of the function.
     unsafe {

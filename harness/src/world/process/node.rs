@@ -267,10 +267,9 @@ async fn serve(
     let stopped = node.agent.clone().perform(NodeCommand::Stop).await;
     let mut left: Vec<String> = serde_json::from_value(stopped.unwrap_or_default()).unwrap_or_default();
     reporter.report();
-    // The tasks of a service with sockets end with its program.
-    let has_own_sockets = context.shared.instruments.has_own_sockets(node.agent.node.name());
+    let is_server = context.shared.instruments.is_server(node.agent.node.name());
     drop(node);
-    if !has_own_sockets {
+    if !is_server {
         let metrics = tokio::runtime::Handle::current().metrics();
         left.extend(leftover_tasks(|| metrics.num_alive_tasks()).await);
     }

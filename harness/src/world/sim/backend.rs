@@ -34,7 +34,7 @@ use crate::sockets::address_of;
 use crate::system::Escape;
 use crate::world::agent::{Agent, NodePlatform};
 use crate::world::backend::{Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
-use crate::world::busy::Busy;
+use crate::world::busy::{self, Busy};
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunContext;
@@ -139,7 +139,7 @@ impl Backend for SimBackend {
     }
 
     fn busy_tasks(&self) -> Vec<Busy> {
-        self.sim.machines.busy()
+        busy::sample_tasks(|| self.sim.machines.running().or_else(|| self.sim.system.blocking.holder()))
     }
 
     fn set_network(&self, network: &Network) -> bool {

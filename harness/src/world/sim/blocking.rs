@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Builder;
 
+use super::ahead::{self, Ahead, Following};
 use super::system::SimSystem;
 use crate::history::{current_node, enter_for_good};
 use crate::system::{self, Entered, Escape};
@@ -40,6 +41,8 @@ pub(super) struct BlockingPool {
     changed: Condvar,
     /// Whether any thread may be due. The simulation asks after each of its tasks.
     has_due: AtomicBool,
+    /// Whether a thread has run since the simulation last asked. It may have set a timer.
+    has_run: AtomicBool,
     /// Whether any thread lives.
     has_threads: AtomicBool,
     /// Whether the next new thread is one of these.
@@ -77,14 +80,15 @@ enum State {
 }
 
 thread_local! {
-    /// On a thread of the pool: its ticket, and its simulated system.
-    static PASSED: RefCell<Option<(Ticket, Entered)>> = const { RefCell::new(None) };
+    /// On a thread of the pool: its ticket, its simulated system, and the clocks of its machine.
+    static PASSED: RefCell<Option<(Ticket, Entered, Option<Following>)>> = const { RefCell::new(None) };
 }
 
 /// Lets the runtime's blocking threads use the gate of a system. Each calls `adopt` when it has passed.
 pub(super) fn configure(
     tokio: &mut Builder,
     system: &Arc<SimSystem>,
+    clocks: Option<Ahead>,
     adopt: impl Fn() + Send + Sync + 'static,
 ) {
     let [named, started, stopped, parked] = [(); 4].map(|()| system.clone());
@@ -97,10 +101,10 @@ pub(super) fn configure(
         let ticket = ticket.expect("the thread has got its name above");
         started.blocking.pass(ticket).iter().for_each(enter_for_good);
         adopt();
-        PASSED.set(Some((ticket, system::enter(started.clone()))));
+        PASSED.set(Some((ticket, system::enter(started.clone()), clocks.as_ref().map(ahead::follow))));
     });
     tokio.on_thread_stop(move || {
-        if let Some(ticket) = PASSED.take().map(|(ticket, _)| ticket) {
+        if let Some(ticket) = PASSED.take().map(|(ticket, ..)| ticket) {
             stopped.blocking.remove(ticket);
         }
     });
@@ -177,7 +181,7 @@ pub(super) fn has_tasks_to_run(system: &SimSystem) -> bool {
 
 /// That of this thread, if it belongs to the pool and runs a task.
 fn ticket_of_task() -> Option<Ticket> {
-    let ticket = PASSED.try_with(|passed| passed.borrow().as_ref().map(|(ticket, _)| *ticket)).ok()??;
+    let ticket = PASSED.try_with(|passed| passed.borrow().as_ref().map(|(ticket, ..)| *ticket)).ok()??;
     tokio::task::try_id().map(|_| ticket)
 }
 
@@ -191,6 +195,17 @@ impl BlockingPool {
     pub(super) fn open(&self) {
         system::real(|| self.gate().is_open = true);
         self.changed.notify_all();
+    }
+
+    pub(super) fn take_has_run(&self) -> bool {
+        self.has_run.load(Relaxed) && self.has_run.swap(false, Relaxed)
+    }
+
+    /// The node of a task that keeps virtual time from passing.
+    pub(super) fn holder(&self) -> Spawner {
+        let gate = self.gate();
+        let mut threads = gate.threads.values().filter(|thread| !thread.is_lasting);
+        threads.find(|thread| matches!(thread.state, State::HasTurn | State::Loose))?.spawner.clone()
     }
 
     /// Simulated code wakes the futex at this address. Returns whether threads of the pool wait on it.
@@ -249,6 +264,7 @@ impl BlockingPool {
 
     fn run_due(&self, escapes: impl Fn(Spawner)) {
         self.has_due.store(false, Relaxed);
+        self.has_run.store(true, Relaxed);
         let mut gate = self.gate();
         while let Some((&ticket, thread)) = gate.threads.iter_mut().find(|(_, it)| it.state == State::Due) {
             thread.state = State::HasTurn;
@@ -286,7 +302,11 @@ impl BlockingPool {
             }
             gate = self.changed.wait_timeout(gate, LOOK_EVERY).unwrap_or_else(PoisonError::into_inner).0;
         }
-        has_work()
+        drop(gate);
+
+        // What a thread has done meanwhile must be looked at before time passes.
+        self.has_run.fetch_or(begun.is_some(), Relaxed);
+        begun.is_some() || has_work()
     }
 }
 

@@ -283,6 +283,7 @@ impl Executor {
         let inside = task.machine.as_deref().map(Machine::enter);
         let _entered = inside.is_none().then(|| enter(task.node.clone()));
         let poll = body.as_mut().poll(&mut Context::from_waker(&waker_ref(task)));
+        task.machine.iter().for_each(|machine| machine.wake_if_queued());
         if task.is_worker {
             self.has_run_worker.store(true, Relaxed);
         }

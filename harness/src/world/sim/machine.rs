@@ -2,22 +2,24 @@
 //!
 //! The runtime is an ordinary one, with a clock that is not paused: `Instant` is virtual already. The simulation runs it until it
 //! would wait. Its `epoll_wait` then returns at once, and [tells](EventLoop::has_polled) when the next timer is due.
+//!
+//! Between two steps, tokio tells no one of a new timer or of a task that was woken. So a machine whose code has run is stepped
+//! again before time passes, and the simulation looks at the queue of each runtime.
 
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::runtime::{Builder, EnterGuard, Handle, Runtime};
+use tokio::runtime::{Builder, EnterGuard, Handle, Runtime, RuntimeMetrics};
 
+use super::ahead::{self, Ahead, Following};
 use super::system::SimSystem;
 use crate::history::{Entered, enter};
 use crate::sockets::{EventLoop, PollerId};
-use crate::system::wakers;
 
 /// How often a runtime asks for events in one step, before others get their turn. It polls up to 61 tasks in between.
 const POLLS_IN_STEP: u32 = 8;
@@ -35,13 +37,14 @@ pub(super) struct Machine {
     pub(super) is_paused: AtomicBool,
     system: Arc<SimSystem>,
     handle: Handle,
+    metrics: RuntimeMetrics,
     /// `None` once the node has ended.
     runtime: Mutex<Option<Runtime>>,
     event_loop: Arc<Loop>,
     poller: PollerId,
-    /// What `Instant` reads here at least. Code that sleeps or spins on its thread moves the clock of its node ahead, and that
-    /// clock then stands still until the simulation has caught up.
-    ahead_until_ns: AtomicU64,
+    ahead: Ahead,
+    /// Whether its code has run since its last step.
+    is_touched: AtomicBool,
     busy_steps: AtomicU32,
 }
 
@@ -54,20 +57,26 @@ pub(super) enum NextStep {
     Never,
 }
 
-/// The machines that were woken.
+/// The machines that need a step.
 #[derive(Default)]
-pub(super) struct Woken {
-    pub(super) ids: Mutex<Vec<MachineId>>,
+pub(super) struct Pending {
+    /// Those that have work now.
+    pub(super) woken: MachineList,
+    /// Those that may have a new timer.
+    pub(super) touched: MachineList,
+}
+
+#[derive(Default)]
+pub(super) struct MachineList {
+    ids: Mutex<Vec<MachineId>>,
     /// Whether there are any. Written under the lock, readable without it.
-    pub(super) any: AtomicBool,
-    pub(super) sleeper: AtomicWaker,
+    any: AtomicBool,
 }
 
 /// What the functions of the C library know of a machine.
 struct Loop {
     id: MachineId,
-    woken: Arc<Woken>,
-    /// Stands for the count of its `eventfd`.
+    pending: Arc<Pending>,
     is_woken: AtomicBool,
     has_real_descriptors: AtomicBool,
     step: Mutex<Step>,
@@ -83,8 +92,7 @@ struct Step {
 /// Lets the thread act as a machine until it is dropped.
 #[must_use]
 pub(super) struct Inside<'a> {
-    machine: &'a Machine,
-    spent_before_ns: u64,
+    _clocks: Following,
     _node: Entered,
     _tokio: EnterGuard<'a>,
 }
@@ -93,13 +101,13 @@ impl Machine {
     pub(super) fn start(
         id: MachineId,
         node: &str,
-        mut tokio: Builder,
+        new_builder: impl FnOnce(Ahead) -> Builder,
         system: &Arc<SimSystem>,
-        woken: &Arc<Woken>,
+        pending: &Arc<Pending>,
     ) -> io::Result<Self> {
         let event_loop = Arc::new(Loop {
             id,
-            woken: woken.clone(),
+            pending: pending.clone(),
             is_woken: false.into(),
             has_real_descriptors: false.into(),
             step: Mutex::default(),
@@ -109,12 +117,15 @@ impl Machine {
             *sockets.pollers.building.insert(poller)
         });
 
-        // Its timers count milliseconds from now, so they fall on those of the simulation.
-        let spent_ns = system.replace_spent(0);
-        let built = tokio.enable_all().build();
-        system.replace_spent(spent_ns);
+        let ahead = Ahead::default();
+        let runtime = {
+            // Its timers count milliseconds from now, so they fall on those of the simulation.
+            let _clocks = ahead::follow(&ahead);
+            system.begin_turn();
+            new_builder(ahead.clone()).enable_all().build()
+        };
         system.with_sockets(|sockets| sockets.pollers.building = None);
-        let runtime = built.inspect_err(|_| wakers::remove(&*event_loop))?;
+        let runtime = runtime?;
 
         Ok(Self {
             id,
@@ -122,22 +133,46 @@ impl Machine {
             is_paused: false.into(),
             system: system.clone(),
             handle: runtime.handle().clone(),
+            metrics: runtime.metrics(),
             runtime: Mutex::new(Some(runtime)),
             event_loop,
             poller,
-            ahead_until_ns: 0.into(),
+            ahead,
+            is_touched: false.into(),
             busy_steps: 0.into(),
         })
     }
 
     /// Tasks, timers and sockets that are made meanwhile belong to this machine.
     pub(super) fn enter(&self) -> Inside<'_> {
-        let ahead_ns = self.ahead_until_ns.load(Relaxed).saturating_sub(self.system.tick_ns());
+        self.touch();
+        self.system.begin_turn();
         Inside {
-            machine: self,
-            spent_before_ns: self.system.replace_spent(ahead_ns),
+            _clocks: ahead::follow(&self.ahead),
             _node: enter(Some(self.node.clone())),
             _tokio: self.handle.enter(),
+        }
+    }
+
+    pub(super) fn touch(&self) {
+        if !self.is_touched.load(Relaxed) {
+            self.is_touched.store(true, Relaxed);
+            self.event_loop.pending.touched.push(self.id);
+        }
+    }
+
+    pub(super) fn is_touched(&self) -> bool {
+        self.is_touched.load(Relaxed)
+    }
+
+    pub(super) fn has_tasks(&self) -> bool {
+        self.metrics.num_alive_tasks() > 0
+    }
+
+    /// Wakes it if code outside of its runtime has spawned or woken a task.
+    pub(super) fn wake_if_queued(&self) {
+        if self.metrics.global_queue_depth() > 0 && !self.is_paused.load(Relaxed) {
+            self.wake();
         }
     }
 
@@ -154,6 +189,8 @@ impl Machine {
     pub(super) fn step(&self) -> NextStep {
         let runtime = self.runtime.lock();
         let Some(runtime) = &*runtime else { return NextStep::Never };
+        // A step finds all timers, so it needs no further one.
+        self.is_touched.store(true, Relaxed);
         let inside = self.enter();
         let next = runtime.block_on(poll_fn(|cx| {
             let mut step = self.event_loop.step.lock();
@@ -166,6 +203,7 @@ impl Machine {
             }
         }));
         drop(inside);
+        self.is_touched.store(false, Relaxed);
 
         if matches!(next, NextStep::Now) {
             let is_spinning = self.busy_steps.fetch_add(1, Relaxed) >= BUSY_STEPS_MAX;
@@ -173,7 +211,7 @@ impl Machine {
         }
         self.busy_steps.store(0, Relaxed);
 
-        let ahead_ns = self.ahead_until_ns.load(Relaxed).saturating_sub(self.system.tick_ns());
+        let ahead_ns = self.ahead.load(Relaxed).saturating_sub(self.system.tick_ns());
         let has_real_descriptors = self.event_loop.has_real_descriptors.load(Relaxed);
         match next {
             NextStep::After(time) if has_real_descriptors => NextStep::After(time.min(LOOK_EVERY)),
@@ -186,27 +224,16 @@ impl Machine {
     /// Drops its tasks. Blocking tasks that have begun run to their end.
     pub(super) fn end(&self) {
         let Some(runtime) = self.runtime.lock().take() else { return };
-        wakers::remove(&*self.event_loop);
         let _inside = self.enter();
         runtime.shutdown_background();
         self.system.with_sockets(|sockets| sockets.pollers.remove(self.poller));
     }
 }
 
-impl Drop for Inside<'_> {
-    fn drop(&mut self) {
-        let Machine { system, ahead_until_ns, .. } = self.machine;
-        let spent_ns = system.replace_spent(self.spent_before_ns);
-        if spent_ns > 0 {
-            ahead_until_ns.fetch_max(system.tick_ns().saturating_add(spent_ns), Relaxed);
-        }
-    }
-}
-
 impl EventLoop for Loop {
     fn wake(&self) {
         if !self.is_woken.swap(true, Relaxed) {
-            self.woken.push(self.id);
+            self.pending.woken.push(self.id);
         }
     }
 
@@ -230,12 +257,20 @@ impl EventLoop for Loop {
     }
 }
 
-impl Woken {
+impl MachineList {
     fn push(&self, id: MachineId) {
         let mut ids = self.ids.lock();
         ids.push(id);
         self.any.store(true, Relaxed);
-        drop(ids);
-        self.sleeper.wake();
+    }
+
+    pub(super) fn has_any(&self) -> bool {
+        self.any.load(Relaxed)
+    }
+
+    pub(super) fn take(&self) -> Vec<MachineId> {
+        let mut ids = self.ids.lock();
+        self.any.store(false, Relaxed);
+        std::mem::take(&mut *ids)
     }
 }

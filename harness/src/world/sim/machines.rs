@@ -2,37 +2,38 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta_scenario::random::Random;
 use tokio::runtime::Builder;
 
-use super::machine::{Machine, MachineId, NextStep, Woken};
+use super::ahead::Ahead;
+use super::machine::{Machine, MachineId, NextStep, Pending};
 use super::system::{SimSystem, TICK_NS};
-use crate::world::busy::{self, Busy};
 
 /// Makes the builder of a runtime whose threads belong to the simulation.
-pub(super) type NewBuilder = Box<dyn Fn() -> Builder + Send + Sync>;
+pub(super) type NewBuilder = Box<dyn Fn(Option<Ahead>) -> Builder + Send + Sync>;
 
 pub(super) struct Machines {
     state: Mutex<State>,
-    woken: Arc<Woken>,
+    pending: Arc<Pending>,
     /// The first of the deadlines, readable without the lock.
     next_ns: AtomicU64,
     /// The node whose tasks run now, for the thread that explains a standstill.
     running: Mutex<Option<Arc<str>>>,
-    /// Set if the nodes have runtimes of their own.
-    pub(super) new_builder: OnceLock<NewBuilder>,
+    /// Set while the simulation runs, if the nodes have runtimes of their own.
+    pub(super) new_builder: Mutex<Option<NewBuilder>>,
 }
 
 struct State {
     /// Each with its deadline.
     all: BTreeMap<MachineId, (Arc<Machine>, Option<u64>)>,
     deadlines: BTreeSet<(u64, MachineId)>,
+    /// Those that had tasks after their last step. Any code may wake those, as through a value that the nodes share.
+    with_tasks: BTreeMap<MachineId, Arc<Machine>>,
     started: usize,
     /// The nodes that had a task which never waited.
     throttled: BTreeSet<Arc<str>>,
@@ -45,24 +46,31 @@ impl Machines {
         let state = State {
             all: BTreeMap::new(),
             deadlines: BTreeSet::new(),
+            with_tasks: BTreeMap::new(),
             started: 0,
             throttled: BTreeSet::new(),
             random,
         };
         Self {
             state: Mutex::new(state),
-            woken: Arc::default(),
+            pending: Arc::default(),
             next_ns: u64::MAX.into(),
             running: Mutex::default(),
-            new_builder: OnceLock::new(),
+            new_builder: Mutex::default(),
         }
     }
 
     /// Starts a machine, unless all nodes share the runtime of the harness.
     pub(super) fn start(&self, node: &str, system: &Arc<SimSystem>) -> io::Result<Option<Arc<Machine>>> {
-        let Some(new_builder) = self.new_builder.get() else { return Ok(None) };
+        let Some(new_builder) = &*self.new_builder.lock() else { return Ok(None) };
         let mut state = self.state.lock();
-        let machine = Arc::new(Machine::start(state.started, node, new_builder(), system, &self.woken)?);
+        let machine = Arc::new(Machine::start(
+            state.started,
+            node,
+            |ahead| new_builder(Some(ahead)),
+            system,
+            &self.pending,
+        )?);
         state.started += 1;
         state.all.insert(machine.id, (machine.clone(), None));
         Ok(Some(machine))
@@ -70,11 +78,17 @@ impl Machines {
 
     pub(super) fn end(&self, machine: &Machine) {
         self.set_deadline(machine.id, None);
-        self.state.lock().all.remove(&machine.id);
+        let mut state = self.state.lock();
+        state.all.remove(&machine.id);
+        state.with_tasks.remove(&machine.id);
+        drop(state);
         machine.end();
     }
 
     pub(super) fn end_all(&self) {
+        // It keeps the whole run alive.
+        self.new_builder.lock().take();
+        self.state.lock().with_tasks.clear();
         let all = std::mem::take(&mut self.state.lock().all);
         all.into_values().for_each(|(machine, _)| machine.end());
     }
@@ -97,14 +111,31 @@ impl Machines {
         }
     }
 
+    /// Whether a machine has work now.
     pub(super) fn are_woken(&self) -> bool {
-        self.woken.any.load(Relaxed)
+        let state = self.state.lock();
+        if !state.with_tasks.is_empty() {
+            state.with_tasks.values().for_each(|machine| machine.wake_if_queued());
+        }
+        self.pending.woken.has_any()
     }
 
-    /// Ready once another thread has woken a machine.
-    pub(super) fn poll_woken(&self, cx: &Context<'_>) -> Poll<()> {
-        self.woken.sleeper.register(cx.waker());
-        if self.are_woken() { Poll::Ready(()) } else { Poll::Pending }
+    /// Wakes the machines whose code has run since their last step. Returns whether there are any.
+    pub(super) fn wake_touched(&self) -> bool {
+        if self.pending.touched.has_any() {
+            let ids = self.pending.touched.take();
+            let state = self.state.lock();
+            let machines = ids.iter().filter_map(|id| Some(&state.all.get(id)?.0));
+            machines.filter(|machine| machine.is_touched()).for_each(|machine| machine.wake());
+        }
+        self.pending.woken.has_any()
+    }
+
+    pub(super) fn touch_all(&self) {
+        for (machine, _) in self.state.lock().all.values() {
+            machine.touch();
+            machine.wake_if_queued();
+        }
     }
 
     /// Gives each machine that was woken a step, and calls `after_each` then. A paused one is woken again when it goes on.
@@ -116,6 +147,11 @@ impl Machines {
             *self.running.lock() = Some(machine.node.clone());
             let next = machine.step();
             *self.running.lock() = None;
+            if machine.has_tasks() {
+                self.state.lock().with_tasks.entry(machine.id).or_insert_with(|| machine.clone());
+            } else {
+                self.state.lock().with_tasks.remove(&machine.id);
+            }
 
             let after = match next {
                 NextStep::Now => {
@@ -136,11 +172,7 @@ impl Machines {
     }
 
     fn take_woken(&self) -> Vec<Arc<Machine>> {
-        let mut ids = {
-            let mut ids = self.woken.ids.lock();
-            self.woken.any.store(false, Relaxed);
-            std::mem::take(&mut *ids)
-        };
+        let mut ids = self.pending.woken.take();
         let mut state = self.state.lock();
         if ids.len() > 1 {
             // The order in which they were woken must not matter.
@@ -171,8 +203,8 @@ impl Machines {
         self.state.lock().throttled.iter().map(note).collect()
     }
 
-    /// The nodes whose tasks keep the simulation busy. Runs on another thread, and blocks it for a moment.
-    pub(super) fn busy(&self) -> Vec<Busy> {
-        busy::sample_tasks(|| self.running.lock().clone())
+    /// The node whose tasks run now. Any thread may ask.
+    pub(super) fn running(&self) -> Option<Arc<str>> {
+        self.running.lock().clone()
     }
 }

@@ -1,10 +1,9 @@
 //! The simulation as a whole, and its loop.
 
-use std::future::poll_fn;
+use std::future::pending;
 use std::io;
-use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -110,26 +109,26 @@ impl Sim {
         let adopt = Arc::new(adopt);
         let system = self.system.clone();
         let adopted = spawners.clone();
-        let new_builder = move || {
+        let new_builder = move |clocks| {
             let mut builder = Builder::new_current_thread();
             let adopt = adopt.clone();
             let spawners = adopted.clone();
-            blocking::configure(&mut builder, &system, move || {
+            blocking::configure(&mut builder, &system, clocks, move || {
                 spawners.adopt_thread();
                 adopt();
             });
             builder
         };
 
-        let mut builder = new_builder();
+        let mut builder = new_builder(None);
         // The paused clock advances only while its runtime parks.
         let system = self.system.clone();
         let started = self.started;
         builder.on_thread_unpark(move || system.set_tick(tokio::time::Instant::now().into_std() - started));
         let tokio = builder.enable_time().start_paused(true).build()?;
-        spawners.set_outside(tokio.handle().clone());
+        spawners.set_outside(Some(tokio.handle().clone()));
         if system::HAS_SOCKETS {
-            self.machines.new_builder.get_or_init(|| Box::new(new_builder));
+            *self.machines.new_builder.lock() = Some(Box::new(new_builder));
         }
         // Dropped before the runtime, which waits for its threads.
         let _gate = OpenAtEnd(&self.system);
@@ -154,15 +153,19 @@ impl Sim {
         let _inside = tokio.enter();
         self.executor.clear();
         self.machines.end_all();
+        spawners.set_outside(None);
         Ok(result)
     }
 
     /// Runs tasks and lets time pass, until a machine has work, there is a result, or the simulation is halted.
     async fn drive<T>(&self, driver: &mut Driver<'_, T>) -> Pause<T> {
+        // Up to 1.54, tokio forgets a task that has yielded if `block_on` returns before its next round.
+        let mut may_have_yielded = false;
         while !self.executor.is_halted() {
             while self.executor.turn(&mut driver.turn, || self.after_task()) {
                 self.system.begin_turn();
                 self.system.advance_to(self.now_ns() + TURN_NS);
+                may_have_yielded = true;
             }
             if let Ok(result) = driver.result.try_recv() {
                 return Pause::End(Some(result));
@@ -173,47 +176,59 @@ impl Sim {
             if self.executor.take_has_run_worker() || driver.metrics.num_alive_tasks() > 0 {
                 tokio::task::yield_now().await;
                 self.after_task();
-            }
-            if !self.has_work()
-                && let Step::Wait(event_ns) = self.step(driver.tick_ns, driver.pulse)
-            {
-                self.wait(event_ns.into_iter().chain(self.machines.next_ns()).min()).await;
+                may_have_yielded = false;
             }
 
-            let tick_ns = self.system.tick_ns();
-            if std::mem::replace(&mut driver.tick_ns, tick_ns) != tick_ns {
-                driver.pulse.beat();
+            if !self.machines.are_woken() {
+                if self.executor.is_ready() {
+                    continue;
+                }
+                let Step::Wait(event_ns) = self.step(driver.tick_ns, driver.pulse) else { continue };
+                // The timers that their code has set must be known before time passes.
+                if !self.machines.wake_touched() {
+                    self.wait(event_ns.into_iter().chain(self.machines.next_ns()).min()).await;
+                    self.begin_tick(driver);
+                }
             }
-            self.machines.wake_due(tick_ns);
+
             if self.machines.are_woken() {
+                if may_have_yielded {
+                    tokio::task::yield_now().await;
+                }
                 return Pause::Machines;
             }
         }
         Pause::End(None)
     }
 
-    fn has_work(&self) -> bool {
-        self.executor.is_ready() || self.machines.are_woken() || self.executor.is_halted()
-    }
-
     /// Lets time pass until this tick, or until an earlier timer of the harness or another thread has brought work.
     async fn wait(&self, until_ns: Option<u64>) {
-        if system::HAS_SOCKETS && blocking::hold_time(&self.system, || self.has_work()) {
+        let has_work = || self.executor.is_ready() || self.executor.is_halted() || self.machines.are_woken();
+        if system::HAS_SOCKETS && blocking::hold_time(&self.system, has_work) {
             return self.after_task();
         }
+        match until_ns {
+            Some(ns) => {
+                self.executor.sleep(sleep_until((self.started + Duration::from_nanos(ns)).into())).await
+            }
+            None => self.executor.sleep(pending()).await,
+        }
+    }
 
-        let until = until_ns.map(|ns| sleep_until((self.started + Duration::from_nanos(ns)).into()));
-        let mut until = pin!(until);
-        let is_over = poll_fn(|cx| match until.as_mut().as_pin_mut().map(|until| until.poll(cx)) {
-            Some(Poll::Ready(())) => Poll::Ready(()),
-            Some(Poll::Pending) | None => self.machines.poll_woken(cx),
-        });
-        self.executor.sleep(is_over).await;
+    fn begin_tick<T>(&self, driver: &mut Driver<'_, T>) {
+        let tick_ns = self.system.tick_ns();
+        if std::mem::replace(&mut driver.tick_ns, tick_ns) != tick_ns {
+            driver.pulse.beat();
+        }
+        self.machines.wake_due(tick_ns);
     }
 
     /// Runs the blocking tasks that a task has spawned, and sends what it has written to its sockets.
     fn after_task(&self) {
         blocking::run(&self.system);
+        if self.system.blocking.take_has_run() {
+            self.machines.touch_all();
+        }
         for output in self.system.take_output().into_iter().flatten() {
             match output {
                 Output::Send(packet) => {
@@ -325,6 +340,8 @@ enum Step {
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+
     use regatta::Clock;
 
     use super::*;

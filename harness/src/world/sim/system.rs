@@ -9,6 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use regatta::Clock;
 use regatta_scenario::random::Random;
 
+use super::ahead;
 use super::blocking::{self, BlockingPool};
 use crate::history::{Spawners, current_node};
 use crate::sockets::{Output, Sockets};
@@ -37,7 +38,7 @@ pub(super) struct SimSystem {
     now_ns: AtomicU64,
     /// The time of tokio. `Instant` follows that, so that a sleep never seems too short.
     tick_ns: AtomicU64,
-    /// The time that code has spent asleep or spinning, while the simulation stood still. Without it, such a wait would not end.
+    /// The time that code without a [machine](ahead) has spent asleep or spinning, while the simulation stood still. Without it, such a wait would not end.
     spent_ns: AtomicU64,
     readings: AtomicU64,
     /// Those of the nodes, by name.
@@ -97,16 +98,6 @@ impl SimSystem {
         self.readings.store(0, Relaxed);
     }
 
-    /// Sets how far the clocks are ahead, for the code of another machine. Returns how far they were.
-    pub(super) fn replace_spent(&self, spent_ns: u64) -> u64 {
-        self.begin_turn();
-        let before_ns = self.spent_ns.load(Relaxed);
-        if before_ns != spent_ns {
-            self.spent_ns.store(spent_ns, Relaxed);
-        }
-        before_ns
-    }
-
     /// Acts on the sockets. The functions of the C library would wait for the same lock, so they are real meanwhile.
     pub(super) fn with_sockets<T>(&self, act: impl FnOnce(&mut Sockets) -> T) -> T {
         system::real(|| {
@@ -142,34 +133,39 @@ impl SimSystem {
         escapes.iter().filter(|(escape, _)| is_wanted(escape)).map(describe).collect()
     }
 
-    #[expect(clippy::allow_attributes, reason = "only later compilers warn")]
-    #[allow(deprecated, reason = "the successor of `fetch_update` needs Rust 1.95")]
+    /// Moves the clocks of this thread ahead.
     fn spend(&self, time_ns: u64) {
-        let _never_refused =
-            self.spent_ns.fetch_update(Relaxed, Relaxed, |ns| Some(ns.saturating_add(time_ns)));
+        let from_ns = ahead::with(|_| self.tick_ns()).unwrap_or(0);
+        let add = |counter: &AtomicU64| {
+            counter.store(counter.load(Relaxed).max(from_ns).saturating_add(time_ns), Relaxed)
+        };
+        ahead::with(add).unwrap_or_else(|| add(&self.spent_ns));
     }
 
-    /// Counts a reading of a clock, and returns the time that was spent.
-    fn read(&self) -> Duration {
+    /// Counts a reading of a clock, and returns how far it is ahead of this time.
+    fn read(&self, time_ns: u64) -> Duration {
         // A lost count does no harm, so this needs no locked instruction.
         let readings = self.readings.load(Relaxed);
         self.readings.store(readings + 1, Relaxed);
         if readings > READINGS_FREE {
             self.spend(READING_NS);
         }
-        Duration::from_nanos(self.spent_ns.load(Relaxed))
+        let of_machine = ahead::with(|until_ns| until_ns.load(Relaxed).saturating_sub(time_ns));
+        Duration::from_nanos(of_machine.unwrap_or_else(|| self.spent_ns.load(Relaxed)))
     }
 }
 
 impl Simulated for SimSystem {
     fn monotonic(&self) -> Duration {
-        self.origin + Duration::from_nanos(self.tick_ns.load(Relaxed)) + self.read()
+        let tick_ns = self.tick_ns();
+        self.origin + Duration::from_nanos(tick_ns) + self.read(tick_ns)
     }
 
     fn wall(&self) -> Duration {
         let clock = current_node().and_then(|node| self.clocks.lock().get(&node)?.upgrade());
         let true_us = || START_UNIX_US + self.tick_ns.load(Relaxed) / 1_000;
-        Duration::from_micros(clock.map_or_else(true_us, |clock| clock.unix_us())) + self.read()
+        Duration::from_micros(clock.map_or_else(true_us, |clock| clock.unix_us()))
+            + self.read(self.now_ns() / 1_000 * 1_000)
     }
 
     fn random(&self) -> MutexGuard<'_, Random> {

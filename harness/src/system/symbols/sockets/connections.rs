@@ -6,7 +6,7 @@ use std::os::fd::BorrowedFd;
 use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
-use super::undecided::{add_step, is_blocking, placeholder};
+use super::undecided::{add_step, is_blocking, placeholder, undo_steps};
 use super::{Answer, Call, checked, done};
 use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step};
 use crate::system::Escape;
@@ -95,16 +95,29 @@ impl Call<'_> {
 
     /// A socket that has asked for any port keeps the port that the program is told now.
     fn address_of_undecided(&mut self, number: c_int, place: AddressOut) -> Answer {
+        let numbers = self.sockets.descriptors.with_duplicates(number);
         let socket = self.undecided(number)?;
         let kind = socket.kind;
+        let peer = socket
+            .steps
+            .iter()
+            .rev()
+            .find_map(|step| if let Step::Connect(peer) = step { Some(*peer) } else { None });
         let Some(&Step::Bind(mut address)) = socket.steps.first() else { return None };
 
         if address.port() == 0 {
+            // A socket that no longer blocks is on its way to tokio, and its port must follow from the seed.
+            if !is_blocking(number) {
+                undo_steps(&numbers, socket).ok()?;
+            }
             let is_real = socket.steps_done > 0 && socket.refusal.is_none();
             socket.has_real_port = is_real;
             let port = if is_real { real_port(number) } else { self.sockets.stack.choose_port(kind).ok() };
             address.set_port(port?);
             self.undecided(number)?.steps[0] = Step::Bind(address);
+        }
+        if let Some(peer) = peer.filter(|_| address.ip().is_unspecified()) {
+            address.set_ip(self.sockets.stack.hosts.source(kind.host, peer.ip()));
         }
         place.write(Some(address), kind.is_v6);
         Some(Ok(0))
@@ -134,7 +147,10 @@ impl Call<'_> {
                 }
             }
             Descriptor::Undecided(_) if is_last => {
-                if self.take_undecided(number).is_some_and(|(socket, _)| socket.steps_done > 0) {
+                let (socket, _) = self.take_undecided(number)?;
+                // quinn binds a socket only to find out whether the kernel has an option of UDP.
+                let is_probe = socket.option_calls.iter().any(|(level, ..)| *level == libc::SOL_UDP);
+                if socket.steps_done > 0 && !is_probe {
                     self.system.escapes(Escape::Socket);
                 }
             }

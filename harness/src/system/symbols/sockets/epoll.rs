@@ -1,18 +1,13 @@
 //! The `epoll` of a node's tokio runtime. It never waits: it tells the simulation how long the runtime would.
 
-use std::ffi::{c_int, c_uint};
+use std::ffi::c_int;
 use std::time::Duration;
 
 use libc::{epoll_event, pollfd};
 
 use super::{Answer, Call, checked, done};
 use crate::sockets::{Descriptor, PollerId, Readiness, Registration};
-use crate::system::{Escape, wakers};
-
-/// Answers the write to an `eventfd` with which any thread wakes a runtime.
-pub(super) fn wake(number: c_int, length: usize) -> Answer {
-    (length == size_of::<u64>() && wakers::wake(number)).then_some(Ok(length as isize))
-}
+use crate::system::Escape;
 
 impl Call<'_> {
     pub(super) fn create_poller(&mut self, flags: c_int) -> Answer {
@@ -20,16 +15,6 @@ impl Call<'_> {
         // SAFETY: it takes no pointer.
         Some(checked(unsafe { libc::epoll_create1(flags) }).map(|number| {
             self.sockets.descriptors.insert(number, Descriptor::Poller(poller));
-            number as isize
-        }))
-    }
-
-    pub(super) fn create_waker(&mut self, value: c_uint, flags: c_int) -> Answer {
-        let poller = self.sockets.pollers.building?;
-        let event_loop = self.sockets.pollers.get_mut(poller)?.event_loop.clone();
-        // SAFETY: it takes no pointer.
-        Some(checked(unsafe { libc::eventfd(value, flags) }).map(|number| {
-            wakers::add(number, event_loop);
             number as isize
         }))
     }
@@ -119,7 +104,7 @@ impl Call<'_> {
         None
     }
 
-    fn poller(&self, number: c_int) -> Option<PollerId> {
+    pub(super) fn poller(&self, number: c_int) -> Option<PollerId> {
         if let Descriptor::Poller(id) = self.sockets.descriptors.get(number)? { Some(id) } else { None }
     }
 }

@@ -28,7 +28,7 @@ use rustix::io::Errno;
 use self::addresses::{AddressIn, AddressOut};
 use super::posix::{look_up, real_socket, simulated};
 use crate::sockets::Sockets;
-use crate::system::Simulated;
+use crate::system::{Escape, Simulated, SocketUse, WATCHER};
 
 /// The result of a call, or `None` if the C library is to make it.
 type Answer = Option<Result<isize, Errno>>;
@@ -48,11 +48,16 @@ fn in_simulation<T>(act: impl FnOnce(&mut Call<'_>) -> Option<T>) -> Option<T> {
     })?
 }
 
-/// A socket that is still undecided may be on its way to the new thread, whose calls are not simulated.
+/// A blocking socket of this node may be on its way to the new thread, whose calls are not simulated.
 pub(super) fn before_new_thread() {
     in_simulation(|call| {
+        call.sockets.descriptors.may_be_stale = true;
+        let host = call.sockets.stack.hosts.named(&call.system.node()?)?;
         for number in call.sockets.descriptors.undecided_numbers() {
-            call.make_real(number);
+            let is_meant = call.undecided(number).is_some_and(|it| it.kind.host == host && it.steps_done > 0);
+            if let Some(error) = is_meant.then(|| call.make_real(number)).flatten() {
+                call.system.escapes(Escape::RefusedPort(error.to_string()));
+            }
         }
         Some(())
     });
@@ -118,6 +123,7 @@ redefine! {
         in_simulation(|call| call.bind(number, AddressIn::new(address, length)))
     }
     fn listen(number: c_int, backlog: c_int) -> c_int {
+        WATCHER.get().into_iter().for_each(|watcher| (watcher.note)(SocketUse::Listen));
         in_simulation(|call| call.listen(number, backlog))
     }
     fn connect(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
@@ -154,7 +160,7 @@ redefine! {
     }
 
     fn write(number: c_int, data: *const c_void, length: usize) -> isize {
-        epoll::wake(number, length).or_else(|| in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE)))
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE))
     }
     fn writev(number: c_int, parts: *const iovec, count: c_int) -> isize {
         in_simulation(|call| call.send(number, transfer::list(parts, count as usize), AddressIn::NONE))
@@ -194,9 +200,6 @@ redefine! {
     fn epoll_create1(flags: c_int) -> c_int {
         in_simulation(|call| call.create_poller(flags))
     }
-    fn eventfd(value: c_uint, flags: c_int) -> c_int {
-        in_simulation(|call| call.create_waker(value, flags))
-    }
     fn epoll_ctl(poller: c_int, operation: c_int, number: c_int, event: *mut epoll_event) -> c_int {
         in_simulation(|call| call.control_poller(poller, operation, number, event.as_ref().copied()))
     }
@@ -208,7 +211,7 @@ redefine! {
     }
 
     fn getaddrinfo(name: *const c_char, service: *const c_char, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int {
-        let address = in_simulation(|call| call.resolve(CStr::from_ptr(name.as_ref()?)));
+        let address = name.as_ref().and_then(|name| names::resolve(CStr::from_ptr(name)));
         // The original makes the list from the address as text, so its `freeaddrinfo` can free the list.
         address.map(|address| Ok(crate::system::real(|| libc::getaddrinfo(address.as_ptr(), service, hints, found)) as isize))
     }

@@ -5,28 +5,27 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use rustix::io::Errno;
 
-use super::{Answer, Call};
-use crate::sockets::address_of;
-use crate::system::Escape;
+use super::{Answer, Call, simulated};
+use crate::system::{Escape, Simulated, WATCHER};
+
+/// The address of a name as text, unless the real resolver has to find it. Nodes know each other's names in every world.
+pub(super) fn resolve(name: &CStr) -> Option<CString> {
+    let name = name.to_str().ok().filter(|name| name.parse::<IpAddr>().is_err())?;
+    let of_node = (WATCHER.get()?.resolve)(name);
+    let address = of_node.or_else(|| simulated(|system| resolve_other(system, name))?)?;
+    CString::new(address.to_string()).ok()
+}
+
+fn resolve_other(system: &dyn Simulated, name: &str) -> Option<IpAddr> {
+    // The hosts file of a machine may list two addresses for it, in either order.
+    if name == "localhost" {
+        return Some(Ipv4Addr::LOCALHOST.into());
+    }
+    system.escapes(Escape::Lookup(name.to_owned()));
+    None
+}
 
 impl Call<'_> {
-    /// The address of a name as text, unless the real resolver has to find it.
-    pub(super) fn resolve(&self, name: &CStr) -> Option<CString> {
-        self.system.node()?;
-        let name = name.to_string_lossy();
-        let address = match self.sockets.stack.hosts.named(&name) {
-            Some(node) => address_of(node),
-            // The hosts file of a machine may list two addresses for it, in either order.
-            None if name == "localhost" => Ipv4Addr::LOCALHOST,
-            None if name.parse::<IpAddr>().is_ok() => return None,
-            None => {
-                self.system.escapes(Escape::Lookup(name.into_owned()));
-                return None;
-            }
-        };
-        CString::new(address.to_string()).ok()
-    }
-
     /// # Safety
     /// The place has so many bytes.
     pub(super) unsafe fn host_name(&self, place: *mut c_char, length: usize) -> Answer {

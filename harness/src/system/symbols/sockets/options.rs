@@ -22,6 +22,7 @@ impl Call<'_> {
         if let Some(socket) = self.undecided(number) {
             let unknown = apply(&mut socket.options);
             socket.unknown_options.extend(unknown);
+            socket.option_calls.push((level, name, value.to_vec()));
         } else if let Descriptor::Simulated(id) = descriptor
             && let Ok(Some(unknown)) = self.sockets.stack.change_options(id, apply)
         {
@@ -69,6 +70,8 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
         (SOL_SOCKET, libc::SO_REUSEPORT) => options.reuses_port = is_on,
         (SOL_SOCKET, libc::SO_KEEPALIVE) => options.keeps_alive = is_on,
         (SOL_SOCKET, libc::SO_LINGER) => options.resets_on_close = is_on && numbers.next() == Some(0),
+        // Linux doubles it, to leave room for its own records.
+        (SOL_SOCKET, libc::SO_RCVBUF) => options.datagram_buffer_bytes = 2 * first as usize,
         (IPPROTO_IPV6, libc::IPV6_V6ONLY) => options.is_v6_only = is_on,
         (IPPROTO_TCP, libc::TCP_KEEPIDLE) => options.keepalive_idle = Duration::from_secs(first.into()),
         (IPPROTO_TCP, libc::TCP_KEEPINTVL) => options.keepalive_interval = Duration::from_secs(first.into()),
@@ -86,8 +89,7 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
 }
 
 /// Options that only change speed, or that no simulated path looks at.
-const TUNING: [(c_int, c_int); 10] = [
-    (SOL_SOCKET, libc::SO_RCVBUF),
+const TUNING: [(c_int, c_int); 8] = [
     (SOL_SOCKET, libc::SO_SNDBUF),
     (IPPROTO_TCP, libc::TCP_NODELAY),
     (IPPROTO_TCP, libc::TCP_QUICKACK),
@@ -96,7 +98,6 @@ const TUNING: [(c_int, c_int); 10] = [
     (IPPROTO_IPV6, libc::IPV6_TCLASS),
     (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS),
     (SOL_UDP, libc::UDP_GRO),
-    (SOL_UDP, libc::UDP_SEGMENT),
 ];
 
 macro_rules! named {
@@ -107,6 +108,7 @@ macro_rules! named {
 const NAMES: &[((c_int, c_int), &str)] = named! {
     SOL_SOCKET: SO_BROADCAST SO_BINDTODEVICE SO_MARK SO_RCVTIMEO SO_SNDTIMEO SO_TIMESTAMP;
     IPPROTO_TCP: TCP_CONGESTION TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_MAXSEG;
+    SOL_UDP: UDP_SEGMENT;
     IPPROTO_IP: IP_ADD_MEMBERSHIP IP_MULTICAST_LOOP IP_MULTICAST_TTL IP_MTU_DISCOVER IP_PKTINFO IP_RECVTOS;
     IPPROTO_IPV6: IPV6_ADD_MEMBERSHIP IPV6_DONTFRAG IPV6_MTU_DISCOVER IPV6_RECVPKTINFO IPV6_RECVTCLASS;
 };

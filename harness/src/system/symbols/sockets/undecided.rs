@@ -13,10 +13,19 @@ impl Call<'_> {
     /// The simulated socket with this number. An undecided one becomes real, because only tokio's sockets get this far unregistered.
     pub(super) fn simulated_socket(&mut self, number: c_int) -> Option<Result<SocketId, Errno>> {
         match self.sockets.descriptors.get(number)? {
+            // Another thread has closed it, and a file has got its number.
+            _ if self.sockets.descriptors.may_be_stale && !is_socket(number) => self.forget_stale(number),
             Descriptor::Simulated(id) => Some(Ok(id)),
             Descriptor::Undecided(_) => self.make_real(number).map(Err),
             Descriptor::Poller(_) => None,
         }
+    }
+
+    fn forget_stale<T>(&mut self, number: c_int) -> Option<T> {
+        if self.poller(number).is_none() {
+            self.closes(number);
+        }
+        None
     }
 
     pub(super) fn undecided(&mut self, number: c_int) -> Option<&mut Undecided> {
@@ -35,17 +44,9 @@ impl Call<'_> {
 
     /// Repeats the steps of an undecided socket in the simulation.
     pub(super) fn make_simulated(&mut self, number: c_int) -> Result<SocketId, Errno> {
-        let (socket, numbers) = self.take_undecided(number).ok_or(Errno::BADF)?;
+        let (mut socket, numbers) = self.take_undecided(number).ok_or(Errno::BADF)?;
         numbers.iter().for_each(|number| self.sockets.descriptors.remove(*number));
-        if socket.steps_done > 0 {
-            // Gives the real port back.
-            let blank = placeholder(socket.kind, libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
-            // SAFETY: these descriptors are open, and stay so.
-            unsafe {
-                numbers.iter().for_each(|number| _ = libc::dup3(blank, *number, libc::O_CLOEXEC));
-                libc::close(blank);
-            }
-        }
+        undo_steps(&numbers, &mut socket)?;
         if socket.has_real_port {
             self.system.escapes(Escape::RealPort);
         }
@@ -83,6 +84,35 @@ pub(super) fn add_step(number: c_int, socket: &mut Undecided, step: Step) {
 pub(super) fn is_blocking(number: c_int) -> bool {
     // SAFETY: this only reads flags.
     unsafe { libc::fcntl(number, libc::F_GETFL) & libc::O_NONBLOCK == 0 }
+}
+
+fn is_socket(number: c_int) -> bool {
+    // SAFETY: all zeros are a valid status, which `fstat` only fills in.
+    unsafe {
+        let mut status: libc::stat = std::mem::zeroed();
+        libc::fstat(number, &raw mut status) == 0 && status.st_mode & libc::S_IFMT == libc::S_IFSOCK
+    }
+}
+
+/// Gives the real port of a non-blocking socket back, by putting a new socket with the same options in its place.
+pub(super) fn undo_steps(numbers: &[c_int], socket: &mut Undecided) -> Result<(), Errno> {
+    if socket.steps_done == 0 {
+        return Ok(());
+    }
+    let blank = placeholder(socket.kind, libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
+    // SAFETY: each value has that length, and the descriptors of the program stay open.
+    unsafe {
+        for (level, name, value) in &socket.option_calls {
+            libc::setsockopt(blank, *level, *name, value.as_ptr().cast(), value.len() as _);
+        }
+        for number in numbers {
+            libc::dup3(blank, *number, libc::O_CLOEXEC);
+        }
+        libc::close(blank);
+    }
+    socket.steps_done = 0;
+    socket.refusal = None;
+    Ok(())
 }
 
 /// A real socket that holds the number of a simulated one.

@@ -153,14 +153,18 @@ const FILES: &[(&str, &str)] = &[
     ("src/wallet.rs", template!("src/wallet.rs")),
     ("src/web.rs", template!("src/web.rs")),
     ("tests/scenarios/audits.rs", template!("tests/scenarios/audits.rs")),
+    ("tests/scenarios/browser.rs", template!("tests/scenarios/browser.rs")),
     ("tests/scenarios/customer.rs", template!("tests/scenarios/customer.rs")),
     ("tests/scenarios/main.rs", template!("tests/scenarios/main.rs")),
     ("tests/scenarios/node.rs", template!("tests/scenarios/node.rs")),
+    ("tests/scenarios/page.rs", template!("tests/scenarios/page.rs")),
+    ("tests/scenarios/shown.rs", template!("tests/scenarios/shown.rs")),
     ("scenarios/carts/crash.toml", template!("scenarios/carts/crash.toml")),
     ("scenarios/carts/partition.toml", template!("scenarios/carts/partition.toml")),
     ("scenarios/carts/upgrade.toml", template!("scenarios/carts/upgrade.toml")),
     ("scenarios/load/carts.toml", template!("scenarios/load/carts.toml")),
     ("scenarios/load/counts.toml", template!("scenarios/load/counts.toml")),
+    ("scenarios/web/restarts.toml", template!("scenarios/web/restarts.toml")),
     ("deploy/.dockerignore", template!("deploy/dockerignore")),
     ("deploy/Dockerfile", template!("deploy/Dockerfile")),
     ("deploy/compose.yaml", template!("deploy/compose.yaml")),
@@ -176,5 +180,5 @@ const TAKEN: &str = "
     loop macro match mod move mut override priv pub ref return self static struct super trait true try type typeof unsafe unsized
     use virtual where while yield alloc core proc-macro std test build deps examples incremental
     anyhow axum database env http linear scenarios serde serde-json thiserror tokio tracing tracing-subscriber
-    audits behaviour cart customer item node order-list service telemetry web
+    audits behaviour browser cart customer item node order-list page serve service shown telemetry web
     bash kubernetes localhost sleep n no null off on y yes";

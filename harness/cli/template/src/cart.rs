@@ -22,8 +22,9 @@ pub struct Cart {
 
 impl Durable for Cart {
     const KIND: &str = "cart";
-    /// Raise this with each change of the fields. Otherwise an older build, in a rolling upgrade
-    /// or after a rollback, would drop the fields that it does not know.
+    /// Raise this with each change of the fields, so that an older build cannot drop those that it
+    /// does not know. It refuses the carts that this one has stored instead, so you cannot roll
+    /// back past that release. Release a new field on its own, before the code that uses it.
     const VERSION: u32 = 1;
     type Event = Never;
 }

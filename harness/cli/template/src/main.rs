@@ -6,13 +6,12 @@ use std::convert::Infallible;
 use std::env;
 
 use anyhow::Context;
-use regatta::{ClusterNode, NodeSettings};
+use regatta::NodeSettings;
+use regatta_entities::EffectAttempt;
 use regatta_entities::store::SharedStore;
-use regatta_entities::{EffectAttempt, HostError, http};
-use tokio::net::TcpListener;
 
 use shop::order::Receipt;
-use shop::{service, web};
+use shop::{serve, service};
 
 use crate::telemetry::Telemetry;
 
@@ -31,33 +30,13 @@ async fn main() -> anyhow::Result<()> {
     // From here on, SIGTERM has the node hand its entities over before it exits.
     let left = node.leave_on_signal(settings.leave_within());
 
-    let served = serve(&node, store, &address, &telemetry).await;
+    let service = service().effect(send_receipt);
+    let trace = |routes| telemetry.trace(routes);
+    let served = serve(&node, service, store, &address, trace).await;
     // After an error too, so that callers need not wait for a lease to end.
     node.leave(settings.leave_within()).await;
     left.await;
     served
-}
-
-/// Hosts the entities, and answers requests until the node leaves.
-async fn serve(
-    node: &ClusterNode,
-    store: SharedStore,
-    address: &str,
-    telemetry: &Telemetry,
-) -> anyhow::Result<()> {
-    let service = service().effect(send_receipt);
-    let client = match service.host(node, store.clone()).await {
-        // SIGTERM has come while the node waited for the database or for the other nodes.
-        Err(HostError::Leaving) => return Ok(()),
-        hosted => hosted?,
-    };
-
-    // The port opens only now, so a probe of it tells that the node can answer.
-    let listener = TcpListener::bind(address)
-        .await
-        .with_context(|| format!("cannot listen on {address}"))?;
-    let routes = telemetry.trace(web::routes(client, store));
-    Ok(http::serve(listener, routes, node).await?)
 }
 
 /// Call your mail provider here, and give it the key: after an error or a crash, this runs again.

@@ -41,6 +41,10 @@ pub struct Order {
 
 /// What a customer sees of an order. The state, the events and the list all store it, so a new
 /// field needs `#[serde(default)]`, and a higher `VERSION` of `Order` and of `OrderList`.
+///
+/// An older build can read neither a higher version nor a new `Status`, so it could not rebuild
+/// its list, and would not start. So release such a change on its own, before the code that uses
+/// it. That release is the earliest that you can roll back to.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Details {
     pub customer: String,
@@ -67,6 +71,7 @@ pub enum Status {
 
 impl Durable for Order {
     const KIND: &str = "order";
+    const VERSION: u32 = 1;
     /// Each event has all details, so a reader can simply replace what it has.
     type Event = Details;
 }

@@ -4,14 +4,16 @@
 //! client can then repeat it, on any node, and gets the first answer. A later repeat may take
 //! effect again.
 //!
-//! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text,
-//! and an unknown route or method gets no body.
+//! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text.
 //!
-//! The front has no authentication, and limits neither connections nor slow clients. So put a
-//! proxy before it.
+//! The front has no authentication, and limits neither the number of connections nor the time
+//! for the head of a request. So put a proxy before it.
 
-use axum::extract::{Path, State};
+use std::time::Duration;
+
+use axum::extract::{Path, Request, State};
 use axum::http::StatusCode;
+use axum::middleware::{self, Next};
 use axum::response::{Html, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -28,7 +30,9 @@ use crate::stock::{CountPieces, Restock, Stock};
 use crate::wallet::{CountCoins, Deposit, Wallet};
 
 /// The list has only the latest orders, and no further pages.
-const ORDERS_LISTED: u32 = 100;
+pub const ORDERS_LISTED: u32 = 100;
+/// A call to an entity gives up after 10 s, and its own error tells more.
+const ANSWER_WITHIN: Duration = Duration::from_secs(12);
 
 #[derive(Clone)]
 struct App {
@@ -47,7 +51,20 @@ pub fn routes(client: Client, store: SharedStore) -> Router {
         .route("/orders", get(list_orders))
         .route("/orders/{id}", get(show_order))
         .route("/changes", get(follow_orders))
+        .fallback(async || Problem::new(StatusCode::NOT_FOUND, "no such route"))
+        .method_not_allowed_fallback(async || {
+            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "no such method")
+        })
+        .layer(middleware::from_fn(answer_in_time))
         .with_state(App { client, orders })
+}
+
+/// Ends a request whose upload stalls. The body of a response has no limit, so `/changes` goes on.
+async fn answer_in_time(request: Request, next: Next) -> Result<Response, Problem> {
+    let detail = "the request has taken too long, and may have taken effect";
+    tokio::time::timeout(ANSWER_WITHIN, next.run(request))
+        .await
+        .map_err(|_| Problem::new(StatusCode::GATEWAY_TIMEOUT, detail))
 }
 
 async fn count_pieces(
@@ -58,6 +75,8 @@ async fn count_pieces(
     Ok(Json(app.client.call(stock, CountPieces).await?))
 }
 
+/// The body is the entity's request, so a client sets all of its fields. If a request gets a field
+/// that clients must not choose, such as a price, give the route a type of its own.
 async fn restock(
     State(app): State<App>,
     Path(item): Path<Name>,

@@ -116,9 +116,14 @@ fn the_tests_and_scenarios_that_the_pages_name_exist() {
 }
 
 #[test]
-fn the_code_in_the_guide_to_exploring_is_that_of_the_example() {
+fn the_code_in_the_guides_is_that_of_their_examples() {
+    quotes_its_example("docs/EXPLORE.md", "examples/own-cluster");
+    quotes_its_example("docs/TOKIO.md", "examples/libraries/raft-store");
+}
+
+fn quotes_its_example(page: &str, example: &str) {
     let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
-    let page = read("docs/EXPLORE.md");
+    let page = read(page);
 
     // Such a block begins with a comment that names its file.
     let blocks = page.split("```").skip(1).step_by(2);
@@ -129,7 +134,7 @@ fn the_code_in_the_guide_to_exploring_is_that_of_the_example() {
     assert!(!quotes.is_empty(), "no block names its file");
 
     for (file, code) in quotes {
-        let source = read(&format!("examples/own-cluster/{file}"));
+        let source = read(&format!("{example}/{file}"));
         assert!(unindented(&source).contains(&unindented(code)), "{file} does not contain:\n{code}");
     }
 }

@@ -155,7 +155,7 @@ fn supplied(number: u32) -> NonZeroU32 {
     NonZeroU32::MIN.saturating_add(number.pow(3))
 }
 
-async fn all_orders(client: &Client) -> Result<BTreeMap<String, Details>> {
+pub async fn all_orders(client: &Client) -> Result<BTreeMap<String, Details>> {
     let mut orders = BTreeMap::new();
     let mut next = Some(String::new());
     while let Some(after) = next {
@@ -168,7 +168,7 @@ async fn all_orders(client: &Client) -> Result<BTreeMap<String, Details>> {
     Ok(orders)
 }
 
-fn client(setup: &Setup) -> Result<Client> {
+pub fn client(setup: &Setup) -> Result<Client> {
     let node = setup.cluster_node().context("the node has ended")?;
     Ok(Client::new(node.runtime()))
 }

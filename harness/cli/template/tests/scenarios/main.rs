@@ -1,8 +1,11 @@
 //! The suite. Each file in `scenarios` is a test, and names the processes and checks that are here.
 
 mod audits;
+mod browser;
 mod customer;
 mod node;
+mod page;
+mod shown;
 
 use std::process::ExitCode;
 
@@ -19,20 +22,23 @@ fn main() -> ExitCode {
     behaviours.add("host", node::host);
     behaviours.add("load", customer::serve_load);
     behaviours.add("observer", audits::observer);
+    behaviours.add_service("web", node::web);
+    behaviours.add("page", page::follow);
 
     // Each key is a cart of its own, which starts empty.
-    let model = Keyed(linear::from_fn(Vec::new(), customer::model));
-    behaviours.add_client("customer", model, customer::draw, customer::perform);
+    let model = || Keyed(linear::from_fn(Vec::new(), customer::model));
+    behaviours.add_client("customer", model(), customer::draw, customer::perform);
+    behaviours.add_client("browser", model(), customer::draw, browser::perform);
 
-    behaviours.add_audit("conserved", async |setup| {
-        audits::conserved(&setup)
-            .await
-            .map_err(|error| format!("{error:#}"))
+    let text = |error: anyhow::Error| format!("{error:#}");
+    behaviours.add_audit("conserved", move |setup| async move {
+        audits::conserved(&setup).await.map_err(text)
     });
-    behaviours.add_audit("recorded", async |setup| {
-        audits::recorded(&setup)
-            .await
-            .map_err(|error| format!("{error:#}"))
+    behaviours.add_audit("recorded", move |setup| async move {
+        audits::recorded(&setup).await.map_err(text)
+    });
+    behaviours.add_audit("shown", move |setup| async move {
+        shown::shown(&setup).await.map_err(text)
     });
 
     let scenarios = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");

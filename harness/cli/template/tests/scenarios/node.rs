@@ -1,42 +1,69 @@
 //! The service as `main` hosts it, with a store and a mail provider that a scenario controls.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context;
 use regatta_entities::store::{SharedStore, Simulated, Sqlite};
+use regatta_entities::typed::Service;
 use regatta_entities::{EffectAttempt, HostError};
-use regatta_harness::behaviour::{Inbox, Outside, OutsideError, Setup};
+use regatta_harness::behaviour::{Inbox, Outside, OutsideError, Random, Setup};
+use regatta_harness::http::Request;
 
 use shop::order::Receipt;
-use shop::service;
+use shop::{serve, service};
+
+const PORT: u16 = 3000;
 
 /// A provider that can fail and lose answers. It has the order of each idempotency key.
 pub type MailProvider = Outside<BTreeMap<String, String>>;
 
-/// Hosts, and then takes the name `hosting`, for which scenarios wait.
-pub async fn host(mut inbox: Inbox, setup: Setup) {
+/// The entities alone. Scenarios wait for the state `ready`.
+pub async fn host(_: Inbox, setup: Setup) {
     let Some(node) = setup.cluster_node() else {
         return;
     };
-    let provider = setup.shared::<MailProvider>();
-
-    let service = service()
-        .effect(move |receipt, attempt| send_receipt(provider.clone(), receipt, attempt))
-        // Few shards keep a run short, and entities that stop soon are often loaded from the store.
-        .settings(|all| all.shards(3).idle_timeout(Duration::from_millis(500)));
-
-    match service.host(&node, store(&setup)).await {
-        Ok(_) => {}
+    match tested_service(&setup).host(&node, store(&setup)).await {
+        Ok(_) => setup.report_state("ready", true),
         // A scenario may stop a node at any time.
-        Err(HostError::Leaving) => return,
+        Err(HostError::Leaving) => {}
         Err(error) => panic!("the node cannot host: {error}"),
     }
+}
 
-    let named = node.runtime().register("hosting", inbox.context.pid());
-    named.expect("a node has one host");
-    // A name lasts only as long as its process.
-    while inbox.next().await.is_some() {}
+/// What `main` runs. The node is `ready` once its port answers, as for the probe of Kubernetes.
+pub async fn web(setup: Setup) -> anyhow::Result<()> {
+    let node = setup.cluster_node().context("the node has ended")?;
+    let address = setup.host().port(PORT);
+
+    let probed = setup.clone();
+    tokio::spawn(async move {
+        while Request::new("GET", "/").send(address).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        probed.report_state("ready", true);
+    });
+
+    let service = tested_service(&setup);
+    let address = address.to_string();
+    serve(&node, service, store(&setup), &address, |routes| routes).await
+}
+
+/// The addresses of all fronts, in an order that `random` chooses.
+pub fn fronts(setup: &Setup, random: &mut Random) -> Vec<SocketAddr> {
+    let mut hosts = setup.hosts(&setup.host().group);
+    random.shuffle(&mut hosts);
+    hosts.iter().map(|host| host.port(PORT)).collect()
+}
+
+fn tested_service(setup: &Setup) -> Service {
+    let provider = setup.shared::<MailProvider>();
+    service()
+        .effect(move |receipt, attempt| send_receipt(provider.clone(), receipt, attempt))
+        // Few shards keep a run short, and entities that stop soon are often loaded from the store.
+        .settings(|all| all.shards(3).idle_timeout(Duration::from_millis(500)))
 }
 
 /// The simulated store, unless the scenario names a file for its OS processes.

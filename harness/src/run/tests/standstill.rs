@@ -153,9 +153,11 @@ fn a_simulation_that_stands_still_with_a_process_locked_is_given_up() {
 }
 
 #[test]
-fn a_task_that_keeps_a_simulation_busy_is_not_taken_for_a_process() {
-    let text = standstill(&run_in(World::Sim, "spawner", SLEEP, &options()));
-    assert!(text.contains("no process was running"), "{text}");
+fn a_task_that_yields_for_ever_lets_time_pass_and_its_node_is_named() {
+    let report = run_in(World::Sim, "spawner", SLEEP, &options());
+    assert_eq!(report.outcome, Outcome::Pass, "{:#?}", report.findings);
+    let is_named = |note: &String| note.contains("a task on `n` ran without ever waiting");
+    assert!(report.notes.iter().any(is_named), "{:?}", report.notes);
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod browser;
 mod customer;
 mod node;
 mod page;
+mod patient;
 mod shown;
 
 use std::process::ExitCode;
@@ -24,6 +25,7 @@ fn main() -> ExitCode {
     behaviours.add("observer", audits::observer);
     behaviours.add_service("web", node::web);
     behaviours.add("page", page::follow);
+    behaviours.add("patient", patient::top_up);
 
     // Each key is a cart of its own, which starts empty.
     let model = || Keyed(linear::from_fn(Vec::new(), customer::model));

@@ -36,7 +36,7 @@ pub async fn host(_: Inbox, setup: Setup) {
 /// What `main` runs. The node is `ready` once its port answers, as for the probe of Kubernetes.
 pub async fn web(setup: Setup) -> anyhow::Result<()> {
     let node = setup.cluster_node().context("the node has ended")?;
-    let address = setup.host().port(PORT);
+    let address = front(&setup);
 
     let probed = setup.clone();
     tokio::spawn(async move {
@@ -49,6 +49,10 @@ pub async fn web(setup: Setup) -> anyhow::Result<()> {
     let service = tested_service(&setup);
     let address = address.to_string();
     serve(&node, service, store(&setup), &address, |routes| routes).await
+}
+
+pub fn front(setup: &Setup) -> SocketAddr {
+    setup.host().port(PORT)
 }
 
 /// The addresses of all fronts, in an order that `random` chooses.

@@ -47,6 +47,7 @@ pub struct Simulated {
     tables: Mutex<Tables>,
     id: AtomicU64,
     is_away: AtomicBool,
+    delay: Mutex<Duration>,
 }
 
 // Programs may rely on this. The connection to SQLite lacks it, but is shared with nothing that outlives the store.
@@ -88,6 +89,11 @@ impl Simulated {
         self.is_away.store(is_away, Ordering::Relaxed);
     }
 
+    /// Makes each operation that begins from now on wait for this time first, as on a database that is overloaded.
+    pub fn set_delay(&self, delay: Duration) {
+        *self.delay.lock() = delay;
+    }
+
     /// Makes it another store in the eyes of the nodes that open it from now on. The default id is 0.
     pub fn set_id(&self, id: StoreId) {
         self.id.store(id.0, Ordering::Relaxed);
@@ -112,7 +118,8 @@ impl Simulated {
         cost: Cost,
         act: impl FnOnce(&mut Tables) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        sleep(ONE_WAY).await;
+        let delay = *self.delay.lock();
+        sleep(ONE_WAY + delay).await;
         if self.is_away.load(Ordering::Relaxed) || fault_point!("the store refuses an operation") {
             return Err(StoreError::new("the simulated store is away"));
         }

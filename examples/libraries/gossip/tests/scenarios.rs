@@ -40,6 +40,8 @@ async fn gossip(setup: Setup) -> anyhow::Result<()> {
         listen_addr: address,
         seed_nodes: seeds.map(|host| host.port(PORT).to_string()).collect(),
         failure_detector_config: FailureDetectorConfig {
+            // With the default of 5 s, a node that has crashed early counts as live for half a minute.
+            initial_interval: Duration::from_millis(500),
             dead_node_grace_period: time("dead_nodes_ms", 60_000),
             ..FailureDetectorConfig::default()
         },

@@ -26,6 +26,7 @@ pub(crate) struct Reader(Arc<Mutex<Content>>);
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Content {
     vote: Option<Vote<NodeId>>,
+    committed: Option<LogId<NodeId>>,
     purged: Option<LogId<NodeId>>,
     entries: BTreeMap<u64, Entry<Types>>,
 }
@@ -33,6 +34,7 @@ struct Content {
 #[derive(Serialize, Deserialize)]
 enum Change {
     Vote(Vote<NodeId>),
+    Commit(Option<LogId<NodeId>>),
     Append(Vec<Entry<Types>>),
     TruncateFrom(u64),
     Replace(Content),
@@ -71,6 +73,7 @@ impl Content {
     fn apply(&mut self, change: Change) {
         match change {
             Change::Vote(vote) => self.vote = Some(vote),
+            Change::Commit(committed) => self.committed = committed,
             Change::Append(entries) => {
                 let numbered = entries.into_iter().map(|entry| (entry.log_id.index, entry));
                 self.entries.extend(numbered);
@@ -124,6 +127,16 @@ impl RaftLogStorage<Types> for Log {
     async fn save_vote(&mut self, vote: &Vote<NodeId>) -> Stored<()> {
         let saved = self.change(Change::Vote(*vote)).await;
         Ok(saved.map_err(|error| StorageIOError::write_vote(&error))?)
+    }
+
+    async fn read_committed(&mut self) -> Stored<Option<LogId<NodeId>>> {
+        Ok(self.reader.content().committed)
+    }
+
+    /// openraft calls this optional. Without it, a leader that restarts answers reads before it has applied its log again.
+    async fn save_committed(&mut self, committed: Option<LogId<NodeId>>) -> Stored<()> {
+        let saved = self.change(Change::Commit(committed)).await;
+        Ok(saved.map_err(|error| StorageIOError::write(&error))?)
     }
 
     async fn append<I>(&mut self, entries: I, flushed: LogFlushed<Types>) -> Stored<()>

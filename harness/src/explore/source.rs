@@ -30,7 +30,7 @@ enum Kind {
         scenario: Arc<Scenario>,
         families: Vec<FaultFamily>,
         /// Made by the first seed that needs it, because that takes a run.
-        swarm: OnceLock<Swarm>,
+        swarm: Box<OnceLock<Swarm>>,
     },
 }
 
@@ -43,7 +43,7 @@ impl Source {
     pub(crate) fn file(scenario: Scenario, families: &[FaultFamily]) -> Self {
         let name = scenario.full_title();
         let families = families.to_vec();
-        Self { name, kind: Kind::File { scenario: Arc::new(scenario), families, swarm: OnceLock::new() } }
+        Self { name, kind: Kind::File { scenario: Arc::new(scenario), families, swarm: Box::default() } }
     }
 
     /// The scenario of a seed.

@@ -145,7 +145,7 @@ async fn trick(setup: Setup) -> io::Result<()> {
         "retry" => loop {
             tokio::spawn(async {
                 while TcpStream::connect("192.0.2.1:1").await.is_err() {
-                    tokio::task::yield_now().await
+                    tokio::task::yield_now().await;
                 }
             })
             .await?;
@@ -153,10 +153,10 @@ async fn trick(setup: Setup) -> io::Result<()> {
         "spin" => {
             tokio::spawn(async {
                 loop {
-                    std::thread::park()
+                    std::thread::park();
                 }
             })
-            .await?
+            .await?;
         }
         "panic" => {
             let (sender, receiver) = tokio::sync::oneshot::channel::<()>();

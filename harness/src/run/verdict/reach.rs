@@ -56,7 +56,7 @@ pub(super) fn judge(session: &Session) {
             session.find(Finding { line, ..finding(Outcome::Invalid, "fault", message) });
         }
         Some(record) => {
-            session.note(format!("{} has met only the cluster's packets: {why}", record.describe()))
+            session.note(format!("{} has met only the cluster's packets: {why}", record.describe()));
         }
         None if session.scenario.network.is_shaped() => {
             session.note(format!("[network] has met only the cluster's packets: {why}"));

@@ -209,7 +209,7 @@ impl Sim {
         }
         match until_ns {
             Some(ns) => {
-                self.executor.sleep(sleep_until((self.started + Duration::from_nanos(ns)).into())).await
+                self.executor.sleep(sleep_until((self.started + Duration::from_nanos(ns)).into())).await;
             }
             None => self.executor.sleep(pending()).await,
         }

@@ -137,7 +137,7 @@ impl SimSystem {
     fn spend(&self, time_ns: u64) {
         let from_ns = ahead::with(|_| self.tick_ns()).unwrap_or(0);
         let add = |counter: &AtomicU64| {
-            counter.store(counter.load(Relaxed).max(from_ns).saturating_add(time_ns), Relaxed)
+            counter.store(counter.load(Relaxed).max(from_ns).saturating_add(time_ns), Relaxed);
         };
         ahead::with(add).unwrap_or_else(|| add(&self.spent_ns));
     }

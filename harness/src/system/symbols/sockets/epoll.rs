@@ -74,7 +74,7 @@ impl Call<'_> {
                 unsafe {
                     events
                         .offset(count as isize)
-                        .write(epoll_event { events: ready, u64: registration.token })
+                        .write(epoll_event { events: ready, u64: registration.token });
                 };
                 count += 1;
             }

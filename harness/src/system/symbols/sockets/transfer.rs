@@ -126,10 +126,11 @@ pub(super) const fn part(data: *const c_void, length: usize) -> iovec {
 /// # Safety
 /// The pointer is null, or has so many elements.
 pub(super) const unsafe fn list<'a, T>(first: *const T, count: usize) -> &'a [T] {
-    // SAFETY: as the caller says. A negative count of C is above that bound.
+    // A negative count of C is above that bound.
     if first.is_null() || count > c_int::MAX as usize {
         &[]
     } else {
+        // SAFETY: as the caller says.
         unsafe { slice::from_raw_parts(first, count) }
     }
 }

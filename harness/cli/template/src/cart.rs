@@ -22,9 +22,10 @@ pub struct Cart {
 
 impl Durable for Cart {
     const KIND: &str = "cart";
-    /// Raise this with each change of the fields, so that an older build cannot drop those that it
-    /// does not know. It refuses the carts that this one has stored instead, so you cannot roll
-    /// back past that release. Release a new field on its own, before the code that uses it.
+    /// A new field needs `#[serde(default)]`, or stored carts cannot be read. Raise this with each
+    /// change of the fields, so that an older build cannot drop those that it does not know. It
+    /// refuses the carts that this one has stored instead, so you cannot roll back past that
+    /// release. Release a new field on its own, before the code that uses it.
     const VERSION: u32 = 1;
     type Event = Never;
 }

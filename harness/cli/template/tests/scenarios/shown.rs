@@ -123,5 +123,5 @@ fn post(path: &str, body: Value) -> Request {
 async fn get<T: DeserializeOwned>(front: SocketAddr, path: &str) -> Result<T> {
     let answer = send(&Request::new("GET", path), front).await?;
     ensure!(answer.status == 200, "{path} gets {answer:?}");
-    Ok(answer.json()?)
+    answer.json()
 }

@@ -54,8 +54,13 @@ impl Telemetry {
     /// # Errors
     /// [`TelemetryError`]. A collector that is away is no error: its spans are dropped, and the log says so.
     pub fn init(service: &str) -> Result<Self, TelemetryError> {
-        let provider =
-            wants_export(|name| std::env::var(name).ok())?.then(|| provider(service)).transpose()?;
+        // The SDK warns of wrong variables while it is built, which is before the subscriber that needs it exists.
+        let early_log =
+            tracing_subscriber::registry().with(tracing_subscriber::fmt::layer()).with(LevelFilter::WARN);
+        let provider = tracing::subscriber::with_default(early_log, || {
+            wants_export(|name| std::env::var(name).ok())?.then(|| provider(service)).transpose()
+        })?;
+
         let spans = provider.as_ref().map(|provider| {
             tracing_opentelemetry::layer()
                 .with_tracer(provider.tracer("regatta"))
@@ -134,7 +139,14 @@ fn wants_export(read: impl Fn(&str) -> Option<String>) -> Result<bool, Telemetry
         (.., Some((variable, protocol))) if protocol != "http/protobuf" => {
             refuse(variable, "be `http/protobuf`")
         }
-        _ => Ok(true),
+        _ => {
+            let compression =
+                first_of(&["OTEL_EXPORTER_OTLP_TRACES_COMPRESSION", "OTEL_EXPORTER_OTLP_COMPRESSION"]);
+            if let Some((variable, _)) = compression.filter(|(_, method)| method != "none") {
+                tracing::warn!(variable, "spans are exported without compression, which this build lacks");
+            }
+            Ok(true)
+        }
     }
 }
 

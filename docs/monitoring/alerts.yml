@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} has lost a confirmed name"
-          description: "The node did not reach a majority for a whole lease. Its log tells which name."
+          description: "The node did not reach a majority, or its roster, for a whole lease. Its log tells which name."
 
       - alert: RegattaCertificateExpiring
         expr: regatta_certificate_expiry_timestamp_seconds - time() < 6 * 3600

@@ -35,6 +35,8 @@ mod cluster {
     mod names;
     mod network;
     mod restart;
+    mod roster;
+    mod secret;
     mod send;
     mod settings;
     mod spawn;

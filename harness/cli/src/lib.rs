@@ -1,7 +1,7 @@
 //! The command `regatta`: one file per verb.
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
-//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` manages certificates, and
+//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` and `secret` manage certificates, and
 //! `acl` checks access rights. `linear` checks linearizability. `new` writes a service to start from.
 //! `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
 //! command lines of earlier releases working.
@@ -24,6 +24,7 @@ mod hand_over;
 mod linear;
 mod new;
 mod output;
+mod secret;
 
 use std::ffi::OsString;
 
@@ -65,6 +66,7 @@ enum Verb {
         #[arg(allow_hyphen_values = true, hide = true)]
         arguments: Vec<OsString>,
     },
+    Secret(secret::SecretArgs),
     Ca(ca::CaArgs),
     Acl(acl::AclArgs),
     Completions(completions::CompletionsArgs),
@@ -105,6 +107,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Ui(ui) => ui.run(&cli.choice).map_err(Into::into),
             #[cfg(not(feature = "ui"))]
             Verb::Ui { .. } => Err("this build has no `ui`; build it with `--features ui`".to_owned().into()),
+            Verb::Secret(secret) => return secret.run(terminal),
             Verb::Ca(ca) => return ca.run(terminal),
             Verb::Acl(acl) => return acl.run(terminal),
             Verb::Completions(completions) => return completions.run(&Cli::command(), terminal),

@@ -11,6 +11,7 @@ use regatta_text::diagnostic::suggestion;
 
 use super::command::Console;
 use crate::arguments::path;
+use crate::own_cluster::OwnCluster;
 
 /// The node to attach to.
 #[derive(Debug, Clone, clap::Args)]
@@ -19,29 +20,34 @@ pub struct Destination {
     /// HOST:PORT of any node, or the name of one of your nodes on this machine.
     #[arg(value_name = "ADDR|NAME")]
     pub address: Option<String>,
-    /// The folder of an operator's identity [default: the development identity].
+    /// The folder of an operator's identity [default: one from REGATTA_SECRET, or the development identity].
     #[arg(long, value_name = "FOLDER", global = true, value_parser = path())]
     pub identity: Option<PathBuf>,
 }
 
 impl Destination {
-    /// Connects to the node and the rest of its cluster. Without an address, that is the user's first node on this machine.
+    /// Connects to the node and the rest of its cluster. Without an address, that is the node of this container, whose
+    /// variables give a secret and a port, or else the user's first node on this machine.
     ///
     /// # Errors
     /// A message for the user.
     pub async fn connect(&self) -> Result<(ClusterClient, Console), String> {
         let first = || Some(LocalNode::all().ok()?.first()?.name.to_string());
-        let named = Self { address: self.address.clone().or_else(first), ..self.clone() };
+        let own = OwnCluster::of_variables().filter(|_| self.identity.is_none()).transpose()?;
+        let address = self.address.clone().or_else(|| Some(own.as_ref()?.node?.to_string())).or_else(first);
+        let named = Self { address, ..self.clone() };
+
         let (addrs, listed) = named.find()?;
         let folder = self.identity.clone().or(listed);
-        let identity = match &folder {
-            Some(folder) => Identity::watch_with(folder, issuer_of(folder)?),
-            None => Identity::development(),
+        let identity = match (&folder, &own) {
+            (Some(folder), _) => Identity::watch_with(folder, issuer_of(folder)?),
+            (None, Some(own)) => own.operator(),
+            (None, None) => Identity::development(),
         };
         let identity = identity.map_err(|error| error.to_string())?;
 
         let client = ClusterClient::discover(Lookup(named), &identity).await;
-        let client = client.map_err(|error| with_remedy(&error, folder.is_some()))?;
+        let client = client.map_err(|error| with_remedy(&error, folder.is_some() || own.is_some()))?;
         let (attach, at_address) = (client.attach(), addrs.iter().find_map(|addr| client.member_at(*addr)));
         let node = at_address
             .or_else(|| Some(attach.nodes().first()?.name.to_string()))
@@ -85,7 +91,9 @@ fn with_remedy(error: &ClientError, has_identity: bool) -> String {
             format!("{error}, over UDP or TCP; through a forwarded port, the node needs the setting `tcp`")
         }
         _ if has_identity => error.to_string(),
-        _ => format!("{error}; unless the node uses the development identity, give --identity"),
+        _ => format!(
+            "{error}; unless the node uses the development identity, give --identity or set REGATTA_SECRET"
+        ),
     }
 }
 

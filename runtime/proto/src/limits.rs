@@ -165,7 +165,7 @@ pub struct Limits {
     /// four times per lease. Must be the same on all nodes. A node does not vote for this long after its
     /// start. Default 3 s: by the time a crashed node is found to be down, its confirmed names are free.
     pub lease: Duration,
-    /// Confirmed names whose votes this node remembers as a voter. Default 65,536.
+    /// Confirmed names whose votes this node remembers as a voter, or that it lets its roster list. Default 65,536.
     pub confirmed_names_max: usize,
     /// Queries and remote spawns that wait for a reply. Default 65,536.
     pub calls_max: usize,

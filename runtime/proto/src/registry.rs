@@ -4,6 +4,7 @@ use std::fmt;
 
 use thiserror::Error;
 
+use crate::cluster::confirmed::rules::{CLOCK_AHEAD_MS_MAX, TOKEN_COUNTER_BITS, TOKEN_MAX};
 use crate::id::{NodeName, Pid};
 
 /// The owner of a global name.
@@ -34,6 +35,28 @@ impl FencingToken {
     #[must_use]
     pub const fn raw(self) -> u64 {
         self.0
+    }
+
+    /// The lowest token of a millisecond since 1970.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(wall_ms: u64) -> Self {
+        // Half of all tokens stay for the counter, whatever the clock says.
+        Self(wall_ms.min(TOKEN_MAX >> (TOKEN_COUNTER_BITS + 1)) << TOKEN_COUNTER_BITS)
+    }
+
+    /// A token above all that a voter with this wall clock can have granted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn above_votes(wall_ms: u64) -> Self {
+        Self::at(wall_ms.saturating_add(CLOCK_AHEAD_MS_MAX + 1))
+    }
+
+    /// The millisecond since 1970 that it belongs to.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn wall_ms(self) -> u64 {
+        self.0 >> TOKEN_COUNTER_BITS
     }
 }
 
@@ -86,6 +109,15 @@ pub enum ConfirmError {
     /// This node was shut down.
     #[error("this node was shut down")]
     Shutdown,
+    /// The roster has not listed the name by the deadline: the node does not reach it, is still joining, or stands aside.
+    #[error("the roster has not confirmed the name before the deadline")]
+    NoRoster,
+    /// The roster has as many names as it may.
+    #[error("the roster already has {max} confirmed names, which is its limit")]
+    RosterFull {
+        /// The limit.
+        max: usize,
+    },
 }
 
 /// Why a name could not be registered.

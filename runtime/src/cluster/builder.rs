@@ -24,6 +24,7 @@ use super::life::discovery::Discovery;
 use super::life::search::Search;
 use super::life::{audit, reload};
 use super::node::ClusterNode;
+use super::roster::{self, AnyRoster, Roster};
 use super::state::guard::Guard;
 use super::trust::{self, FolderWatch, Identity, NodeCredentials, Role, TlsConfigs};
 use super::work;
@@ -80,6 +81,7 @@ pub struct ClusterNodeBuilder {
     forget_after: Option<Duration>,
     membership: MembershipConfig,
     expected_nodes: Option<usize>,
+    roster: Option<AnyRoster>,
     tcp: TcpMode,
     spin: Option<Duration>,
     fallback_driver: Option<bool>,
@@ -106,6 +108,7 @@ impl ClusterNodeBuilder {
             forget_after: None,
             membership: MembershipConfig::default(),
             expected_nodes: None,
+            roster: None,
             tcp: TcpMode::Off,
             spin: None,
             fallback_driver: None,
@@ -238,6 +241,17 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn expect_nodes(mut self, count: usize) -> Self {
         self.expected_nodes = Some(count);
+        self
+    }
+
+    /// Lets the node register in a database, find the other nodes there, and have its confirmed names decided there. It then needs
+    /// no [`discovery`](Self::discovery) and no stable name, and ignores [`expect_nodes`](Self::expect_nodes).
+    ///
+    /// Give all nodes of the cluster the same roster. The stores of `regatta-entities` can hold one. A node with a roster cannot
+    /// be [`hidden`](Self::hidden), and must [`connect_all`](Self::connect_all).
+    #[must_use]
+    pub fn roster(mut self, roster: impl Roster) -> Self {
+        self.roster = Some(AnyRoster::new(roster));
         self
     }
 
@@ -424,6 +438,9 @@ impl ClusterNodeBuilder {
         if asked > max {
             return Err(BindError::MessageBytes { asked, max });
         }
+        if self.roster.is_some() {
+            self.adapt_to_roster()?;
+        }
         let tokio = Handle::try_current().map_err(|_| BindError::NoTokio)?;
         let mut folder = FolderWatch::of(&self.identity);
         if let Some(current) = folder.as_mut().and_then(FolderWatch::start) {
@@ -461,6 +478,9 @@ impl ClusterNodeBuilder {
             may_discover_mtu: !may_fragment,
         });
         engine.expect_voters(self.expected_nodes.unwrap_or(0));
+        if self.roster.is_some() {
+            engine.use_roster();
+        }
         engine.set_tcp(self.tcp);
         engine.announce_encodings();
         engine.announce_trace_contexts();
@@ -468,6 +488,7 @@ impl ClusterNodeBuilder {
         let addresses = Addresses { bound: addr, advertised };
         let guard = Guard::new(credentials, self.audit);
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
+        let rounds = self.roster.map(|roster| roster::Rounds::new(&core, roster));
         core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
@@ -501,7 +522,21 @@ impl ClusterNodeBuilder {
         for search in Search::all(&core, self.discoveries.0) {
             runtime.run(search.run().instrument(span.clone()));
         }
+        if let Some(rounds) = rounds {
+            runtime.run(rounds.run().instrument(span));
+        }
         Ok(ClusterNode::new(core))
+    }
+
+    fn adapt_to_roster(&mut self) -> Result<(), BindError> {
+        if self.membership.hidden || !self.membership.connect_all {
+            return Err(BindError::PartialMember);
+        }
+        if self.expected_nodes.take().is_some_and(|count| count > 0) {
+            tracing::warn!(node = self.name, "`expect_nodes` is ignored, because the node has a roster");
+        }
+        self.forget_after.get_or_insert(self.limits.forget_after.min(roster::FORGET_AFTER));
+        Ok(())
     }
 
     /// The name that the node announces.

@@ -87,6 +87,11 @@ pub enum BindError {
     /// The call was not made inside a tokio runtime.
     #[error("a node must be started inside a tokio runtime with I/O and time enabled")]
     NoTokio,
+    /// A node with a [roster](crate::cluster::ClusterNodeBuilder::roster) is hidden, or does not connect to all members.
+    #[error(
+        "a node with a roster must connect to all members; do not set `hidden`, or `connect_all` to false"
+    )]
+    PartialMember,
 }
 
 /// Why a global name was not registered.

@@ -4,11 +4,13 @@
 //! absolute values, so it can be done at any interval, and by several nodes of a program.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 
 use super::node::{ClusterNode, MemberStatus};
 use super::state::reporters::{Figure, Reporter};
+use super::state::standing::Standing;
 use crate::actor::RuntimeStats;
 use crate::net::PathKind;
 
@@ -72,6 +74,9 @@ impl ClusterNode {
             blocking_tasks,
         } = self.runtime().stats();
         let label = || Label::new("node", self.name().to_owned());
+        let of_roster = |count: fn(&Standing) -> &AtomicU64| {
+            self.core().standing.get().map_or(0, |standing| count(standing).load(Ordering::Relaxed))
+        };
 
         for (name, value, about) in [
             (
@@ -116,7 +121,17 @@ impl ClusterNode {
             (
                 "regatta_leases_lost_total",
                 node.leases_lost,
-                "Confirmed names lost because no majority renewed them",
+                "Confirmed names lost because no majority or roster renewed them",
+            ),
+            (
+                "regatta_roster_failures_total",
+                of_roster(|it| &it.failures),
+                "Operations on the roster that failed",
+            ),
+            (
+                "regatta_roster_removals_total",
+                of_roster(|it| &it.removals),
+                "Silent members that this node removed from the roster",
             ),
             ("regatta_signals_received_total", node.signals_received, "Signals received from peers"),
             (

@@ -19,6 +19,7 @@
 //! | configure a node in code, or from a file and variables | [`ClusterNodeBuilder`], [`NodeSettings`] |
 //! | find a process from any node | [`ClusterNode::register_global`] |
 //! | run one server in the whole cluster | [`ClusterNode::run_unique_server`] |
+//! | let nodes come and go under any name, with a database | [`Roster`] |
 //! | start a process on another node | [`ClusterNode::spawn_remote`] |
 //! | decide who may connect, and what peers may do | [`Identity`], [`Acl`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
@@ -33,6 +34,7 @@
 // | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
 // | `metrics` | counters and gauges for exporters |
 // | `attach` | asks other nodes about themselves, and answers such queries |
+// | `roster` | members and confirmed names in a database |
 // | `life` | discovery, readiness, leaving; new identities and ACLs |
 // | `spawn` | processes on other nodes, also as children of a supervisor |
 // | `names` | global names, conflicts, confirmed names, cluster singletons |
@@ -67,6 +69,7 @@ pub mod metrics;
 mod names;
 #[doc(hidden)]
 pub mod node;
+mod roster;
 mod settings;
 #[doc(hidden)]
 pub mod spawn;
@@ -99,14 +102,16 @@ pub use life::readiness::{NotReady, Readiness};
 pub use node::{ClusterNode, ClusterView, ConnectionInfo, MemberInfo, MemberStatus, NodeStats, RemoteNode};
 pub use regatta_proto::spawn::SpawnRefusal;
 pub use regatta_proto::wire::features::{Feature, Features};
+pub use roster::{Roster, RosterFuture, RosterRow, RosterSummary, RosterWrite};
 pub use settings::{NodeSettings, SettingsError, StartNodeError};
 pub use spawn::{RemoteChild, SpawnRemote, Spawnable};
 pub use state::reporters::{Blocked, Report, Reporter};
 #[doc(hidden)]
 pub use trust::NodeCredentials;
 pub use trust::{
-    ALPN, CertificateError, Identity, IdentityError, IdentitySummary, Issuer, ParseIssuerError,
-    PeerCertificate, Role, SetIdentityError, TRUST_DOMAIN, TlsConfigs, TlsError, endpoint_config,
+    ALPN, CertificateError, ClusterSecret, Identity, IdentityError, IdentitySummary, Issuer,
+    ParseIssuerError, PeerCertificate, Role, SecretError, SetIdentityError, TRUST_DOMAIN, TlsConfigs,
+    TlsError, endpoint_config,
 };
 #[cfg(feature = "generate")]
 pub use trust::{

@@ -290,7 +290,15 @@ impl ClusterNode {
 
     /// Waits until the node has shut down and its socket is closed.
     pub fn ended(&self) -> impl Future<Output = ()> + Send + 'static + use<> {
-        self.core().reached(Stage::Over)
+        let over = self.core().reached(Stage::Over);
+        let has_left = self.core().standing.get().map(|standing| standing.has_left.subscribe());
+        async move {
+            over.await;
+            // Otherwise the program might exit first, and the others would wait for its lease to end.
+            if let Some(mut has_left) = has_left {
+                let _node_is_gone = has_left.wait_for(|has_left| *has_left).await;
+            }
+        }
     }
 }
 

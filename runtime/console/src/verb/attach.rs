@@ -14,6 +14,7 @@ use super::support::{UNAVAILABLE, bad_line, fail, with_tokio, without_suite_opti
 use crate::command::{Command, Console};
 use crate::connect::{Destination, NO_NODES};
 use crate::line_reader::LineReader;
+use crate::own_cluster::OwnCluster;
 use crate::response::Response;
 use crate::table::{Table, row};
 
@@ -24,6 +25,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(3);
 #[derive(Debug, Args)]
 #[command(args = without_suite_options(), after_help = "\
 Without arguments, lists your nodes on this machine. With a node, opens a prompt. With a command, runs only that.
+In the container of a node, which has REGATTA_SECRET and REGATTA_ADDRESS, that node is the default.
 Exit codes: 0 no findings, 1 findings, 2 partial or no answer, 64 wrong command line, 69 no connection,
 130 ended by a signal.")]
 pub struct AttachArgs {
@@ -41,7 +43,7 @@ impl AttachArgs {
     #[must_use]
     pub fn run(&self) -> u8 {
         match (&self.destination.address, &self.command) {
-            (None, None) => {
+            (None, None) if !is_beside_a_node() => {
                 return local_nodes()
                     .map_or_else(|error| self.unavailable(error.to_string()), |nodes| self.show(&nodes));
             }
@@ -190,6 +192,11 @@ async fn run_interruptibly(console: &mut Console, command: &Command) -> Response
         Ok(()) = tokio::signal::ctrl_c() => other.interrupt(),
     }
     running.await
+}
+
+/// A mistake in the variables counts too, so that connecting reports it.
+fn is_beside_a_node() -> bool {
+    OwnCluster::of_variables().is_some_and(|own| own.map_or(true, |own| own.node.is_some()))
 }
 
 fn local_nodes() -> io::Result<Response> {

@@ -33,7 +33,7 @@ const LAST_LINES_WITHIN: Duration = Duration::from_secs(2);
     global    = "front"
     to        = "stock"
 
-Further keys: address, advertise, identity, issuer, development, acl, audit, expect_nodes,
+Further keys: address, advertise, secret_file, identity, issuer, development, acl, audit, expect_nodes,
 forget_after, http, leave_within; for a process: group.
 A variable such as REGATTA_EXPECT_NODES overrides its key.
 Exit codes: 0 stopped or drained, 64 wrong command line, 65 wrong settings, 69 the node cannot start,

@@ -80,6 +80,21 @@ impl Engine {
     /// [`Event::ConfirmEnded`] with the same `call`, at the latest when the deadline expires.
     /// [`unregister`](Self::unregister) cancels the request, or releases the name once it is held.
     pub fn confirm(&mut self, now: Instant, request: ConfirmRequest, host: &mut impl Host) {
+        self.begin_attempt(now, request, false, host);
+    }
+
+    /// As [`confirm`](Self::confirm). With a [roster](Self::use_roster), the process keeps the name after the lease has ended.
+    pub fn confirm_fenced(&mut self, now: Instant, request: ConfirmRequest, host: &mut impl Host) {
+        self.begin_attempt(now, request, true, host);
+    }
+
+    fn begin_attempt(
+        &mut self,
+        now: Instant,
+        request: ConfirmRequest,
+        is_fenced: bool,
+        host: &mut impl Host,
+    ) {
         let ConfirmRequest { call, name, serial, quorum, policy, deadline } = request;
         let refused = if self.shut_down {
             Some(ConfirmError::Shutdown)
@@ -96,7 +111,7 @@ impl Engine {
             return host.event(Event::ConfirmEnded { call, result: Err(error) });
         }
         let deadline = now + deadline.min(NEVER);
-        self.claimant.begin(now, name, Attempt { call, serial, quorum, policy, deadline });
+        self.claimant.begin(now, name, Attempt { call, serial, quorum, policy, deadline, is_fenced });
         self.run_confirmed_timers(now, host);
     }
 
@@ -149,6 +164,7 @@ impl Engine {
                     }
                     self.ballots.ballots.push(ballot);
                 }
+                ClaimantAction::Release(_) if self.claimant.has_roster() => self.claimant.note_change(),
                 ClaimantAction::Release(released) => {
                     self.voter.released(&self.me, &released.name, released.token);
                     // A request that was not sent yet need not be withdrawn.
@@ -227,7 +243,7 @@ impl Engine {
             self.voter.released(&peer, &released.name, released.token);
         }
         self.claimant.observe_token(ballots.seen, host.wall_ms());
-        if ballots.ballots.is_empty() || !self.members.votes() {
+        if ballots.ballots.is_empty() || !self.members.votes() || self.claimant.has_roster() {
             return Ok(());
         }
         let asked = ballots.ballots.iter().take(BALLOTS_PER_MESSAGE);

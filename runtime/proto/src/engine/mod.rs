@@ -37,6 +37,7 @@ mod race;
 mod raw;
 mod receive;
 mod relay;
+mod roster;
 mod send;
 mod shutdown;
 mod state;
@@ -47,5 +48,6 @@ pub use self::confirmed::{ConfirmRequest, Voters};
 #[cfg(feature = "hostile")]
 pub use self::raw::RawConnection;
 pub use self::state::Engine;
+pub use crate::cluster::confirmed::listed::{RosterAnswer, RosterClaims};
 pub use crate::cluster::members::{AddressFamilies, MemberInfo, MemberStatus, MembershipConfig};
 pub use crate::cluster::topology::ClusterView;

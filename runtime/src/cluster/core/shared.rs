@@ -30,6 +30,7 @@ use crate::cluster::state::progress::Progress;
 use crate::cluster::state::queues::Queues;
 use crate::cluster::state::reporters::Reporters;
 use crate::cluster::state::resolvers::Resolvers;
+use crate::cluster::state::standing::Standing;
 use crate::cluster::state::work::Work;
 use crate::net::ReceiveBuffer;
 
@@ -40,6 +41,8 @@ pub(crate) struct Core {
     pub(crate) runtime: Runtime,
     pub(crate) addresses: Addresses,
     pub(crate) life: Life,
+    /// Set if the node has a roster.
+    pub(crate) standing: OnceLock<Standing>,
     pub(crate) guard: Guard,
 
     pub(super) engine: Mutex<Engine>,
@@ -103,6 +106,7 @@ impl Core {
             runtime,
             addresses,
             life: Life::default(),
+            standing: OnceLock::new(),
             guard,
             awaited: Awaited::new(engine.limits()),
             is_sparse: AtomicBool::new(engine.is_sparse()),
@@ -190,6 +194,13 @@ impl Core {
     /// Whether the loop has ended: nothing is sent or received any more.
     pub(crate) fn is_over(&self) -> bool {
         self.life.stage() == Stage::Over
+    }
+
+    /// Whether the node's lease in its roster runs. A node without a roster has no such lease to lose.
+    pub(crate) fn has_lease(&self) -> bool {
+        self.standing
+            .get()
+            .is_none_or(|standing| self.runtime.age() < standing.lease_end.load(Ordering::Acquire))
     }
 
     /// Waits until the node's clock shows `at`.

@@ -5,9 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use regatta_proto::engine::Engine;
+use regatta_text::plural;
 
 use crate::cluster::core::Core;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::state::standing::{Place, Standing};
 
 /// Whether a node is ready, and why not. Returned by [`ClusterNode::readiness`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +66,20 @@ pub enum NotReady {
     Leaving,
     /// Every worker has been blocked for 10 s or more, so no process runs.
     Blocked,
+    /// It has no row in its [roster](crate::cluster::Roster) yet, or has been removed from it.
+    Unlisted,
+    /// It has just joined its roster, and is not yet connected to all members that were there before.
+    Joining {
+        /// The number of these members.
+        nodes: usize,
+    },
+    /// It reaches its roster, but not all members. They serve, and it stands aside.
+    CutOff {
+        /// The number of these members.
+        nodes: usize,
+    },
+    /// It reaches neither its roster nor most of the members.
+    Isolated,
 }
 
 impl fmt::Display for NotReady {
@@ -77,6 +93,18 @@ impl fmt::Display for NotReady {
             Self::NotVoting { left } => write!(f, "has just started, and votes in {left:.1?}"),
             Self::Blocked => f.write_str("every worker is blocked"),
             Self::Leaving => f.write_str("leaves the cluster"),
+            Self::Unlisted => f.write_str("is not listed in its roster"),
+            Self::Joining { nodes } => {
+                write!(f, "has yet to reach {} of its roster", plural(*nodes, "member"))
+            }
+            Self::CutOff { nodes } => {
+                write!(
+                    f,
+                    "stands aside, because it does not reach {} of its roster",
+                    plural(*nodes, "member")
+                )
+            }
+            Self::Isolated => f.write_str("reaches neither its roster nor most of its members"),
         }
     }
 }
@@ -91,6 +119,8 @@ impl ClusterNode {
     /// Waits until the node is ready: it is connected to more than half of the
     /// [expected](crate::cluster::ClusterNodeBuilder::expect_nodes) nodes, has received their global names, and votes on
     /// confirmed names. A node votes a little more than one [`Limits::lease`](crate::Limits::lease) after its start.
+    ///
+    /// A node with a [roster](crate::cluster::Roster) is ready once it is listed there, and has the names of the other members.
     ///
     /// In a rolling restart, stop a node only when the previous one is ready. A ready node stops being so when it loses its
     /// majority or [leaves](Self::leave).
@@ -154,7 +184,9 @@ impl Core {
                 reasons.push(NotReady::NamesPending { nodes });
             }
         }
-        if let Some(left) = voters.votes_in.filter(|left| !left.is_zero()) {
+        if let Some(standing) = self.standing.get() {
+            reasons.extend(self.hindrance(standing, voters.connected));
+        } else if let Some(left) = voters.votes_in.filter(|left| !left.is_zero()) {
             reasons.push(NotReady::NotVoting { left });
         }
 
@@ -164,6 +196,20 @@ impl Core {
 
         self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
         Readiness { reasons }
+    }
+
+    /// Why its roster keeps a node from serving. `connected` counts the node itself.
+    fn hindrance(&self, standing: &Standing, connected: usize) -> Option<NotReady> {
+        match *standing.place.lock() {
+            Place::Unlisted => Some(NotReady::Unlisted),
+            Place::Joining(nodes) => Some(NotReady::Joining { nodes }),
+            Place::Aside(nodes) => Some(NotReady::CutOff { nodes }),
+            // In an outage of the database, all nodes stay ready, so that no shard moves when it ends.
+            Place::Serving => {
+                let reaches_most = 2 * connected > standing.members.load(Ordering::Relaxed);
+                (!reaches_most && !self.has_lease()).then_some(NotReady::Isolated)
+            }
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use regatta_proto::id::Name;
 use regatta_proto::reason::ExitReason;
 use tokio::sync::oneshot;
 
-use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum};
+use super::confirmed::{ConfirmName, ConfirmNameError, FencingToken, OnLoss, Quorum, Tenure};
 use crate::actor::{Context, ProcessHandle, Received};
 use crate::cluster::core::{Core, UNIQUE_GRACE};
 use crate::cluster::state::life::Stage;
@@ -57,7 +57,8 @@ impl Candidate {
             let mut body =
                 Body { core: self.core.clone(), process: start(&self.ctx, confirmed), is_counted: false };
             let options = ConfirmName { quorum: self.quorum, deadline: Some(ATTEMPT), on_loss: OnLoss::Kill };
-            let outcome = core.register_confirmed(self.name.clone(), body.process.pid(), options).await;
+            let outcome =
+                core.register_confirmed(self.name.clone(), body.process.pid(), options, Tenure::Lease).await;
 
             match outcome {
                 Ok(token) if body.may_start(&core, &self.name) => {

@@ -83,6 +83,20 @@ pub enum ConfirmNameError {
     /// The text is not a valid process name.
     #[error(transparent)]
     BadName(#[from] ParseIdError),
+    /// The [roster](crate::cluster::Roster) had not listed the name by the deadline. [`ClusterNode::readiness`] tells whether the
+    /// node is still joining or stands aside; otherwise the database has failed or is slow.
+    #[error(
+        "the roster has not confirmed the name by the deadline; try again when the node is ready and reaches its database"
+    )]
+    NoRoster,
+    /// The roster has as many names as it may.
+    #[error(
+        "the roster already has {max} confirmed names; release some, or raise `Limits::confirmed_names_max`"
+    )]
+    RosterFull {
+        /// The limit, [`Limits::confirmed_names_max`](crate::Limits::confirmed_names_max).
+        max: usize,
+    },
 }
 
 impl From<regatta_proto::registry::ConfirmError> for ConfirmNameError {
@@ -93,6 +107,8 @@ impl From<regatta_proto::registry::ConfirmError> for ConfirmNameError {
             ConfirmError::NoQuorum { granted, needed } => Self::NoQuorum { granted, needed },
             ConfirmError::TooMany { max } => Self::TooMany { max },
             ConfirmError::NoProc => Self::NoProc,
+            ConfirmError::NoRoster => Self::NoRoster,
+            ConfirmError::RosterFull { max } => Self::RosterFull { max },
             _ => Self::Shutdown,
         }
     }
@@ -106,6 +122,9 @@ impl ClusterNode {
     /// It keeps the name for as long as a majority goes on confirming that; the node asks four times per
     /// [`Limits::lease`](crate::Limits::lease). On the minority side of a split no process gets the name, and
     /// a process that holds it loses it before the majority may give it to another.
+    ///
+    /// With a [roster](crate::cluster::Roster), the database confirms the name instead, and [`ConfirmName::quorum`] has no effect.
+    /// The process loses the name when its node has not reached the database for a lease, or stands aside.
     ///
     /// The returned token is higher than those of all earlier holders. A process on a machine that was
     /// suspended may still believe that it holds the name; services that it writes to can reject it by its
@@ -140,11 +159,25 @@ impl ClusterNode {
         pid: Pid,
         options: ConfirmName,
     ) -> Result<FencingToken, ConfirmNameError> {
-        let name = Name::new(name.into())?;
-        if pid.incarnation() != self.id().incarnation {
-            return Err(ConfirmNameError::NoProc);
-        }
-        self.core().register_confirmed(name, pid, options).await
+        self.core().register_confirmed(Name::new(name.into())?, pid, options, Tenure::Lease).await
+    }
+
+    /// As [`register_global_confirmed`](Self::register_global_confirmed), for a process whose every effect is fenced by the
+    /// resource that it writes to.
+    ///
+    /// With a [roster](crate::cluster::Roster), the process keeps the name while the database is away. So another process may get
+    /// the name before this one learns of that, but only while [`has_lease`](Self::has_lease) is `false` here. With majorities,
+    /// there is no difference.
+    ///
+    /// # Errors
+    /// As [`register_global_confirmed`](Self::register_global_confirmed).
+    pub async fn register_global_fenced(
+        &self,
+        name: impl Into<String>,
+        pid: Pid,
+        options: ConfirmName,
+    ) -> Result<FencingToken, ConfirmNameError> {
+        self.core().register_confirmed(Name::new(name.into())?, pid, options, Tenure::Fenced).await
     }
 
     /// The fencing token of a global name's holder, as this node sees it. `None` if no process holds the
@@ -155,16 +188,26 @@ impl ClusterNode {
     }
 }
 
+/// How long a process keeps a name that a roster has confirmed.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Tenure {
+    /// Until the lease of its node ends.
+    Lease,
+    /// Until its node learns that the roster no longer lists it.
+    Fenced,
+}
+
 impl Core {
     pub(crate) async fn register_confirmed(
         self: &Arc<Self>,
         name: Name,
         pid: Pid,
         options: ConfirmName,
+        tenure: Tenure,
     ) -> Result<FencingToken, ConfirmNameError> {
         let ConfirmName { quorum, deadline, on_loss } = options;
         // Tracked first: from now on, names are withdrawn when the process ends.
-        if !self.runtime.track(pid) {
+        if pid.incarnation() != self.id.incarnation || !self.runtime.track(pid) {
             return Err(ConfirmNameError::NoProc);
         }
         self.runtime.register(name.as_str(), pid).map_err(|error| match error {
@@ -186,7 +229,7 @@ impl Core {
             },
             deadline: deadline.unwrap_or(self.awaited.call_timeout),
         };
-        self.confirm(request);
+        self.confirm(request, tenure);
         // If the process has ended by now, that may have been handled before there was an attempt to
         // withdraw.
         if !self.runtime.is_alive(pid) {
@@ -202,7 +245,7 @@ impl Core {
 
     /// A node that looks for others and has confirmed a name alone may be one of several that have done so.
     fn warn_if_alone(&self, name: &Name) {
-        if !self.life.has_discovery.load(Ordering::Relaxed) {
+        if !self.life.has_discovery.load(Ordering::Relaxed) || self.standing.get().is_some() {
             return;
         }
 
@@ -215,8 +258,15 @@ impl Core {
         }
     }
 
-    fn confirm(&self, request: ConfirmRequest) {
-        self.with_engine(|now, engine, host| engine.confirm(now, request, host));
+    fn confirm(&self, request: ConfirmRequest, tenure: Tenure) {
+        self.with_engine(|now, engine, host| match tenure {
+            Tenure::Lease => engine.confirm(now, request, host),
+            Tenure::Fenced => engine.confirm_fenced(now, request, host),
+        });
+        if self.standing.get().is_some() {
+            // Wakes the task of the roster.
+            self.changed();
+        }
     }
 
     /// A majority no longer confirms a name of a local process. The engine has withdrawn the claim already.
@@ -229,7 +279,8 @@ impl Core {
     ) {
         let pid = Pid::new(self.id.incarnation, serial);
         let node = &self.id.name;
-        tracing::warn!(%node, %name, %pid, %token, "lost a global name: a majority no longer confirms it");
+        let arbiter = if self.standing.get().is_some() { "the roster" } else { "a majority" };
+        tracing::warn!(%node, %name, %pid, %token, "lost a global name: {arbiter} no longer confirms it");
         self.runtime.unregister(name.as_str(), pid);
         if policy == ConflictPolicy::KillLoser {
             self.runtime.exit_from(self.runtime.node_pid(), pid, ExitReason::Killed);

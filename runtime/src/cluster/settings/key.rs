@@ -14,6 +14,8 @@ pub(super) enum Key {
     Advertise,
     Tcp,
     Seeds,
+    Secret,
+    SecretFile,
     Identity,
     Issuer,
     Development,
@@ -26,12 +28,14 @@ pub(super) enum Key {
 }
 
 impl Key {
-    pub(super) const ALL: [Self; 14] = [
+    pub(super) const ALL: [Self; 16] = [
         Self::Name,
         Self::Address,
         Self::Advertise,
         Self::Tcp,
         Self::Seeds,
+        Self::Secret,
+        Self::SecretFile,
         Self::Identity,
         Self::Issuer,
         Self::Development,
@@ -51,6 +55,8 @@ impl Key {
             Self::Advertise => "advertise",
             Self::Tcp => "tcp",
             Self::Seeds => "seeds",
+            Self::Secret => "secret",
+            Self::SecretFile => "secret_file",
             Self::Identity => "identity",
             Self::Issuer => "issuer",
             Self::Development => "development",

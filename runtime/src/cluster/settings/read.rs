@@ -95,6 +95,8 @@ impl NodeSettings {
             Key::Advertise => self.advertise.push(text.parse()?),
             Key::Tcp => self.tcp = text.parse().map_err(|error| format!("{error}"))?,
             Key::Seeds => self.seeds.push(text.parse()?),
+            Key::Secret => self.secret = Some(text.parse().map_err(|error| format!("{error}"))?),
+            Key::SecretFile => self.secret_file = Some(path(text, folder)?),
             Key::Identity => self.identity = Some(path(text, folder)?),
             Key::Issuer => self.issuer = text.parse().map_err(|error| format!("{error}"))?,
             Key::Development => self.development = Some(flag(text)?),

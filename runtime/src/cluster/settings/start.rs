@@ -12,7 +12,7 @@ use crate::attach::LocalNode;
 use crate::cluster::ClusterNodeBuilder;
 use crate::cluster::access::AuditLog;
 use crate::cluster::node::ClusterNode;
-use crate::cluster::trust::{Identity, Issuer};
+use crate::cluster::trust::{ClusterSecret, Identity, Issuer};
 
 impl NodeSettings {
     /// Starts a node with these settings, and lists it for `regatta attach NAME`. Returns before the node has found
@@ -52,7 +52,7 @@ impl NodeSettings {
         }
 
         let identity = self.identity()?;
-        let name = self.name(&identity)?;
+        let name = self.name_or(identity.node_name())?;
         let advertised = self.advertised().await.map_err(|why| StartNodeError::Advertise { why })?;
 
         let mut builder = ClusterNode::builder(name.as_str(), runtime, &identity).tcp(self.tcp);
@@ -90,6 +90,9 @@ impl NodeSettings {
     }
 
     fn identity(&self) -> Result<Identity, StartNodeError> {
+        if let Some(secret) = self.secret()? {
+            return issue(&secret, &self.name_or(None)?);
+        }
         if let Some(folder) = &self.identity {
             return Ok(Identity::watch_with(folder, self.issuer)?);
         }
@@ -111,8 +114,8 @@ impl NodeSettings {
         development_identity()
     }
 
-    fn name(&self, identity: &Identity) -> Result<NodeName, StartNodeError> {
-        match self.name.as_ref().or(identity.node_name()) {
+    fn name_or(&self, certified: Option<&NodeName>) -> Result<NodeName, StartNodeError> {
+        match self.name.as_ref().or(certified) {
             Some(name) => Ok(name.clone()),
             None => host::node_name().map_err(|why| StartNodeError::NoName { why }),
         }
@@ -164,5 +167,17 @@ fn development_identity() -> Result<Identity, StartNodeError> {
 fn development_identity() -> Result<Identity, StartNodeError> {
     Err(StartNodeError::NoIdentity {
         why: "a program without the feature `generate` has none for development",
+    })
+}
+
+#[cfg(feature = "generate")]
+fn issue(secret: &ClusterSecret, name: &NodeName) -> Result<Identity, StartNodeError> {
+    Ok(secret.issue(name.as_str())?)
+}
+
+#[cfg(not(feature = "generate"))]
+fn issue(_: &ClusterSecret, _: &NodeName) -> Result<Identity, StartNodeError> {
+    Err(StartNodeError::NoIdentity {
+        why: "a program without the feature `generate` cannot issue one from a secret",
     })
 }

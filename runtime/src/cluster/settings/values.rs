@@ -10,12 +10,12 @@ use regatta_proto::id::NodeName;
 use regatta_text::diagnostic::Diagnostic;
 use regatta_text::{Source, name_text};
 
-use super::error::SettingsError;
+use super::error::{SettingsError, StartNodeError};
 use super::host::HostPort;
 use super::key::{FILE_VARIABLE, Key};
 use super::seeds::Seed;
 use super::variables::bare;
-use crate::cluster::trust::Issuer;
+use crate::cluster::trust::{ClusterSecret, Issuer};
 use crate::net::TcpMode;
 
 /// The settings of a node, from a TOML file and from `REGATTA_*` variables. `docs/SETTINGS.md` lists them.
@@ -43,6 +43,8 @@ pub struct NodeSettings {
     pub(super) advertise: Vec<HostPort>,
     pub(super) tcp: TcpMode,
     pub(super) seeds: Vec<Seed>,
+    pub(super) secret: Option<ClusterSecret>,
+    pub(super) secret_file: Option<PathBuf>,
     pub(super) identity: Option<PathBuf>,
     pub(super) issuer: Issuer,
     /// Whether the development identity may be used beyond loopback, if that is set.
@@ -119,6 +121,28 @@ impl NodeSettings {
         self.acl.as_deref()
     }
 
+    /// The address that the node binds: the setting `address`.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The cluster's secret, if the setting `secret` or `secret_file` gives one. The file is read now.
+    ///
+    /// # Errors
+    /// The file has no usable secret, or the settings give the node its identity in more than one way.
+    pub fn secret(&self) -> Result<Option<ClusterSecret>, StartNodeError> {
+        match (&self.secret, &self.secret_file, &self.identity) {
+            (secret, None, None) => Ok(secret.clone()),
+            (None, None, Some(_)) => Ok(None),
+            (None, Some(path), None) => {
+                let secret = ClusterSecret::read(path);
+                secret.map(Some).map_err(|source| StartNodeError::Secret { path: path.clone(), source })
+            }
+            _ => Err(StartNodeError::SeveralIdentities),
+        }
+    }
+
     fn combine(
         file: Option<&Path>,
         variables: BTreeMap<OsString, OsString>,
@@ -158,6 +182,8 @@ impl NodeSettings {
             advertise: Vec::new(),
             tcp: TcpMode::Off,
             seeds: Vec::new(),
+            secret: None,
+            secret_file: None,
             identity: None,
             issuer: Issuer::default(),
             development: None,

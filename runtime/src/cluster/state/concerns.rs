@@ -26,6 +26,10 @@ pub(crate) enum Concern {
     AuditLog,
     /// Every worker is blocked.
     Blocked,
+    /// The roster cannot be read or written.
+    Roster,
+    /// The node stands aside, because it is cut off from other members of its roster.
+    CutOff,
 }
 
 impl Concern {
@@ -38,6 +42,7 @@ impl Concern {
             Self::AclFile => "ACL",
             Self::AuditLog => "audit",
             Self::Blocked => "workers",
+            Self::Roster | Self::CutOff => "roster",
         }
     }
 }

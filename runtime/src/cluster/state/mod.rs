@@ -7,6 +7,7 @@
 //! | `queues`, `work` | what waits for the network loop; what the engine leaves for later |
 //! | `awaited` | dials, calls and confirmations that are under way |
 //! | `name_table`, `resolvers` | global names as the node sees them; the resolvers of conflicts |
+//! | `standing` | the lease of the node in its roster, and whether it serves |
 //! | `factories` | the kinds of processes that peers can start |
 //! | `attach` | queries and windows of attached clients |
 //! | `guard`, `expiry` | the identity and the audit log; when to warn of the certificate |
@@ -26,5 +27,6 @@ pub(super) mod progress;
 pub(super) mod queues;
 pub(super) mod reporters;
 pub(super) mod resolvers;
+pub(super) mod standing;
 mod waiters;
 pub(super) mod work;

@@ -344,7 +344,7 @@ fn new_key(options: &IssueOptions) -> Result<KeyPair, IdentityError> {
     KeyPair::try_from([ED25519_PKCS8, &seed].concat()).map_err(crypto("generate a key"))
 }
 
-fn random<const BYTES: usize>(attempt: &'static str) -> Result<[u8; BYTES], IdentityError> {
+pub(super) fn random<const BYTES: usize>(attempt: &'static str) -> Result<[u8; BYTES], IdentityError> {
     let mut bytes = [0; BYTES];
     let filled = SystemRandom::new().fill(&mut bytes);
     let detail = "the system provides no randomness";

@@ -5,6 +5,7 @@
 //! | `identity` | [`Identity`]: what a node shows its peers and what it accepts from them |
 //! | `issuer` | [`Issuer`]: who issues the certificates of a cluster |
 //! | `authority` | [`ClusterCa`] and shared identities: makes keys and certificates (feature `generate`) |
+//! | `secret` | [`ClusterSecret`]: a CA that follows from one secret |
 //! | `development` | the shared identity in the user's state folder (feature `generate`) |
 //! | `template` | what is filled into those certificates |
 //! | `directory` | [`CaDirectory`]: a CA and everything that it has issued (feature `generate`) |
@@ -39,6 +40,7 @@ mod quic;
 mod renewal;
 mod revocation;
 mod roots;
+mod secret;
 mod signature;
 #[cfg(feature = "generate")]
 mod template;
@@ -61,6 +63,7 @@ pub use error::{IdentityError, SetIdentityError};
 pub use identity::{Identity, IdentitySummary};
 pub use issuer::{Issuer, ParseIssuerError};
 pub use quic::{NodeCredentials, endpoint_config};
+pub use secret::{ClusterSecret, SecretError};
 pub(super) use tls::provider;
 pub use tls::{ALPN, TlsConfigs, TlsError};
 pub(super) use watch::FolderWatch;

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use super::listed::RosterLease;
 use super::rules::{TOKEN_COUNTER_BITS, is_plausible, needed, round_max};
 use crate::id::{Incarnation, Name, NodeName, Pid};
 use crate::registry::{ConfirmError, ConflictPolicy, FencingToken, Owner, Quorum};
@@ -63,21 +64,25 @@ pub(crate) struct Attempt {
     pub(crate) quorum: Quorum,
     pub(crate) policy: ConflictPolicy,
     pub(crate) deadline: Instant,
+    /// Whether the name outlasts the lease in a roster.
+    pub(crate) is_fenced: bool,
 }
 
 #[derive(Debug)]
-struct Claim {
-    serial: u64,
+pub(super) struct Claim {
+    pub(super) serial: u64,
     quorum: Quorum,
-    policy: ConflictPolicy,
-    token: u64,
-    state: State,
+    pub(super) policy: ConflictPolicy,
+    pub(super) token: u64,
+    pub(super) state: State,
+    /// Whether it outlasts the lease in a roster.
+    pub(super) is_fenced: bool,
     /// The number of voters, verified or not, when the name was confirmed.
     voters_at_start: Option<usize>,
     /// The latest rounds, oldest first.
     rounds: VecDeque<Round>,
     /// When to request votes again.
-    due: Instant,
+    pub(super) due: Instant,
 }
 
 impl Claim {
@@ -102,7 +107,7 @@ impl Claim {
 }
 
 #[derive(Debug)]
-enum State {
+pub(super) enum State {
     Trying {
         call: u64,
         deadline: Instant,
@@ -142,13 +147,15 @@ impl Round {
 #[derive(Debug)]
 pub(crate) struct Claimant {
     lease: Duration,
-    claims: BTreeMap<Name, Claim>,
+    pub(super) claims: BTreeMap<Name, Claim>,
+    /// Set if a roster decides, and no votes are asked for.
+    pub(super) roster: Option<RosterLease>,
     /// The highest token seen so far, for any name.
     highest_token: u64,
     rounds: u64,
     random: fastrand::Rng,
     /// No claim is due before this.
-    next: Option<Instant>,
+    pub(super) next: Option<Instant>,
 }
 
 impl Claimant {
@@ -156,6 +163,7 @@ impl Claimant {
         Self {
             lease,
             claims: BTreeMap::new(),
+            roster: None,
             highest_token: 0,
             rounds: 0,
             random: fastrand::Rng::with_seed(seed),
@@ -180,15 +188,26 @@ impl Claimant {
 
     /// Starts an attempt for a name that this node neither requests nor holds.
     pub(crate) fn begin(&mut self, now: Instant, name: Name, attempt: Attempt) {
-        let Attempt { call, serial, quorum, policy, deadline } = attempt;
+        let Attempt { call, serial, quorum, policy, deadline, is_fenced } = attempt;
         let state =
             State::Trying { call, deadline, contender: None, is_stale: false, collisions: 0, granted: 0 };
         let rounds = VecDeque::new();
         self.claims.insert(
             name,
-            Claim { serial, quorum, policy, token: 0, state, voters_at_start: None, rounds, due: now },
+            Claim {
+                serial,
+                quorum,
+                policy,
+                token: 0,
+                state,
+                is_fenced,
+                voters_at_start: None,
+                rounds,
+                due: now,
+            },
         );
         self.next = Some(now);
+        self.note_change();
     }
 
     /// Notes a token, unless it is implausibly high.
@@ -244,6 +263,7 @@ impl Claimant {
                         let (call, granted, token) = (*call, *granted, claim.token);
                         let error = match taken.or(contender.take()) {
                             Some(owner) => ConfirmError::Taken(owner),
+                            None if self.roster.is_some() => ConfirmError::NoRoster,
                             None => {
                                 ConfirmError::NoQuorum { granted, needed: self.needed(&name, electorate) }
                             }
@@ -254,6 +274,10 @@ impl Claimant {
                         continue;
                     }
                     if claim.due > now {
+                        continue;
+                    }
+                    if self.roster.is_some() {
+                        claim.due = now + ROUND;
                         continue;
                     }
                     // Votes that cannot make a majority here may be the ones that another claimant lacks.

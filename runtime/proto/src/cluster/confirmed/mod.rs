@@ -28,6 +28,7 @@
 //! has seen. Then a holder that was paused, and does not know that it has lost the name, does no harm.
 
 pub(crate) mod claimant;
+pub(crate) mod listed;
 pub(crate) mod rules;
 #[cfg(test)]
 mod tests;

@@ -7,10 +7,10 @@ use crate::registry::Quorum;
 /// A voter's lease is longer than the claimant's by one part in this number.
 pub(crate) const DRIFT: u32 = 16;
 /// The lower bits of a token, which distinguish tokens of the same millisecond.
-pub(super) const TOKEN_COUNTER_BITS: u32 = 16;
+pub(crate) const TOKEN_COUNTER_BITS: u32 = 16;
 /// A claimant whose clock is further ahead of the voter's gets no vote. Otherwise one wrong clock could use
 /// up all tokens.
-pub(super) const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
+pub(crate) const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
 
 /// No clock, however wrong, leads to a higher token: this one stands for the year 6429.
 pub(crate) const TOKEN_MAX: u64 = 1 << 63;

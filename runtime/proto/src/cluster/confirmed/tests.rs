@@ -135,6 +135,7 @@ fn a_claimant_ignores_late_votes() {
     let mut voter = voter(now, 10);
     let mut claimant = Claimant::new(LEASE, 1);
     let attempt = Attempt {
+        is_fenced: false,
         call: 1,
         serial: 1,
         quorum: Quorum::Majority,
@@ -281,7 +282,8 @@ impl World {
         }
         node.calls += 1;
         let (call, quorum, policy) = (node.calls, Quorum::Majority, ConflictPolicy::NotifyLoser);
-        let attempt = Attempt { call, serial: call, quorum, policy, deadline: self.now + deadline };
+        let attempt =
+            Attempt { call, serial: call, quorum, policy, deadline: self.now + deadline, is_fenced: false };
         node.claimant.begin(self.now, Name::new(NAME).expect("a name"), attempt);
         self.tick(at);
     }

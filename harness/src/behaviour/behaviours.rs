@@ -13,6 +13,7 @@ use super::audits::Audit;
 use super::finder::{FINDER, finder};
 use super::inbox::Inbox;
 use super::message::{Kind, Message};
+use super::roster::GiveRoster;
 use super::setup::{HARNESS_LABEL, Setup, SpawnArgs};
 use super::{basic, caller, client, mixer, names, register, server, supervisor, watcher};
 use crate::history::{self, Checker, FinishedRun, History, Linearizability, Rules, Violation};
@@ -53,6 +54,7 @@ pub struct Behaviours {
     /// Those of the checkers that ask the service itself.
     pub(crate) audits: BTreeMap<String, Audit>,
     pub(crate) generators: BTreeMap<String, Generator>,
+    pub(crate) roster: Option<GiveRoster>,
     /// The names of those that are not built in.
     added: Vocabulary,
     /// Whether this program has the same ones when it is started again, and then simulates a run with them.
@@ -70,6 +72,7 @@ impl Default for Behaviours {
             rules: history::built_in_rules(),
             audits: BTreeMap::new(),
             generators: BTreeMap::new(),
+            roster: None,
             added: Vocabulary::default(),
             is_of_suite: false,
         };

@@ -22,6 +22,7 @@ mod operations;
 mod outside;
 mod register;
 mod registry;
+mod roster;
 mod sender_order;
 mod server;
 mod service;

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use super::pulse::Pulse;
 use super::view_parts::ViewParts;
-use crate::behaviour::{Behaviours, SharedState};
+use crate::behaviour::{Behaviours, Setup, SharedState};
 use crate::fault::capture::hex;
+use crate::fault::network::NodeIndex;
 use crate::history::Logs;
 use crate::instrument::ThreadObserver;
 
@@ -37,6 +38,22 @@ pub(crate) struct RunContext {
 }
 
 impl RunContext {
+    /// What the processes of one start of a node begin with, but for label and arguments.
+    pub(crate) fn setup(&self, index: NodeIndex, starts_before: u64) -> Setup {
+        let name = &self.scenario.nodes[index].name;
+        Setup {
+            label: name.clone(),
+            args: serde_json::Value::Null,
+            mailbox: None,
+            node: name.clone(),
+            seed: self.settings.seed,
+            starts_before,
+            workers: None,
+            states: Arc::default(),
+            shared: self.shared.clone(),
+        }
+    }
+
     /// The observer of `always!`, `sometimes!` and `fault_point!` for a thread that runs nodes.
     pub(crate) fn observer(&self) -> ThreadObserver {
         ThreadObserver {

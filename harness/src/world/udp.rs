@@ -15,6 +15,7 @@ use super::backend::{Boxed, NodeLaunch};
 use super::clock::NodeClock;
 use super::context::RunContext;
 use super::error::StartError;
+use crate::behaviour::Setup;
 use crate::fault::capture::Capture;
 use crate::fault::network::{Network, NodeIndex};
 use crate::fault::socket::{FaultSocket, Tap, bind_socket};
@@ -101,7 +102,7 @@ fn bind(
     let node = &context.scenario.nodes[launch.index];
     let exits = context.shared.exit_recorder(&node.name);
     let runtime = Runtime::builder().clock(clock).on_abnormal_exit(exits).build();
-    let mut builder = node_builder(context, launch, identity, runtime);
+    let mut builder = node_builder(context, launch, identity, runtime)?;
     if let Some(spin) = node.spin {
         builder = builder.spin(spin);
     }
@@ -133,7 +134,7 @@ pub(super) fn node_builder(
     launch: &NodeLaunch,
     identity: &Identity,
     runtime: Runtime,
-) -> ClusterNodeBuilder {
+) -> Result<ClusterNodeBuilder, StartError> {
     let node = &context.scenario.nodes[launch.index];
     // Without a goodbye, a killed node is indistinguishable from one that lost power.
     let mut builder = ClusterNode::builder(&node.name, runtime, identity)
@@ -152,7 +153,16 @@ pub(super) fn node_builder(
     if context.settings.records {
         builder = builder.key_log(context.keys.clone());
     }
-    builder
+    if node.roster {
+        let give = context.behaviours.roster.as_ref();
+        let give = give.ok_or_else(|| {
+            "it has `roster = true`, but the suite has no roster; call `Behaviours::set_roster`".to_owned()
+        })?;
+        let first = context.scenario.processes.iter().find(|process| process.on == node.name);
+        let args = first.and_then(|process| process.args.clone()).unwrap_or_default();
+        builder = give(builder, &Setup { args, ..context.setup(launch.index, launch.before) });
+    }
+    Ok(builder)
 }
 
 struct UdpPlatform {

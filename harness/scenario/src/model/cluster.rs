@@ -58,6 +58,8 @@ pub struct Node {
     pub tcp: Tcp,
     /// How many voting nodes it expects the cluster to have; not known if absent.
     pub expect_nodes: Option<u64>,
+    /// Whether it finds the other nodes in the suite's roster, which also decides on its confirmed names.
+    pub roster: bool,
     /// Its limits, where they are not the runtime's.
     pub limits: NodeLimits,
 }

@@ -84,12 +84,28 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         hidden: f.flag("hidden").or(false),
         tcp: f.word("tcp").about("Whether it uses TCP: after UDP has got no answer, or first.").or_default(),
         expect_nodes: f.integer("expect_nodes", 1..=GROUP_NODES_MAX).optional(),
+        roster: f
+            .flag("roster")
+            .about("Whether it meets the others in the roster that the suite sets.")
+            .or(false),
         limits: f.table("limits", limits).or_default(),
     };
     if !node.cluster {
         node.connect = Connect::To(Vec::new());
-        for key in ["connect", "connect_all", "expect_nodes", "tcp"] {
+        node.roster = false;
+        for key in ["connect", "connect_all", "expect_nodes", "roster", "tcp"] {
             f.ignores(key, "the node belongs to no cluster");
+        }
+    }
+    if node.roster {
+        node.expect_nodes = None;
+        f.ignores("expect_nodes", "the node has a roster");
+        if node.hidden || !node.connect_all {
+            f.report(
+                "roster",
+                "a node with a roster must connect to all members",
+                "remove `hidden` and `connect_all`",
+            );
         }
     }
 

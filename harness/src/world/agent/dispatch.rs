@@ -96,17 +96,7 @@ impl Agent {
         platform: Arc<dyn NodePlatform>,
     ) -> Arc<Self> {
         let (name, shared) = (&context.scenario.nodes[index].name, context.shared.clone());
-        let setup = Setup {
-            label: name.clone(),
-            args: Value::Null,
-            mailbox: None,
-            node: name.clone(),
-            seed: context.settings.seed,
-            starts_before,
-            workers: platform.workers(),
-            states: Arc::default(),
-            shared: shared.clone(),
-        };
+        let setup = Setup { workers: platform.workers(), ..context.setup(index, starts_before) };
         context.behaviours.register_factories(&node, &setup);
         let control_pid = start_control(node.runtime(), &setup);
         shared.add_node(name, node.clone());

@@ -76,6 +76,7 @@ impl Cluster {
             state.network.addresses.push((handle.addr, index));
             state.running.insert(name.to_owned(), Running { handle: handle.clone(), paused: false });
             match &node.connect {
+                Connect::First if node.roster => Vec::new(),
                 Connect::First => {
                     let is_peer =
                         |other: &String| other != name && scenario.nodes[index_of(scenario, other)].cluster;
@@ -134,8 +135,10 @@ impl Cluster {
             let has_lost_a_seed = state.has_stopped || state.running.len() < state.started.len();
 
             let scenario = &self.context.scenario;
-            let dials_any =
-                |node: &&String| scenario.nodes[index_of(scenario, node)].connect == Connect::First;
+            let dials_any = |name: &&String| {
+                let node = &scenario.nodes[index_of(scenario, name)];
+                node.connect == Connect::First && !node.roster
+            };
             let mut nodes = state.running.keys().filter(dials_any);
             if let Some(first) = nodes.next().filter(|_| has_missed && has_lost_a_seed) {
                 nodes.for_each(|node| missed.entry(node.clone()).or_default().push(first.clone()));

@@ -96,6 +96,7 @@ impl SimBackend {
             runtime = runtime.process_order(move |ready| order.choose(ready));
         }
         let builder = node_builder(context, launch, identity, runtime.build())
+            .inspect_err(|_| sim.executor.end_owner(owner))?
             .spin(Duration::ZERO)
             .entropy(random.seed())
             .cryptography(crypto::seeded);

@@ -12,6 +12,7 @@ use crate::entity::{AnyEffect, AnyProjection, Declaration, Effect, EffectAttempt
 use crate::error::HostError;
 use crate::host::{self, Activate, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
+use crate::store::roster::admit_host;
 use crate::store::{Store, StoreError};
 use crate::time::FOREVER;
 
@@ -141,6 +142,8 @@ impl<E: Entity> EntitiesBuilder<E> {
 
     /// Answers calls that change nothing without asking the store. They are faster, and entities in memory can be read for a
     /// while when the store is away. But after a node was suspended for longer than a lease, they may get old state.
+    ///
+    /// A node with a roster asks the store again as soon as its lease there has ended.
     pub const fn reads_on_lease(mut self) -> Self {
         self.settings.reads_on_lease = true;
         self
@@ -226,8 +229,8 @@ impl<E: Entity> EntitiesBuilder<E> {
     }
 
     /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Before that, it brings
-    /// each projection with [`TABLES`](Projection::TABLES) up to date, which may take a rebuild. Set
-    /// [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all nodes.
+    /// each projection with [`TABLES`](Projection::TABLES) up to date, which may take a rebuild. Give all nodes the store as their
+    /// [`roster`](regatta::cluster::ClusterNodeBuilder::roster), or set [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all.
     ///
     /// The node hosts, and keeps running, until it leaves or is shut down. If it leaves, it hands its shards over first.
     /// Cancel safe: if the future is dropped, nothing is hosted.
@@ -307,6 +310,13 @@ impl AnyKind {
         let shards = self.settings.shards;
         let mut layout = Layout { shards, store: None };
         if let Some(store) = &self.settings.store {
+            if let Some(roster) = store.roster() {
+                host::wait_for_store(node, kind, &self.settings, || {
+                    Box::pin(admit_host(roster, node.has_roster()))
+                })
+                .await?;
+            }
+
             let opened =
                 host::wait_for_store(node, kind, &self.settings, || store.open(kind, shards)).await?;
             if opened.shards != shards {

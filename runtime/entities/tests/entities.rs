@@ -13,10 +13,12 @@ mod entities {
     mod databases;
     mod failover;
     mod hosts;
+    mod libpq;
     mod operator;
     mod outbox;
     mod processes;
     mod released;
+    mod roster;
     mod state;
     mod stores;
     mod tls;

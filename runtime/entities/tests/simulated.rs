@@ -4,10 +4,11 @@
 //! cargo test --release -p regatta-entities --test simulated -- regatta explore tests/scenarios/entities --seeds 0..1000
 //! ```
 //!
-//! Without a path, `explore` runs the files of the generators: `entities`, `transfers` for the outbox, and `operations` for its day two.
+//! Without a path, `explore` runs the files of the generators: `entities`, `transfers` for the outbox, `operations` for its day two, and
+//! `roster` for replicas that come and go.
 //!
 //! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that. The same holds for
-//! `DELETE_APART` and `GLOBAL_SEQUENCE`: see `simulated/sabotage.rs`.
+//! `DELETE_APART`, `GLOBAL_SEQUENCE`, `IGNORE_STAMPS` and `RENEW_IN_VAIN`: see `simulated/sabotage.rs`.
 
 mod bank;
 
@@ -17,11 +18,13 @@ mod simulated {
     pub(crate) mod rig;
 
     pub(crate) mod bad_day;
+    pub(crate) mod churn;
     mod drills;
     pub(crate) mod generator;
     pub(crate) mod operations;
     mod promises;
     pub(crate) mod punctual;
+    pub(crate) mod replicas;
     mod sabotage;
     pub(crate) mod transfers;
     mod way;
@@ -45,9 +48,11 @@ fn main() -> ExitCode {
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
     simulated::operations::add(&mut behaviours);
+    simulated::replicas::add(&mut behaviours);
     simulated::rig::add(&mut behaviours);
     simulated::transfers::add(&mut behaviours);
     behaviours.add_generator("entities", simulated::generator::scenario);
+    behaviours.add_generator("roster", simulated::churn::scenario);
     regatta_harness::suite(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios"), behaviours)
 }
 
@@ -129,10 +134,13 @@ fn draw(random: &mut Random) -> (String, Operation) {
         2 | 3 => Operation::Add,
         _ => Operation::AddIfEven,
     };
-    (format!("key-{}", random.below(6)), operation)
+    (format!("key-{}", random.below(KEYS)), operation)
 }
 
 async fn perform(client: Client, (key, operation): (String, Operation)) -> Result<u64, Failure> {
     let replied = Entities::<Counter>::new(client.context.runtime()).call(&key, operation).await;
     replied.map_err(|error| Failure::new(error.may_have_happened(), &error))
 }
+
+/// Few, so that calls meet.
+const KEYS: u64 = 6;

@@ -1,6 +1,6 @@
 //! What entities cost: `cargo bench -p regatta-entities`. It needs PostgreSQL's programs, and about 3 GB of memory.
 //! With `-- outbox` it measures messages and the feed instead, and with `-- backlog` how fast a backlog drains.
-//! `-- instructions` compares a typed call with one of the level below, and needs valgrind.
+//! `-- instructions` compares a typed call with one of the level below, and needs valgrind. `-- roster` compares a roster with majorities.
 //!
 //! Three nodes in this process, each on a thread of its own. What is compared takes turns, and the ratios are per round.
 
@@ -10,11 +10,13 @@ mod outbox;
 #[path = "../../tests/entities/postgres.rs"]
 #[expect(dead_code, reason = "the server does not crash here")]
 mod postgres;
+mod roster;
 mod typed;
 
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use regatta::cluster::ClusterNodeBuilder;
 use regatta::prelude::*;
 use regatta_entities::store::Postgres;
 use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
@@ -66,6 +68,7 @@ async fn main() {
     // These need no cluster, whose work would be counted too.
     match Vec::from_iter(std::env::args().skip(1)).as_slice() {
         [mode, ..] if mode == "instructions" => return typed::compare(),
+        [mode, ..] if mode == "roster" => return roster::compare().await,
         [mode, form, count] if mode == "calls" => {
             return typed::call(form, count.parse().expect("a number")).await;
         }
@@ -73,7 +76,7 @@ async fn main() {
     }
 
     let identity = Identity::generate().expect("an identity");
-    let nodes = ["a", "b", "c"].map(|name| start(name, &identity));
+    let nodes = ["a", "b", "c"].map(|name| start(name, &identity, |node| node.expect_nodes(3)));
     for (node, _) in &nodes[1..] {
         node.connect(nodes[0].0.local_addr().expect("it runs")).await.expect("they connect");
     }
@@ -101,13 +104,16 @@ async fn main() {
 
 type Node = (ClusterNode, tokio::runtime::Handle);
 
-fn start(name: &'static str, identity: &Identity) -> Node {
+fn start(
+    name: &'static str,
+    identity: &Identity,
+    configure: impl FnOnce(ClusterNodeBuilder) -> ClusterNodeBuilder,
+) -> Node {
     let tokio = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let node = {
         let _inside = tokio.enter();
         // Four threads share two cores, so none spins.
-        let builder =
-            ClusterNode::builder(name, Runtime::new(), identity).expect_nodes(3).spin(Duration::ZERO);
+        let builder = configure(ClusterNode::builder(name, Runtime::new(), identity)).spin(Duration::ZERO);
         builder.bind(([127, 0, 0, 1], 0).into()).expect("it starts")
     };
     let handle = tokio.handle().clone();

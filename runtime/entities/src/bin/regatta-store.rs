@@ -1,4 +1,4 @@
-//! Exports a kind of entities from a store, and imports it into another.
+//! Exports a kind of entities from a store, and imports it into another. Changes a store between majorities and a roster.
 
 #![expect(clippy::print_stderr, reason = "it is a command")]
 
@@ -7,14 +7,15 @@ use std::fs::File;
 use std::io::{BufReader, BufWriter};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::SystemTime;
 
-use clap::Parser;
 use clap::error::{ContextKind, ContextValue};
-use regatta_entities::store::{Postgres, Sqlite, Store};
+use clap::{Parser, ValueEnum};
+use regatta_entities::store::{Postgres, Sqlite, Store, use_majorities, use_roster};
 use regatta_entities::transfer;
 use regatta_text::{copied, indented, name_text};
 
-/// Export a kind of entities to JSON lines, or import it. Stop the nodes that host it first.
+/// Export a kind of entities to JSON lines, import it, or change which nodes a store serves. Stop the nodes first.
 ///
 /// A STORE is the file of SQLite, or the URL of PostgreSQL, which the PG* variables complete.
 #[derive(Parser)]
@@ -30,6 +31,16 @@ enum Command {
         #[arg(long)]
         shards: Option<u32>,
     },
+    /// Let a store serve only nodes with a roster, or only nodes that use majorities.
+    Use { mode: Mode, store: String },
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Mode {
+    /// Earlier releases refuse the store from then on.
+    Roster,
+    /// This deletes the roster, once no node uses it.
+    Majorities,
 }
 
 type Outcome = Result<String, Box<dyn Error>>;
@@ -55,7 +66,7 @@ fn with_tip(mut error: clap::Error) -> clap::Error {
 
 impl Command {
     async fn run(&self) -> Outcome {
-        let (Self::Export { store, .. } | Self::Import { store, .. }) = self;
+        let (Self::Export { store, .. } | Self::Import { store, .. } | Self::Use { store, .. }) = self;
         // Settings such as `host=db user=shop` may stand on several lines.
         if store.contains(char::is_control) && !store.contains('=') {
             // It is not shown, because a URL may have a password.
@@ -66,7 +77,7 @@ impl Command {
         if is_new && store.contains([':', '=']) {
             return self.run_on(Postgres::configure(store)?).await;
         }
-        if is_new && matches!(self, Self::Export { .. }) {
+        if is_new && !matches!(self, Self::Import { .. }) {
             return Err(
                 copied::with_hint(format!("{}: there is no such file", name_text(store)), store).into()
             );
@@ -83,22 +94,40 @@ impl Command {
     }
 
     async fn run_on(&self, store: impl Store) -> Outcome {
-        let (Self::Export { file, .. } | Self::Import { file, .. }) = self;
-        let named = |error| format!("{}: {error}", name_text(file));
-
         match self {
-            Self::Export { kind, .. } => {
+            Self::Export { kind, file, .. } => {
+                let named = |error| in_file(file, &error);
                 let lines = File::create_new(file).map_err(named)?;
                 let exported = transfer::export(&store, kind.clone().leak(), BufWriter::new(&lines)).await;
                 let count = exported.inspect_err(|_| drop(std::fs::remove_file(file)))?;
                 lines.sync_all().map_err(named)?;
                 Ok(format!("exported {count} of `{kind}`"))
             }
-            Self::Import { shards, .. } => {
+            Self::Import { file, shards, .. } => {
+                let named = |error| in_file(file, &error);
                 let kind = transfer::kind_of(BufReader::new(File::open(file).map_err(named)?))?.leak();
                 let lines = BufReader::new(File::open(file).map_err(named)?);
                 Ok(format!("imported {} of `{kind}`", transfer::import(&store, kind, *shards, lines).await?))
             }
+            Self::Use { mode: Mode::Roster, .. } => {
+                use_roster(&store).await?;
+                Ok("the store serves nodes with a roster".to_owned())
+            }
+            Self::Use { mode: Mode::Majorities, .. } => {
+                let done = "the store serves nodes that use majorities";
+                let tokens_until = use_majorities(&store).await?;
+                Ok(match tokens_until.and_then(|until| until.duration_since(SystemTime::now()).ok()) {
+                    Some(ahead) => format!(
+                        "{done}; if a resource remembers their fencing tokens, wait {} s before you start them",
+                        ahead.as_secs() + 1
+                    ),
+                    None => done.to_owned(),
+                })
+            }
         }
     }
+}
+
+fn in_file(file: &Path, error: &std::io::Error) -> String {
+    format!("{}: {error}", name_text(file))
 }

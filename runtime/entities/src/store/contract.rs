@@ -9,6 +9,7 @@ use regatta::Bytes;
 use thiserror::Error;
 
 use super::outbox::{OutboxStore, Table};
+use super::roster::RosterStore;
 use super::sql::SqlStore;
 
 /// Keeps records by kind, shard and key, for all nodes of a cluster.
@@ -81,6 +82,11 @@ pub trait Store: Send + Sync + 'static {
 
     /// The store itself, if it can run the SQL of [projections](crate::Projection). By default it cannot.
     fn sql(&self) -> Option<&dyn SqlStore> {
+        None
+    }
+
+    /// The store itself, if it can keep the [roster](regatta::cluster::Roster) of its cluster. By default it cannot.
+    fn roster(&self) -> Option<&dyn RosterStore> {
         None
     }
 }
@@ -199,13 +205,26 @@ impl StoreError {
             .lasting()
     }
 
+    pub(crate) fn no_roster() -> Self {
+        Self::new("this store keeps no roster; implement `Store::roster`").lasting()
+    }
+
+    /// The error of a claim by a client that has not seen the store get its mark, or lose it.
+    #[cfg(any(feature = "postgres", feature = "sqlite"))]
+    pub(super) fn other_mode() -> Self {
+        Self::new(
+            "the store has changed between majorities and a roster since this node started; stop the node",
+        )
+        .lasting()
+    }
+
     /// Refuses tables of a later release.
     #[cfg(any(feature = "postgres", feature = "sqlite"))]
     pub(super) fn unless_known_format(format: i32) -> Result<(), Self> {
         match format {
-            1 | 2 => Ok(()),
+            1..=3 => Ok(()),
             _ => Err(Self::new(format!(
-                "its tables have format {format}, and this release reads 1 and 2; upgrade Regatta"
+                "its tables have format {format}, and this release reads 1 to 3; upgrade Regatta"
             ))
             .lasting()),
         }
@@ -264,5 +283,9 @@ impl<S: Store> Store for Arc<S> {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         S::sql(self)
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        S::roster(self)
     }
 }

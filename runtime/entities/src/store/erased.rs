@@ -5,7 +5,7 @@ use std::ops::Range;
 use futures_util::future::BoxFuture;
 
 use super::contract::{Commit, Epoch, Opened, Store, StoreError};
-use super::{OutboxStore, SqlStore};
+use super::{OutboxStore, RosterStore, SqlStore};
 
 type Outcome<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
@@ -26,6 +26,7 @@ pub(crate) trait AnyStore: Send + Sync {
     fn concerns(&self) -> Vec<String>;
     fn outbox(&self) -> Option<&dyn OutboxStore>;
     fn sql(&self) -> Option<&dyn SqlStore>;
+    fn roster(&self) -> Option<&dyn RosterStore>;
 }
 
 impl<S: Store> AnyStore for S {
@@ -73,5 +74,9 @@ impl<S: Store> AnyStore for S {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         Store::sql(self)
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        Store::roster(self)
     }
 }

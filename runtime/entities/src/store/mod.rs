@@ -9,7 +9,8 @@
 //! Leases choose the owner of a shard, and the [`Store`] makes that safe: each new owner raises the shard's [`Epoch`], and
 //! the store refuses commits under an earlier one.
 //!
-//! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. The three stores are both.
+//! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. With a [`RosterStore`], the nodes
+//! can meet in the store too: pass a [`SharedStore`] to [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
 
 mod contract;
 pub(crate) mod erased;
@@ -18,6 +19,7 @@ mod outbox;
 mod postgres;
 #[cfg(all(feature = "simulated", feature = "sqlite"))]
 mod replay;
+pub(crate) mod roster;
 mod shared;
 #[cfg(feature = "simulated")]
 mod simulated;
@@ -35,6 +37,7 @@ pub use postgres::Postgres;
 pub use replay::difference::Difference;
 #[cfg(all(feature = "simulated", feature = "sqlite"))]
 pub use replay::recording::{Recording, RecordingError};
+pub use roster::{RosterStore, StoreMode, use_majorities, use_roster};
 pub use shared::SharedStore;
 #[cfg(feature = "simulated")]
 pub use simulated::Simulated;

@@ -3,10 +3,16 @@
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use super::{Commit, Epoch, Opened, OutboxStore, SqlStore, Store, StoreError, erased};
+use regatta::cluster::{Roster, RosterFuture, RosterRow, RosterWrite};
+
+use super::roster::admit;
+use super::{Commit, Epoch, Opened, OutboxStore, RosterStore, SqlStore, Store, StoreError, erased};
 
 /// A store of any type, so that code need not be generic over it. Clones share the store.
+///
+/// It is also the [`Roster`] of the nodes that use it: `builder.roster(store.clone())`.
 ///
 /// ```
 /// use regatta_entities::store::{SharedStore, Simulated};
@@ -18,12 +24,16 @@ use super::{Commit, Epoch, Opened, OutboxStore, SqlStore, Store, StoreError, era
 /// # Ok::<(), regatta_entities::store::StoreError>(())
 /// ```
 #[derive(Clone)]
-pub struct SharedStore(Arc<dyn erased::AnyStore>);
+pub struct SharedStore {
+    store: Arc<dyn erased::AnyStore>,
+    /// Whether the store had its mark at the last read of the roster.
+    is_marked: Arc<AtomicBool>,
+}
 
 impl SharedStore {
     /// Wraps a store.
     pub fn new(store: impl Store) -> Self {
-        Self(Arc::new(store))
+        Self { store: Arc::new(store), is_marked: Arc::default() }
     }
 
     /// PostgreSQL for a URL or settings, which have a `:` or a `=`, and otherwise the SQLite file with this path. This needs
@@ -53,19 +63,19 @@ impl fmt::Debug for SharedStore {
 
 impl Store for SharedStore {
     async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
-        self.0.open(kind, shards).await
+        self.store.open(kind, shards).await
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
-        self.0.claim(kind, shard).await
+        self.store.claim(kind, shard).await
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.0.load(kind, shard, key).await
+        self.store.load(kind, shard, key).await
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        self.0.commit(kind, commits).await
+        self.store.commit(kind, commits).await
     }
 
     async fn due(
@@ -75,7 +85,7 @@ impl Store for SharedStore {
         now_us: u64,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
-        self.0.due(kind, shards, now_us, max).await
+        self.store.due(kind, shards, now_us, max).await
     }
 
     async fn keys(
@@ -85,22 +95,46 @@ impl Store for SharedStore {
         first: &str,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
-        self.0.keys(kind, shards, first, max).await
+        self.store.keys(kind, shards, first, max).await
     }
 
     async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
-        self.0.kinds().await
+        self.store.kinds().await
     }
 
     fn concerns(&self) -> Vec<String> {
-        self.0.concerns()
+        self.store.concerns()
     }
 
     fn outbox(&self) -> Option<&dyn OutboxStore> {
-        self.0.outbox()
+        self.store.outbox()
     }
 
     fn sql(&self) -> Option<&dyn SqlStore> {
-        self.0.sql()
+        self.store.sql()
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        self.store.roster()
+    }
+}
+
+impl Roster for SharedStore {
+    fn read(&self, known: u64) -> RosterFuture<'_, Vec<RosterRow>> {
+        Box::pin(async move {
+            let roster = self.store.roster().ok_or_else(StoreError::no_roster)?;
+            // After a failure, the mark may be gone. Looking for it gives a better error than a missing table does.
+            if !self.is_marked.swap(false, Relaxed) {
+                admit(roster, true).await?;
+            }
+
+            let rows = roster.read(known).await?;
+            self.is_marked.store(true, Relaxed);
+            Ok(rows)
+        })
+    }
+
+    fn write(&self, write: RosterWrite) -> RosterFuture<'_, bool> {
+        Box::pin(async { Ok(self.store.roster().ok_or_else(StoreError::no_roster)?.write(write).await?) })
     }
 }

@@ -147,6 +147,10 @@ pub async fn import(
     if let Some(outbox) = store.outbox().filter(|_| head.has_outbox()) {
         outbox.enable(kind).await?;
     }
+    // Only a client that has looked for the mark can claim in a store that has it.
+    if let Some(roster) = store.roster() {
+        roster.mode().await?;
+    }
     let mut epochs = Vec::new();
     for shard in 0..shards {
         epochs.push(store.claim(kind, shard).await?);

@@ -39,7 +39,7 @@ fn content(number: u8) -> Locker {
     Locker { parcels: vec![Parcel::Letter, parcel], code: number.is_multiple_of(2).then(|| vec![number; 20]) }
 }
 
-fn fixture(name: &str) -> PathBuf {
+pub(super) fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/c8fd2e4f").join(name)
 }
 

@@ -22,6 +22,7 @@ pub(crate) fn commit(shard: u32, epoch: Epoch, changes: impl Into<Vec<Change>>) 
 pub(crate) async fn keeps_the_contract(one: impl Store, other: impl Store) {
     keeps_records(&one, &other).await;
     super::outbox::contract::keeps_the_contract(&one, &other).await;
+    super::roster::keeps_the_contract(&one, &other).await;
 }
 
 /// The part of the contract that creates no further tables.
@@ -169,11 +170,11 @@ fn sqlite_refuses_a_file_of_a_later_release_or_of_another_program_and_leaves_it(
 
     drop(Sqlite::open(&path).expect("it opens"));
     rusqlite::Connection::open(&path)
-        .and_then(|db| db.execute("UPDATE regatta_store SET format = 3", []))
+        .and_then(|db| db.execute("UPDATE regatta_store SET format = 4", []))
         .expect("SQL");
     assert!(
         refusal()
-            .ends_with("store.db: its tables have format 3, and this release reads 1 and 2; upgrade Regatta")
+            .ends_with("store.db: its tables have format 4, and this release reads 1 to 3; upgrade Regatta")
     );
 
     assert!(Sqlite::open(":memory:").is_err_and(|error| error.to_string().contains("must be a file")));
@@ -265,12 +266,12 @@ fn postgres_fails_while_the_server_is_away_and_refuses_tables_of_a_later_release
         server.resume();
         until(async || store.open("cart", 8).await == Ok(opened)).await;
 
-        session(&server).await.batch_execute("UPDATE regatta_store SET format = 3").await.expect("SQL");
+        session(&server).await.batch_execute("UPDATE regatta_store SET format = 4").await.expect("SQL");
         let error =
             Postgres::new(&server.url()).expect("settings").open("cart", 8).await.expect_err("it is refused");
         assert_eq!(
             error.to_string(),
-            "its tables have format 3, and this release reads 1 and 2; upgrade Regatta"
+            "its tables have format 4, and this release reads 1 to 3; upgrade Regatta"
         );
     });
 }

@@ -46,7 +46,7 @@ fn restart_with_tls(server: &Server, method: &str) -> u16 {
     port
 }
 
-fn free_port() -> u16 {
+pub(super) fn free_port() -> u16 {
     std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port").port()
 }
 

@@ -1,8 +1,9 @@
-//! Mistakes that the design of an outbox could have, each switched on by a variable. `explore` must find them.
+//! Mistakes that the design of an outbox or of a roster could have, each switched on by a variable. `explore` must find them.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use regatta_entities::store::{Commit, OutboxStore, Simulated, StoreError, Table, Write};
+use regatta::cluster::RosterWrite;
+use regatta_entities::store::{Commit, OutboxStore, RosterStore, Simulated, StoreError, Table, Write};
 
 pub(super) struct Sabotage {
     /// No commit is fenced.
@@ -11,6 +12,10 @@ pub(super) struct Sabotage {
     deletes_apart: bool,
     /// The events of the giro accounts draw their numbers from one sequence, and form one list.
     global_sequence: Option<AtomicU64>,
+    /// A row of the roster is replaced even if another node has written it since it was read.
+    ignores_stamps: bool,
+    /// A node that does not reach the store believes that it has renewed its lease.
+    pub(super) renews_in_vain: bool,
 }
 
 impl Default for Sabotage {
@@ -20,11 +25,27 @@ impl Default for Sabotage {
             ignores_epochs: is_set("IGNORE_EPOCHS"),
             deletes_apart: is_set("DELETE_APART"),
             global_sequence: is_set("GLOBAL_SEQUENCE").then(AtomicU64::default),
+            ignores_stamps: is_set("IGNORE_STAMPS"),
+            renews_in_vain: is_set("RENEW_IN_VAIN"),
         }
     }
 }
 
 impl Sabotage {
+    pub(super) async fn write_to_roster(
+        &self,
+        store: &Simulated,
+        mut write: RosterWrite,
+    ) -> Result<bool, StoreError> {
+        if let RosterWrite::Replace { expected, row } = &mut write
+            && self.ignores_stamps
+            && let Some(stored) = RosterStore::read(store, 0).await?.iter().find(|stored| stored.id == row.id)
+        {
+            *expected = stored.stamp;
+        }
+        store.write(write).await
+    }
+
     pub(super) async fn commit(
         &self,
         store: &Simulated,

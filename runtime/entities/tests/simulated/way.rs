@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta::cluster::{RosterRow, RosterWrite};
 use regatta_entities::store::{
-    Commit, Epoch, Opened, OutboxStore, Row, Simulated, Span, Sql, SqlRow, SqlStore, Store, StoreError,
-    StoreFuture, Write,
+    Commit, Epoch, Opened, OutboxStore, RosterStore, Row, Simulated, Span, Sql, SqlRow, SqlStore, Store,
+    StoreError, StoreFuture, StoreMode, Write,
 };
 use regatta_harness::behaviour::Setup;
 use tokio::time::sleep;
@@ -32,6 +33,8 @@ pub(crate) struct Faults {
     pub(crate) is_sql_slow: AtomicBool,
     /// How often the bad key has blocked a node.
     pub(crate) blocks: AtomicU64,
+    /// How many writes to the roster all nodes have tried.
+    pub(crate) roster_writes: AtomicU64,
 }
 
 /// The store as one node sees it. It writes 50 MB a second.
@@ -40,6 +43,8 @@ pub(crate) struct Way {
     faults: Arc<Faults>,
     sabotage: Arc<Sabotage>,
     node: String,
+    /// The rows of the roster that this node has last read.
+    rows: Mutex<Vec<RosterRow>>,
 }
 
 impl Way {
@@ -49,7 +54,12 @@ impl Way {
             faults: setup.shared(),
             sabotage: setup.shared(),
             node: setup.node.clone(),
+            rows: Mutex::default(),
         }
+    }
+
+    fn renews_in_vain(&self) -> bool {
+        self.sabotage.renews_in_vain && self.faults.cut.lock().contains(&self.node)
     }
 
     async fn reach(&self) -> Result<&Simulated, StoreError> {
@@ -122,6 +132,10 @@ impl Store for Way {
         self.reach().await?.keys(kind, shards, first, max).await
     }
 
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        Some(self)
+    }
+
     fn outbox(&self) -> Option<&dyn OutboxStore> {
         Some(self)
     }
@@ -151,7 +165,7 @@ impl OutboxStore for Way {
 
     fn read(&self, kind: &'static str, spans: Vec<Span>, bytes_max: usize) -> StoreFuture<'_, Vec<Vec<Row>>> {
         Box::pin(async move {
-            let rows = self.reach().await?.read(kind, spans, bytes_max).await;
+            let rows = OutboxStore::read(self.reach().await?, kind, spans, bytes_max).await;
             if regatta::fault_point!("commits overtake the answer to a read") {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -165,6 +179,39 @@ impl OutboxStore for Way {
 
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
         Box::pin(async move { self.reach().await?.backlog(max).await })
+    }
+}
+
+impl RosterStore for Way {
+    fn mode(&self) -> StoreFuture<'_, StoreMode> {
+        Box::pin(async { self.reach().await?.mode().await })
+    }
+
+    fn mark(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async { self.reach().await?.mark().await })
+    }
+
+    fn unmark(&self) -> StoreFuture<'_, ()> {
+        Box::pin(async { self.reach().await?.unmark().await })
+    }
+
+    fn read(&self, _known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
+        Box::pin(async {
+            if !self.renews_in_vain() {
+                *self.rows.lock() = RosterStore::read(self.reach().await?, 0).await?;
+            }
+            Ok(self.rows.lock().clone())
+        })
+    }
+
+    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
+        Box::pin(async {
+            if self.renews_in_vain() {
+                return Ok(true);
+            }
+            self.faults.roster_writes.fetch_add(1, Relaxed);
+            self.sabotage.write_to_roster(self.reach().await?, write).await
+        })
     }
 }
 

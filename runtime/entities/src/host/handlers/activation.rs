@@ -238,7 +238,8 @@ fn pass_on(mut outcome: Outcome) {
         && change.is_none()
         && writes.is_empty()
         && uncommitted == 0
-        && !host.concerns.has(Concern::Rival);
+        && !host.concerns.has(Concern::Rival)
+        && host.node.has_lease();
     if settings.store.is_none() || reads_on_lease {
         return outcome.release();
     }

@@ -169,7 +169,9 @@ impl Balancer {
             self.back_off.ended(self.rests_until);
         }
 
-        let cannot_serve = self.host.concerns.has(Concern::Cut) || now < self.rests_until;
+        // Without a store, its shards have ended with the lease. With one, the prober decides.
+        let has_no_lease = self.host.store().is_none() && !self.host.node.has_lease();
+        let cannot_serve = self.host.concerns.has(Concern::Cut) || has_no_lease || now < self.rests_until;
         let steps_down = is_leaving || disagreement.is_some() || cannot_serve;
         self.host.concerns.set(Concern::Disagreement, disagreement);
         self.host.concerns.set(Concern::Stuck, self.host.waiting.stuck(self.host.kind, now));

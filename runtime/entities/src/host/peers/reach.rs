@@ -64,7 +64,8 @@ impl Reporter for Starting {
 pub(crate) async fn probe(host: &Host) -> Result<(), StoreError> {
     let Some(store) = host.store() else { return Ok(()) };
     store.open(host.kind, host.layout.shards).await?;
-    store.due(host.kind, vec![0], 0, 1).await.map(drop)
+    store.due(host.kind, vec![0], 0, 1).await?;
+    host.require_lease()
 }
 
 /// Raises [`Concern::Cut`] for as long as the node should have no shards. The balancer acts on it.
@@ -112,7 +113,7 @@ async fn is_cut_alone(host: &Host) -> bool {
 }
 
 async fn fails(host: &Host) -> bool {
-    if !host.concerns.has(Concern::Writes) && !host.concerns.has(Concern::Reads) {
+    if !host.concerns.has(Concern::Writes) && !host.concerns.has(Concern::Reads) && host.node.has_lease() {
         return false;
     }
     tokio::select! {

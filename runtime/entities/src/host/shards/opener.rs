@@ -1,4 +1,4 @@
-//! Opens a shard: gets its name from the voters, and an epoch from the store.
+//! Opens a shard: gets its name from the voters or the roster, and an epoch from the store.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -37,11 +37,16 @@ pub(crate) struct Claims {
 }
 
 impl Opener {
-    /// Returns whether a majority has confirmed the shard's name for this process.
+    /// Returns whether the shard's name was confirmed for this process.
     pub(crate) async fn confirm(&self, pid: Pid) -> bool {
         let name = shard_name(self.host.kind, self.shard);
         let options = ConfirmName { deadline: Some(CONFIRM_WITHIN), ..ConfirmName::default() };
-        let confirmed = self.host.node.register_global_confirmed(&name, pid, options).await;
+        let node = &self.host.node;
+        // Without a store, no epoch fences the shard.
+        let confirmed = match self.host.store() {
+            Some(_) => node.register_global_fenced(&name, pid, options).await,
+            None => node.register_global_confirmed(&name, pid, options).await,
+        };
         confirmed.inspect_err(|error| tracing::debug!(name, %error, "did not get a shard")).is_ok()
     }
 
@@ -135,7 +140,11 @@ impl Opener {
         if self.host.store().is_none() {
             return Ok(Claimed { epoch: Epoch(0), record: ShardRecord::default(), head: 0 });
         }
-        claim_in_store(&self.host, self.host.kind, self.shard, self.host.has_tables).await
+
+        // Without a lease, the shard may have another owner. A claim would interrupt that, and a commit would outdate its reads.
+        self.host.require_lease()?;
+        let claimed = claim_in_store(&self.host, self.host.kind, self.shard, self.host.has_tables).await?;
+        self.host.require_lease().map(|()| claimed)
     }
 }
 

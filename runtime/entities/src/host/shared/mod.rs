@@ -160,6 +160,15 @@ impl Host {
         if is_plain { entity } else { format!("'{entity}'") }
     }
 
+    /// Fails while the node has no lease in its roster. For shards, that is as if it did not reach the store.
+    pub(crate) fn require_lease(&self) -> Result<(), StoreError> {
+        if self.node.has_lease() {
+            Ok(())
+        } else {
+            Err(StoreError::new("the node has not reached the store for a lease"))
+        }
+    }
+
     /// Notes how an operation of the store has ended.
     pub(crate) fn noted<T>(&self, concern: Concern, result: Result<T, StoreError>) -> Result<T, StoreError> {
         let was_failing = self.concerns.set(concern, result.as_ref().err().map(ToString::to_string));

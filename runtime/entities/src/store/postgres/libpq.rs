@@ -6,7 +6,7 @@ use std::path::Path;
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 
-use super::{Postgres, tls};
+use super::{Postgres, keywords, tls};
 use crate::store::contract::StoreError;
 
 pub(super) type Pairs = BTreeMap<String, String>;
@@ -16,8 +16,8 @@ impl Postgres {
     /// variables. Needs the feature `postgres-tls`.
     ///
     /// `sslmode`, `sslrootcert`, `sslcert` and `sslkey` mean what they do in libpq, and their files are read now. But `allow` is
-    /// taken as `prefer`, which uses plain text only if the server offers no TLS, and `verify-full` looks for the host only among
-    /// the alternative names of the certificate. Service files, password files and revocation lists are not read.
+    /// taken as `prefer`, which uses plain text only if the server offers no TLS. `docs/ENTITIES.md` lists the other settings, and
+    /// the few that are refused.
     ///
     /// ```
     /// let store = regatta_entities::store::Postgres::configure("postgres://shop@db/shop?sslmode=require")?;
@@ -47,10 +47,11 @@ fn settings(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Pai
             pairs.entry(key.to_owned()).or_insert(value);
         }
     }
-    pairs.retain(|_, value| !value.is_empty());
-    if let Some(key) = ["service", "passfile", "sslcrl"].into_iter().find(|key| pairs.contains_key(*key)) {
-        return Err(format!("the setting `{key}` is not supported; remove it, or its `PG` variable"));
+    if variable("PGREQUIRESSL").is_some_and(|value| value.starts_with('1')) {
+        pairs.entry("sslmode".to_owned()).or_insert_with(|| "require".to_owned());
     }
+    pairs.retain(|_, value| !value.is_empty());
+    keywords::translate(&mut pairs)?;
 
     // TLS needs a name. libpq's folder of sockets depends on who has built it.
     let folder = if Path::new(DEBIAN_SOCKETS).is_dir() { DEBIAN_SOCKETS } else { "/tmp" };
@@ -88,7 +89,9 @@ fn of_url(url: &str) -> Result<Pairs, String> {
             .decode_utf8()
             .map_err(|_| "the URL has an escape that is not UTF-8".to_owned())
     };
-    all.into_iter().map(|(key, value)| Ok((checked(&decode(key)?)?, decode(value)?.into_owned()))).collect()
+    all.into_iter()
+        .map(|(key, value)| Ok(keywords::modern(checked(&decode(key)?)?, decode(value)?.into_owned())))
+        .collect()
 }
 
 /// `key=value key = 'it\'s quoted'`
@@ -111,7 +114,7 @@ fn of_pairs(mut text: &str) -> Result<Pairs, String> {
                 _ => break,
             }
         }
-        pairs.insert(checked(key.trim())?, value);
+        pairs.extend([keywords::modern(checked(key.trim())?, value)]);
         text = letters.as_str();
     }
     Ok(pairs)
@@ -123,7 +126,7 @@ fn checked(key: &str) -> Result<String, String> {
 }
 
 const DEBIAN_SOCKETS: &str = "/var/run/postgresql";
-const VARIABLES: [(&str, &str); 18] = [
+const VARIABLES: [(&str, &str); 27] = [
     ("host", "PGHOST"),
     ("hostaddr", "PGHOSTADDR"),
     ("port", "PGPORT"),
@@ -140,6 +143,15 @@ const VARIABLES: [(&str, &str); 18] = [
     ("sslcert", "PGSSLCERT"),
     ("sslkey", "PGSSLKEY"),
     ("sslcrl", "PGSSLCRL"),
+    ("sslcrldir", "PGSSLCRLDIR"),
+    ("sslcertmode", "PGSSLCERTMODE"),
+    ("sslsni", "PGSSLSNI"),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION"),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION"),
+    ("gssencmode", "PGGSSENCMODE"),
+    ("require_auth", "PGREQUIREAUTH"),
+    ("requirepeer", "PGREQUIREPEER"),
+    ("min_protocol_version", "PGMINPROTOCOLVERSION"),
     ("service", "PGSERVICE"),
     ("passfile", "PGPASSFILE"),
 ];

@@ -9,11 +9,14 @@
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
+//! | `roster` | what format 3 adds |
 //! | `locks` | finds the rows of a commit that another session has locked |
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
 //! | `replay` | repeats the SQL of a simulated store |
-//! | `libpq`, `tls` | settings as libpq reads them (feature `postgres-tls`) |
+//! | `refusal` | which errors no wait cures, and their remedies |
+//! | `libpq`, `keywords` | settings as libpq reads them; those that the client lacks (feature `postgres-tls`, as the two below) |
+//! | `tls`, `verifier` | the settings of TLS; which certificates of a server are accepted |
 
 mod database;
 mod escape;
@@ -21,19 +24,25 @@ mod history;
 mod horizon;
 mod hosts;
 #[cfg(feature = "postgres-tls")]
+mod keywords;
+#[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
 mod locks;
 mod outbox;
 mod outbox_sql;
+mod refusal;
 #[cfg(all(feature = "simulated", feature = "sqlite"))]
 mod replay;
+mod roster;
 mod session;
 mod sql;
 mod statements;
 #[cfg(feature = "postgres-tls")]
 mod tls;
 mod values;
+#[cfg(feature = "postgres-tls")]
+mod verifier;
 
 use std::fmt;
 use std::ops::Range;
@@ -50,15 +59,17 @@ use self::history::{History, Mark};
 use self::horizon::Horizon;
 use self::line::Line;
 use self::locks::Locked;
+use self::roster::RosterQuery;
+use self::session::Trouble;
 use self::sql::{Query, Settings};
 use self::statements::Pool;
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, SqlStore, Write};
+use super::{OutboxStore, RosterStore, SqlStore, Write};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. The outbox adds two, projections up to two, and queries up to two.
+/// connections, which clones share. A roster adds one, the outbox two, projections up to two, and queries up to two.
 /// They may lead through PgBouncer, in either mode.
 ///
 /// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
@@ -79,6 +90,8 @@ pub struct Postgres {
     /// Readers of the feed, and the count of the backlog, hold up nothing else.
     feeds: Arc<Line>,
     counts: Arc<Line>,
+    /// The renewal of the lease waits for nothing else.
+    roster: Arc<Line>,
     shared: Arc<Shared>,
 }
 
@@ -89,6 +102,7 @@ struct Shared {
     locked: Locked,
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
+    has_seen_mark: AtomicBool,
     projections: Pool,
     queries: Pool,
 }
@@ -116,16 +130,18 @@ impl Postgres {
         let reads = line("1s");
         let feeds = line("1s");
         let counts = line("1s");
+        let roster = line("1s");
         let shared = Shared {
             database,
             history: History::default(),
             horizon: Horizon::default(),
             locked: Locked::default(),
             is_lax: false.into(),
+            has_seen_mark: false.into(),
             projections: Pool::new(),
             queries: Pool::new(),
         };
-        Self { claims, commits, reads, feeds, counts, shared: Arc::new(shared) }
+        Self { claims, commits, reads, feeds, counts, roster, shared: Arc::new(shared) }
     }
 
     /// Asks for the password before each connection, for tokens that expire. This applies to all clones.
@@ -195,6 +211,23 @@ impl Postgres {
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
 
+    /// Runs a statement again if a lock has stopped it. The last bytes of another node's statement may not have arrived, and then the
+    /// server holds its locks until that session is ended.
+    async fn past_stalled(
+        &self,
+        line: &Line,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Trouble> {
+        match line.query(query, values).await {
+            Err(trouble) if trouble.is_lock_timeout() => {
+                self.reads.query(Query::EndStalled, &[]).await?;
+                line.query(query, values).await
+            }
+            result => result,
+        }
+    }
+
     /// Waits only briefly for a lock, and then looks whether it is that of a row. One of a claim is waited for again.
     async fn write(
         &self,
@@ -228,17 +261,13 @@ impl Store for Postgres {
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
-        let number = shard.cast_signed();
-        let claim = async || self.claims.query(Query::Claim, &[&kind, &number]).await;
+        let has_seen_mark = self.shared.has_seen_mark.load(Relaxed);
+        let query = if has_seen_mark { Query::Roster(RosterQuery::Claim) } else { Query::Claim };
 
         let history = &self.shared.history;
         let before = history.epoch(kind, shard);
-        let rows = match claim().await {
-            // The last bytes of the previous owner's commit have not arrived, so the server holds its locks.
-            Err(trouble) if trouble.is_lock_timeout() => {
-                self.reads.query(Query::EndStalled, &[]).await?;
-                claim().await?
-            }
+        let rows = match self.past_stalled(&self.claims, query, &[&kind, &shard.cast_signed()]).await {
+            Err(trouble) if roster::is_of_other_mode(&trouble) => return Err(StoreError::other_mode()),
             result => result?,
         };
 
@@ -306,6 +335,10 @@ impl Store for Postgres {
     fn concerns(&self) -> Vec<String> {
         let lax = self.shared.is_lax.load(Relaxed).then(|| LAX.to_owned());
         self.shared.history.concern().into_iter().chain(lax).chain(self.shared.horizon.concern()).collect()
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        Some(self)
     }
 
     fn outbox(&self) -> Option<&dyn OutboxStore> {

@@ -97,6 +97,8 @@ fn migrate() -> String {
     let tables: String = Table::OF_OUTBOX.iter().map(create).collect();
     format!(
         r#"DO $$ BEGIN
+            IF (SELECT format FROM regatta_store) <> 1 THEN RETURN; END IF;
+            {IDENTITY};
             UPDATE regatta_store SET format = 2 WHERE format = 1;
             IF FOUND THEN
                 {tables}
@@ -172,6 +174,11 @@ fn read(tables: Tables) -> String {
     )
 }
 
+/// A table without a key can be updated only with this setting while it is published for logical replication. Changing it needs the
+/// table's owner, so it is left alone otherwise.
+const IDENTITY: &str = "IF EXISTS (SELECT FROM pg_publication_tables WHERE tablename = 'regatta_store') THEN
+    ALTER TABLE regatta_store REPLICA IDENTITY FULL;
+END IF";
 /// A replay creates this table too.
 pub(super) const PROJECTIONS: &str =
     "CREATE TABLE regatta_projections (name text PRIMARY KEY, checkpoint bytea NOT NULL)";

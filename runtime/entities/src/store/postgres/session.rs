@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error, Row, Statement};
 
+use super::refusal;
 use super::sql::{self, Query, Settings};
 use crate::store::contract::StoreError;
 
@@ -143,11 +144,8 @@ impl From<Error> for Trouble {
 
 impl From<Trouble> for StoreError {
     fn from(trouble: Trouble) -> Self {
-        // The login is refused, or a privilege is missing.
-        let is_lasting = trouble.code().starts_with("28") || trouble.code() == "42501";
         match trouble {
-            Trouble::Server(error) if is_lasting => Self::of(&error).lasting(),
-            Trouble::Server(error) => Self::of(&error),
+            Trouble::Server(error) => refusal::explain(&error),
             Trouble::Other(error) => error,
         }
     }

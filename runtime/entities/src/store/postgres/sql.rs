@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use tokio_postgres::types::Type;
 
 use super::outbox_sql::OutboxQuery;
+use super::roster::RosterQuery;
 
 /// A statement of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +21,7 @@ pub(super) enum Query {
     Keys,
     Kinds,
     Outbox(OutboxQuery),
+    Roster(RosterQuery),
 }
 
 impl Query {
@@ -41,6 +43,7 @@ impl Query {
     pub(super) fn types(self) -> Cow<'static, [Type]> {
         Cow::Borrowed(match self {
             Self::Outbox(query) => return query.types().into(),
+            Self::Roster(query) => query.types(),
             Self::EndStalled | Self::Kinds => &[],
             Self::Open | Self::Claim => const { &[Type::TEXT, Type::INT4] },
             Self::Load => const { &[Type::TEXT, Type::INT4, Type::BYTEA] },
@@ -99,6 +102,7 @@ impl Query {
             }
             Self::Commit => return commit("").into(),
             Self::Outbox(query) => return query.text().into(),
+            Self::Roster(query) => query.text(),
             Self::Locked => {
                 "SELECT key FROM unnest($2, $3) AS wanted (shard, key)
                  WHERE (SELECT true FROM regatta_entities WHERE kind = $1 AND shard = wanted.shard AND key = wanted.key)

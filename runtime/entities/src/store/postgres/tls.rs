@@ -1,18 +1,18 @@
-//! The TLS of [`Postgres::configure`](super::Postgres::configure): what each `sslmode` checks.
+//! The TLS of [`Postgres::configure`](super::Postgres::configure), from the settings of libpq.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, Error, InconsistentKeys, SupportedProtocolVersion};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::libpq::Pairs;
+use super::verifier::Verifier;
 
 /// Takes the settings of TLS, and leaves an `sslmode` that the client knows.
 pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> {
@@ -37,44 +37,90 @@ pub(super) fn connector(pairs: &mut Pairs) -> Result<MakeRustlsConnect, String> 
     let files = [("sslrootcert", "root.crt"), ("sslcert", "postgresql.crt"), ("sslkey", "postgresql.key")];
     let [root, certificate, key] =
         files.map(|(setting, usual)| file(pairs, setting, usual).filter(|_| known != "disable"));
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match &root {
+    // libpq reads this list without being asked.
+    if let Some(list) = file(pairs, "sslcrl", "root.crl").filter(|_| root.is_some()) {
+        return Err(format!("{}: revocation lists are not supported; move the file away", list.display()));
+    }
+    let roots = match &root {
         Some(_) if is_system => rustls_native_certs::load_native_certs().certs,
         Some(path) => certificates(path)?,
         None => Vec::new(),
-    });
-    if roots.is_empty() && (root.is_some() || mode.starts_with("verify")) {
+    };
+
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but every build has ring")]
+    let provider = Arc::new(ring::default_provider());
+    let verifier = Verifier::new(roots, mode == "verify-full", provider.signature_verification_algorithms);
+    if !verifier.has_roots() && is_system {
+        return Err("this system has no root certificates; install its package `ca-certificates`, or set `sslrootcert` to a file".to_owned());
+    }
+    if !verifier.has_roots() && (root.is_some() || mode.starts_with("verify")) {
         return Err(format!(
             "`sslmode={mode}` has no root certificate; set `sslrootcert` to a file with one, or to `system`"
         ));
     }
 
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange, but every build has ring")]
-    let provider = Arc::new(ring::default_provider());
-    let verifier = Verifier {
-        roots,
-        checks_name: mode == "verify-full",
-        algorithms: provider.signature_verification_algorithms,
-    };
-    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder =
+        ClientConfig::builder_with_provider(provider.clone()).with_protocol_versions(&versions(pairs)?);
     let builder = builder
         .map_err(|error| error.to_string())?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
 
+    let certificate = match pairs.remove("sslcertmode").as_deref() {
+        None | Some("allow") => certificate,
+        Some("disable") => None,
+        Some(_) => return Err("`sslcertmode` must be allow or disable".to_owned()),
+    };
     let mut config = match (certificate, key) {
         (None, _) => builder.with_no_client_auth(),
         (Some(_), None) => return Err("`sslcert` needs `sslkey`".to_owned()),
-        (Some(certificate), Some(path)) => {
-            let key = PrivateKeyDer::from_pem_file(&path)
-                .map_err(|error| format!("{}: {error}", path.display()))?;
-            builder
-                .with_client_auth_cert(certificates(&certificate)?, key)
-                .map_err(|error| format!("{}: {error}", path.display()))?
-        }
+        (Some(certificate), Some(key)) => builder.with_client_cert_resolver(Arc::new(
+            SingleCertAndKey::from(own_key(&certificate, &key, &provider)?),
+        )),
     };
     config.alpn_protocols = vec![b"postgresql".to_vec()];
+    config.enable_sni = pairs.remove("sslsni").is_none_or(|wanted| wanted.starts_with('1'));
     Ok(MakeRustlsConnect::new(config))
+}
+
+/// The versions of TLS between the two settings for that. rustls has none below 1.2.
+fn versions(pairs: &mut Pairs) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    let mut minor = |setting: &str, default| {
+        let Some(version) = pairs.remove(setting) else { return Ok(default) };
+        let minor = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"]
+            .iter()
+            .position(|known| known.eq_ignore_ascii_case(&version));
+        minor.ok_or_else(|| format!("`{setting}` must be a version such as TLSv1.3"))
+    };
+    let allowed = minor("ssl_min_protocol_version", 2)?..=minor("ssl_max_protocol_version", 3)?;
+
+    let versions: Vec<_> = [(2, &TLS12), (3, &TLS13)]
+        .into_iter()
+        .filter(|(minor, _)| allowed.contains(minor))
+        .map(|(_, version)| version)
+        .collect();
+    if versions.is_empty() {
+        return Err(
+            "`ssl_min_protocol_version` and `ssl_max_protocol_version` must allow TLSv1.2 or TLSv1.3"
+                .to_owned(),
+        );
+    }
+    Ok(versions)
+}
+
+fn own_key(certificate: &Path, key: &Path, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+    let in_key = |error: &dyn std::error::Error| format!("{}: {error}", key.display());
+    let der = PrivateKeyDer::from_pem_file(key).map_err(|error| in_key(&error))?;
+    let signer = provider.key_provider.load_private_key(der).map_err(|error| in_key(&error))?;
+
+    // rustls cannot compare the key with a certificate of version 1, which the server may accept all the same.
+    let certified = CertifiedKey::new(certificates(certificate)?, signer);
+    match certified.keys_match() {
+        Err(
+            error @ (Error::InconsistentKeys(InconsistentKeys::KeyMismatch) | Error::NoCertificatesPresented),
+        ) => Err(in_key(&error)),
+        _ => Ok(certified),
+    }
 }
 
 /// The file of a setting, or else the usual one of the user if it exists.
@@ -87,60 +133,4 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     CertificateDer::pem_file_iter(path)
         .and_then(Iterator::collect)
         .map_err(|error| format!("{}: {error}", path.display()))
-}
-
-/// As libpq, it checks the issuer whenever there are roots.
-#[derive(Debug)]
-struct Verifier {
-    roots: RootCertStore,
-    checks_name: bool,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if !self.roots.is_empty() {
-            let parsed = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &parsed,
-                &self.roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-            if self.checks_name {
-                verify_server_name(&parsed, name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signed, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }

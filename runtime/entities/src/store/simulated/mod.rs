@@ -2,6 +2,7 @@
 
 mod cost;
 mod outbox;
+mod roster;
 #[cfg(feature = "sqlite")]
 mod statements;
 
@@ -13,12 +14,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use regatta::cluster::{RosterRow, RosterWrite};
 use regatta::{Bytes, fault_point, sometimes};
 use tokio::time::sleep;
 
 use self::cost::Cost;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, Write};
+use super::{OutboxStore, RosterStore, Write};
 use crate::placement::mix;
 
 /// A store in memory for tests whose nodes run in one process. In a scenario, get it from `Setup::shared`.
@@ -59,6 +61,8 @@ struct Tables {
     shards: BTreeMap<(&'static str, u32), Shard>,
     outboxes: BTreeSet<&'static str>,
     rows: outbox::Rows,
+    /// `None` without the mark.
+    roster: Option<BTreeMap<u64, RosterRow>>,
     #[cfg(feature = "sqlite")]
     database: Option<rusqlite::Connection>,
     #[cfg(feature = "sqlite")]
@@ -73,6 +77,8 @@ struct Tables {
 #[derive(Debug, Default)]
 struct Shard {
     epoch: u64,
+    /// Whether the store has got its mark since the last claim.
+    is_fenced: bool,
     /// Each record, and when it is due.
     records: BTreeMap<Arc<str>, (Bytes, Option<u64>)>,
 }
@@ -81,6 +87,7 @@ struct Shard {
 enum Late {
     Claim(&'static str, u32),
     Commit(&'static str, Vec<Commit>, Vec<Write>),
+    Roster(RosterWrite),
 }
 
 impl Simulated {
@@ -149,6 +156,10 @@ impl Simulated {
                     let applied = tables.commit(kind, commits, writes);
                     sometimes!(!applied.is_empty(), "a commit takes effect after it has failed");
                 }
+                Late::Roster(write) => {
+                    let is_applied = tables.roster.as_mut().is_some_and(|rows| write.apply(rows));
+                    sometimes!(is_applied, "a write to the roster takes effect after it has failed");
+                }
             }
         }
         tables
@@ -159,6 +170,7 @@ impl Tables {
     fn claim(&mut self, kind: &'static str, shard: u32) -> Epoch {
         let shard = self.shards.entry((kind, shard)).or_default();
         shard.epoch += 1;
+        shard.is_fenced = false;
         Epoch(shard.epoch)
     }
 
@@ -166,7 +178,7 @@ impl Tables {
         let mut applied = Vec::new();
         for commit in commits {
             let Some(shard) = self.shards.get_mut(&(kind, commit.shard)) else { continue };
-            if Epoch(shard.epoch) != commit.epoch && !self.ignores_epochs {
+            if (shard.is_fenced || Epoch(shard.epoch) != commit.epoch) && !self.ignores_epochs {
                 continue;
             }
 
@@ -264,6 +276,10 @@ impl Store for Simulated {
             Ok(tables.shard_counts.iter().map(|(kind, shards)| ((*kind).to_owned(), *shards)).collect())
         })
         .await
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        Some(self)
     }
 
     fn outbox(&self) -> Option<&dyn OutboxStore> {

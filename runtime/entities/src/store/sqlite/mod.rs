@@ -1,13 +1,15 @@
-//! A store in one SQLite file. `outbox` has the tables of format 2, and `statements` runs those of a program.
+//! A store in one SQLite file. `outbox` has the tables of format 2, `roster` that of format 3, and `statements` runs those of a program.
 //! `pacer` keeps them from taking all of the writer's time.
 
 mod outbox;
 mod pacer;
+mod roster;
 pub(super) mod statements;
 
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
@@ -15,7 +17,7 @@ use tokio::sync::Mutex;
 
 use self::pacer::Pacer;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, SqlStore};
+use super::{OutboxStore, RosterStore, SqlStore};
 
 /// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
 ///
@@ -36,6 +38,7 @@ pub struct Sqlite {
     /// Nor do they wait for the queries of the program.
     queries: Arc<Mutex<Connection>>,
     pacer: Arc<Pacer>,
+    has_seen_mark: Arc<AtomicBool>,
 }
 
 impl Sqlite {
@@ -66,6 +69,7 @@ impl Sqlite {
                 reader: Arc::new(reader.into()),
                 queries,
                 pacer: Arc::default(),
+                has_seen_mark: Arc::default(),
             })
         };
         open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
@@ -82,14 +86,20 @@ impl Store for Sqlite {
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
+        let has_seen_mark = self.has_seen_mark.load(Relaxed);
+        let statement = if has_seen_mark { roster::CLAIM } else { CLAIM };
+
         // In a transaction of its own, so that a failed sync is an error.
         let claim = move |db: &mut Connection| {
             let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            if roster::is_marked(&transaction)? != has_seen_mark {
+                return Ok(None);
+            }
             let epoch: i64 =
-                transaction.prepare_cached(CLAIM)?.query_row(params![kind, shard], |row| row.get(0))?;
-            transaction.commit().map(|()| Epoch(epoch.cast_unsigned()))
+                transaction.prepare_cached(statement)?.query_row(params![kind, shard], |row| row.get(0))?;
+            transaction.commit().map(|()| Some(Epoch(epoch.cast_unsigned())))
         };
-        run(&self.writer, claim).await
+        run(&self.writer, claim).await?.ok_or_else(StoreError::other_mode)
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
@@ -166,6 +176,10 @@ impl Store for Sqlite {
                 .collect()
         };
         run(&self.reader, list).await
+    }
+
+    fn roster(&self) -> Option<&dyn RosterStore> {
+        Some(self)
     }
 
     fn outbox(&self) -> Option<&dyn OutboxStore> {

@@ -68,11 +68,11 @@ impl OutboxStore for Sqlite {
     }
 }
 
-fn is_format_1(db: &Connection) -> rusqlite::Result<bool> {
+pub(super) fn is_format_1(db: &Connection) -> rusqlite::Result<bool> {
     db.query_row("SELECT format = 1 FROM regatta_store", [], |row| row.get(0))
 }
 
-fn migrate(db: &Connection) -> rusqlite::Result<()> {
+pub(super) fn migrate(db: &Connection) -> rusqlite::Result<()> {
     for table in Table::OF_OUTBOX {
         let name = table.name();
         db.execute_batch(&format!(

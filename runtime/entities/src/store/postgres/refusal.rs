@@ -1,0 +1,82 @@
+//! Which errors no wait cures. A node that gets one at its start ends with the remedy, instead of trying for ever.
+
+use tokio_postgres::Error;
+
+use crate::store::contract::StoreError;
+
+pub(super) fn explain(error: &Error) -> StoreError {
+    let plain = StoreError::of(error);
+    let remedy = match error.code() {
+        Some(state) => of_server(state.code()),
+        None => of_tls(error).or_else(|| of_client(&plain.to_string())),
+    };
+    match remedy {
+        Some(remedy) => StoreError::new(format!("{plain}; {remedy}")).lasting(),
+        None => plain,
+    }
+}
+
+/// By SQLSTATE.
+fn of_server(state: &str) -> Option<&'static str> {
+    Some(match state {
+        "28000" | "28P01" => "check the user, its password or certificate, and pg_hba.conf",
+        "3D000" => "create the database, or correct its name",
+        "3F000" => "create a schema in the `search_path` of the user",
+        "42501" => "grant that to the user",
+        _ => return None,
+    })
+}
+
+/// tokio-postgres tells the kind of an error only in its text.
+fn of_client(text: &str) -> Option<&'static str> {
+    let remedies = [
+        ("server does not support TLS", "turn `ssl` on in PostgreSQL, or lower `sslmode`"),
+        ("password missing", "add it to the URL, or set PGPASSWORD"),
+        ("channel binding", "use TLS and the method scram-sha-256, or lower `channel_binding`"),
+        ("unsupported authentication method", "use scram-sha-256 or a client certificate in pg_hba.conf"),
+        ("invalid configuration", "correct the settings"),
+    ];
+    remedies.into_iter().find(|(cause, _)| text.contains(cause)).map(|(_, remedy)| remedy)
+}
+
+#[cfg(not(feature = "postgres-tls"))]
+const fn of_tls(_: &Error) -> Option<&'static str> {
+    None
+}
+
+#[cfg(feature = "postgres-tls")]
+fn of_tls(error: &Error) -> Option<&'static str> {
+    use std::error::Error as _;
+
+    use rustls::CertificateError::{
+        Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet, NotValidYetContext,
+        UnknownIssuer,
+    };
+    use rustls::{AlertDescription, Error as Tls};
+
+    let io: &std::io::Error = error.source()?.downcast_ref()?;
+    Some(match io.get_ref()?.downcast_ref()? {
+        Tls::InvalidCertificate(NotValidYet | NotValidYetContext { .. })
+        | Tls::AlertReceived(AlertDescription::InternalError | AlertDescription::CloseNotify) => return None,
+        Tls::InvalidCertificate(Expired | ExpiredContext { .. }) => {
+            "renew the server's certificate, or correct this machine's clock"
+        }
+        Tls::InvalidCertificate(UnknownIssuer) => {
+            "set `sslrootcert` to the CA that has signed the server's certificate"
+        }
+        Tls::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
+            "connect by a name that the certificate has, or use `sslmode=verify-ca`"
+        }
+        Tls::InvalidCertificate(_) => {
+            "set `sslrootcert` to the CA of the server's certificate, which must have version 3 and be no CA itself, or to a self-signed one"
+        }
+        Tls::AlertReceived(AlertDescription::HandshakeFailure | AlertDescription::ProtocolVersion)
+        | Tls::PeerIncompatible(_) => {
+            "the server needs TLS 1.2 or 1.3, and a key of RSA with at least 2048 bits, P-256, P-384 or Ed25519"
+        }
+        Tls::AlertReceived(_) => {
+            "check that the server's `ssl_ca_file` has the CA of `sslcert`, and that both are valid"
+        }
+        _ => return None,
+    })
+}

@@ -1,5 +1,6 @@
 """A customer who keeps using the HTTP front, and repeats a request on the next node until it has an answer."""
 
+import contextlib
 import itertools
 import json
 import threading
@@ -9,7 +10,7 @@ import uuid
 from collections.abc import Callable
 from http.client import HTTPException
 
-from commands import require, step, until
+from commands import Failed, require, step, until
 
 PRICE = 3
 # The service lists at most 100 orders.
@@ -25,10 +26,12 @@ class Buyer(threading.Thread):
         self.addresses = addresses()
         self.tickets: list[int] = []
         self.orders = 0
+        self.failures: list[str] = []
         self.turns = itertools.count()
         self.stopping = threading.Event()
 
     def run(self) -> None:
+        threading.Thread(target=self.follow_addresses, daemon=True).start()
         while not self.stopping.wait(0.02):
             self.tickets.append(int(self.insist("/wallets/tickets", {"coins": 1})))
             if len(self.tickets) % TICKETS_PER_ORDER == 1:
@@ -37,6 +40,12 @@ class Buyer(threading.Thread):
                 self.insist("/carts/alice", {"item": "tea"})
                 self.insist("/carts/alice/checkout", {})
                 self.orders += 1
+
+    def follow_addresses(self) -> None:
+        """As the proxy of a Service does."""
+        while not self.stopping.wait(1):
+            with contextlib.suppress(Failed):
+                self.addresses = self.find_addresses() or self.addresses
 
     def stop_and_check(self) -> None:
         self.stopping.set()
@@ -55,14 +64,15 @@ class Buyer(threading.Thread):
     def insist(self, path: str, body: object) -> str:
         key = uuid.uuid4().hex
         while True:
-            address = self.addresses[next(self.turns) % len(self.addresses)]
+            addresses = self.addresses
+            address = addresses[next(self.turns) % len(addresses)]
             try:
                 return fetch(f"http://{address}:3000{path}", body, key)
             except (OSError, HTTPException) as error:
+                self.failures.append(f"{address}{path}: {error}")
                 with open("buyer.log", "a") as log:
-                    print(path, error, file=log)
+                    print(self.failures[-1], file=log)
                 time.sleep(0.2)
-                self.addresses = until("a node is ready", self.find_addresses)
 
 
 def fetch(url: str, body: object = None, key: str | None = None) -> str:

@@ -1,13 +1,13 @@
 """The drill with the Compose file."""
 
-import os
 import secrets
-from collections.abc import Iterable
+from collections.abc import Callable
 from pathlib import Path
 
 import image
-from commands import Failed, require, run, start, step, until
-from drill import drill, names
+from buyer import fetch
+from commands import Failed, require, run, start
+from drill import drill
 
 ADDRESS = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
 PASSWORD = secrets.token_hex()
@@ -24,60 +24,52 @@ def test() -> None:
 
 
 class Compose:
-    def up(self) -> None:
+    rolls = False
+
+    def __init__(self) -> None:
+        self.size = 3
+
+    def up(self, secret: str) -> None:
         start("exits", "docker", "events", "--filter", "event=die", "--format", "{{.Actor.Attributes.exitCode}}")
-        start("renewal", "regatta", "ca", "renew", "--watch")
-        self.prepare(3)
-        compose("up", "--wait")
+        self.set_secret(secret)
 
         volumes = run("docker", "volume", "ls", "--quiet").split()
         require(volumes == ["shop_database"], f"the volume must be named after the service, but there are {volumes}")
+        published = compose("port", "shop", "3000").strip()
+        require(fetch(f"http://{published}/carts/alice") == "[]", "the published port does not lead to the front")
 
-        step("attach through the published port")
-        run("regatta", "ca", "issue", "--operator", "alice")
-        attach = ["regatta", "attach", "127.0.0.1:4370", "--identity", "certs/operators/alice"]
-        until("another node lists its processes", lambda: "shop-1#" in run(*attach, "ps", "shop-1"))
+    def scale(self, size: int) -> None:
+        self.size = size
+        compose("up", "--wait", "--scale", f"shop={size}")
 
-    def update(self, tag: str) -> None:
+    def updates(self) -> dict[str, Callable[[], None]]:
+        return {"update the image": self.update}
+
+    def update(self) -> None:
+        run("docker", "tag", "shop:1", "shop:2")
         file = Path("compose.yaml")
-        file.write_text(file.read_text().replace("shop:1", tag))
-        self.up_in_turn(names(3))
+        file.write_text(file.read_text().replace("shop:1", "shop:2"))
+        self.scale(self.size)
 
-    def grow_to(self, size: int) -> None:
-        self.prepare(size)
-        self.up_in_turn(reversed(names(size)))
+    def set_secret(self, secret: str) -> None:
+        Path(".env").write_text(f"SECRET={secret}\nPASSWORD={PASSWORD}\n")
+        self.scale(self.size)
 
-    def expect(self, size: int) -> None:
-        self.prepare(size)
-        self.up_in_turn(names(size))
+    def kill(self, nodes: list[str]) -> None:
+        """A node has the name of its host, which is the id of its container."""
+        run("docker", "rm", "--force", *nodes)
+        self.scale(self.size)
 
-    def stop(self, node: str) -> None:
-        compose("rm", "--stop", "--force", node)
+    def attach_inside(self, command: str) -> str:
+        return compose("exec", "--no-TTY", "shop", "regatta", "attach", command)
 
-    def kill(self, node: str) -> None:
-        compose("kill", node)
-        self.stop(node)
-
-    def revive(self, node: str) -> None:
-        self.up_in_turn([node])
-
-    def address(self, node: str) -> str:
-        return run("docker", "inspect", "--format", ADDRESS, f"shop-{node}-1").strip()
-
-    def ready_addresses(self) -> list[str]:
+    def ready(self) -> dict[str, str]:
         containers = run("docker", "ps", "--quiet", "--filter=health=healthy", "--filter=name=shop-shop-").split()
-        return run("docker", "inspect", "--format", ADDRESS, *containers).split()
+        listed = run("docker", "inspect", "--format", "{{.Config.Hostname}}=" + ADDRESS, *containers)
+        return dict(pair.split("=") for pair in listed.split() if not pair.endswith("="))
 
     def exit_codes(self) -> list[int]:
         return [int(code) for code in Path("exits.log").read_text().split()]
-
-    def prepare(self, size: int) -> None:
-        run("chmod", "-R", "g+rX", "certs/nodes")
-        Path(".env").write_text(f"KEY_GROUP={os.getgid()}\nNODES={size}\nPASSWORD={PASSWORD}\n")
-
-    def up_in_turn(self, nodes: Iterable[str]) -> None:
-        for node in nodes:
-            compose("up", "--wait", node)
 
 
 def compose(*arguments: str) -> str:

@@ -1,104 +1,131 @@
 """What an operator does to a cluster in its life, as docs/DEPLOY.md describes it, while a customer buys."""
 
 import re
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol
 
 from buyer import Buyer, fetch
 from commands import Failed, require, run, step, until
 
-EXPIRY = "regatta_certificate_expiry_timestamp_seconds"
+# So many keys leave hardly any of the 64 shards of a kind out.
+KEYS = [f"/wallets/probe-{number}" for number in range(300)]
+RECOVERY_S = 15
 
 
 class Addresses(Protocol):
     def address(self, node: str) -> str: ...
 
 
-class Cluster(Addresses, Protocol):
+class Cluster(Protocol):
     """Compose or Kubernetes."""
 
-    def up(self) -> None: ...
-    def update(self, tag: str) -> None: ...
-    def grow_to(self, size: int) -> None: ...
-    def expect(self, size: int) -> None: ...
-    def stop(self, node: str) -> None: ...
-    def kill(self, node: str) -> None: ...
-    def revive(self, node: str) -> None: ...
-    def ready_addresses(self) -> list[str]: ...
+    # Whether it replaces replicas in turn, and first takes each out of its list of addresses.
+    rolls: bool
+
+    def up(self, secret: str) -> None: ...
+    def scale(self, size: int) -> None: ...
+    def updates(self) -> dict[str, Callable[[], None]]: ...
+    def set_secret(self, secret: str) -> None: ...
+    def kill(self, nodes: list[str]) -> None: ...
+    def attach_inside(self, command: str) -> str: ...
+    def ready(self) -> dict[str, str]: ...
     def exit_codes(self) -> list[int]: ...
 
 
 def drill(cluster: Cluster) -> None:
-    step("start three nodes")
-    run("regatta", "ca", "init", *names(3))
-    cluster.up()
-    buyer = Buyer(cluster.ready_addresses)
+    step("start three replicas")
+    secret = new_secret()
+    cluster.up(secret)
+    buyer = Buyer(lambda: list(cluster.ready().values()))
     buyer.start()
     works(cluster, buyer, 3)
 
-    step("renew their certificates")
-    before = {node: metric(cluster, node, EXPIRY) for node in names(3)}
-    run("regatta", "ca", "renew", *names(3))
-    for node, expiry in before.items():
-        until(f"{node} has its new certificate", lambda: metric(cluster, node, EXPIRY) > expiry)
-    require(cluster.exit_codes() == [], "a node has ended")
-    works(cluster, buyer, 3)
+    step("attach inside a container, without any option")
+    listed = cluster.attach_inside("nodes")
+    require(all(node in listed for node in cluster.ready()), f"a replica is missing:\n{listed}")
 
-    step("restart them in turn, with another image")
-    run("docker", "tag", "shop:1", "shop:2")
-    cluster.update("shop:2")
-    codes = cluster.exit_codes()
-    require(codes == [0, 0, 0], f"each node must leave once, and in order, but the exit codes are {codes}")
-    works(cluster, buyer, 3)
+    step("rotate the secret")
+    new = new_secret()
+    for secrets in [f"{secret},{new}", f"{new},{secret}", new]:
+        cluster.set_secret(secrets)
+        works(cluster, buyer, 3)
 
-    for size in [4, 5]:
-        step(f"grow to {size}")
-        run("regatta", "ca", "issue", names(size)[-1])
-        cluster.grow_to(size)
+    for name, update in cluster.updates().items():
+        step(name)
+        update()
+        works(cluster, buyer, 3)
+
+    for size in [1, 8, 2, 5]:
+        step(f"scale to {size}")
+        cluster.scale(size)
         works(cluster, buyer, size)
 
-    step("shrink to 4")
-    cluster.expect(4)
-    cluster.stop("shop-4")
-    works(cluster, buyer, 4)
+    step(f"so far, {len(buyer.failures)} requests have failed, and {len(buyer.tickets)} deposits were answered")
+    require(not cluster.rolls or not buyer.failures, f"none may fail, but: {buyer.failures[:5]}")
+    codes = cluster.exit_codes()
+    require(set(codes) == {0}, f"each replica must leave in order, but the exit codes are {codes}")
 
-    step("shrink to 3, with a node that is killed before it can leave")
-    cluster.expect(3)
-    cluster.kill("shop-3")
+    kill_all_but_one(cluster)
+    works(cluster, buyer, 5)
+
+    step("scale to 3, and kill ten replicas in a row")
+    cluster.scale(3)
     works(cluster, buyer, 3)
+    for _ in range(10):
+        cluster.kill([min(cluster.ready())])
+        works(cluster, buyer, 3)
 
-    step("start it once more, and let it leave")
-    cluster.revive("shop-3")
-    cluster.stop("shop-3")
-    works(cluster, buyer, 3)
-
-    # Two nodes are a majority only if shop-3 no longer counts.
-    step("lose one more")
-    cluster.kill("shop-2")
-    works(cluster, buyer, 2)
-
+    until("`check` has no finding", lambda: cluster.attach_inside("check"))
     buyer.stop_and_check()
 
 
-def names(size: int) -> list[str]:
-    return [f"shop-{number}" for number in range(size)]
+def kill_all_but_one(cluster: Cluster) -> None:
+    step("kill all replicas but one")
+    (_, address), *others = cluster.ready().items()
+
+    def answers(key: str) -> float:
+        until(f"{key} answers", lambda: fetch(f"http://{address}:3000{key}"))
+        return time.monotonic()
+
+    before = metric_at(address, "regatta_nodes_down_total")
+    with ThreadPoolExecutor(8) as pool:
+        began = time.monotonic()
+        killed = pool.submit(cluster.kill, [node for node, _ in others])
+        # Otherwise a key might answer before its replica is killed.
+        lost = before + len(others)
+        until("the last replica has lost the others", lambda: metric_at(address, "regatta_nodes_down_total") >= lost)
+        took = max(pool.map(answers, KEYS)) - began
+        killed.result()
+
+    step(f"  every key has answered after {took:.1f} s")
+    require(took <= RECOVERY_S, f"that is more than {RECOVERY_S} s")
 
 
 def works(cluster: Cluster, buyer: Buyer, size: int) -> None:
-    """Waits until the nodes are ready and see exactly each other, and then for more answers."""
-    for node in names(size):
-        until(f"{node} sees {size - 1} others", lambda: metric(cluster, node, "regatta_members") == size - 1)
-        until(f"{node} is ready", lambda: metric(cluster, node, "regatta_ready") == 1)
+    """Waits until so many replicas are ready and see exactly each other, and then for more answers."""
 
-    # At 50 a second, these take longer than the lease of a node that has lost its majority.
-    wanted = len(buyer.tickets) + 200
+    def is_whole() -> bool:
+        seen = [metric_at(address, "regatta_members") for address in cluster.ready().values()]
+        require(seen == [size - 1] * size, f"the ready replicas see {seen} others")
+        return True
+
+    until(f"{size} replicas see each other", is_whole)
+    wanted = len(buyer.tickets) + 50
     until("more requests are answered", lambda: len(buyer.tickets) >= wanted)
 
 
-def metric(cluster: Addresses, node: str, name: str, label: str = "") -> float:
-    address = cluster.address(node)
-    require(address, f"{node} has no address")
+def new_secret() -> str:
+    return run("regatta", "secret", "new").strip()
 
+
+def metric(cluster: Addresses, node: str, name: str, label: str = "") -> float:
+    return metric_at(cluster.address(node), name, label)
+
+
+def metric_at(address: str, name: str, label: str = "") -> float:
     found = re.search(rf"^{name}(?:{{.*{label}.*}})? (\S+)$", fetch(f"http://{address}:9370/metrics"), re.MULTILINE)
     if not found:
-        raise Failed(f"{node} has no metric {name}")
+        raise Failed(f"{address} has no metric {name}")
     return float(found[1])

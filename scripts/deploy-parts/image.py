@@ -8,6 +8,8 @@ from pathlib import Path
 from commands import require, run, step
 
 POSTGRES = "postgres:17"
+# With these, the Dockerfile installs no package.
+ROOT_CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 
 
 def build() -> None:
@@ -18,11 +20,13 @@ def build() -> None:
         copy(find(program), root / "bin" / program)
     for program in ["sh", "sleep"]:
         (root / "bin" / program).symlink_to("busybox")
-    copy_libraries([find("bash"), find("busybox"), find("shop")], root)
+    copy_libraries([find(program) for program in ["bash", "busybox", "regatta", "shop"]], root)
+    copy(ROOT_CERTIFICATES, root / ROOT_CERTIFICATES.relative_to("/"))
     import_image(root, "base", ['CMD ["/bin/sleep", "1d"]'])
 
     Path("bin").mkdir()
-    run("strip", "-o", "bin/shop", find("shop"))
+    for program in ["regatta", "shop"]:
+        run("strip", "-o", f"bin/{program}", find(program))
     run("docker", "build", "--build-arg", "BASE=base", "--tag", "shop:1", ".")
 
     build_postgres(root)
@@ -37,7 +41,6 @@ def build_postgres(root: Path) -> None:
         shutil.copytree(folder, root / folder.relative_to("/"), symlinks=True, ignore=shutil.ignore_patterns("bitcode", "llvmjit*"))
     copy_libraries([installed / "bin" / program for program in ["initdb", "pg_isready", "postgres"]], root)
 
-    (root / "etc").mkdir()
     (root / "etc/passwd").write_text("postgres:x:999:999::/:/bin/sh\n")
     (root / "start").write_text(START_POSTGRES)
     data = "var/lib/postgresql/data"

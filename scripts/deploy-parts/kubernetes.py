@@ -3,18 +3,19 @@
 import json
 import re
 import secrets
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
-from typing import Any
 
 import image
 import laptop
 import one_node
-from commands import PATIENCE_S, Failed, refused, require, run, start, step, until
-from drill import drill, names
+from commands import Failed, refused, require, run, start, step, until
+from drill import drill
 from one_node import ctr, kubectl
 
-COMMON = Path("kubernetes.yaml")
-NODE = Path("node.yaml")
+MANIFESTS = Path("kubernetes.yaml")
+PODS = ["pods", "--selector=app=shop"]
 
 
 def test_manifests() -> None:
@@ -23,32 +24,27 @@ def test_manifests() -> None:
     step("check the manifests: strictly, and against the Pod Security Standard `restricted`")
     levels = [f"pod-security.kubernetes.io/{mode}=restricted" for mode in ["enforce", "warn"]]
     kubectl("label", "namespace", "default", *levels)
-    manifests = "---\n".join([COMMON.read_text(), *(manifest(node, 3) for node in names(3))])
+    manifests = MANIFESTS.read_text()
     check(manifests)
 
     # Each of these mistakes shows that one of the checks is on.
     for right, wrong, complaint in [
-        ("podManagementPolicy", "podManagement", "unknown field"),
-        ("maxUnavailable: 1", "maxUnavailable: -1", "Invalid value"),
+        ("minReadySeconds", "minReady", "unknown field"),
+        ("maxUnavailable: 0", "maxUnavailable: -1", "Invalid value"),
         ("runAsNonRoot: true", "runAsNonRoot: false", "PodSecurity"),
     ]:
         refused(complaint, check, manifests.replace(right, wrong))
-
-    for node in names(3):
-        volumes = pod_spec(node)["volumes"]
-        mounted = [volume.get("secret", {}).get("secretName") for volume in volumes]
-        require(mounted == [node], f"{node} must mount only its own Secret, but has {volumes}")
 
 
 def test() -> None:
     image.build()
     test_manifests()
-    start_database()
+    database = start_database()
     # Before any pod: the first `ip netns add` mounts over /run/netns, and earlier namespaces can then not be removed.
     laptop.create(one_node.ADDRESS)
     one_node.start_node()
     try:
-        drill(Kubernetes())
+        drill(Kubernetes(database))
     except Failed:
         Path("pods.log").write_text(kubectl("get", "pods", "--output", "wide"))
         Path("events.log").write_text(kubectl("events"))
@@ -58,127 +54,89 @@ def test() -> None:
 
 
 class Kubernetes:
-    def up(self) -> None:
+    rolls = True
+
+    def __init__(self, database: str) -> None:
+        self.database = database
+
+    def up(self, secret: str) -> None:
+        """With the commands at the top of the manifests."""
         one_node.import_image("shop:1")
-
         ended = "{.status.containerStatuses[*].state.terminated['containerID','exitCode']}"
-        start("exits", "kubectl", "get", "pods", "--selector=app=shop", "--watch", f"--output=jsonpath={ended}{{'\\n'}}")
-        start("renewal", "regatta", "ca", "renew", "--watch", "--copy", "./copy-to-secret")
-        kubectl("apply", "--filename", COMMON)
-        roll_out(3)
-        default_mode_is_refused()
-        attach_through_port_forward(self)
+        start("exits", "kubectl", "get", *PODS, "--watch", f"--output=jsonpath={ended}{{'\\n'}}")
 
-    def update(self, tag: str) -> None:
-        one_node.import_image(tag)
-        NODE.write_text(NODE.read_text().replace("shop:1", tag))
-        roll_out(3)
+        values = [f"--from-literal=database={self.database}", f"--from-literal=secret={secret}"]
+        kubectl("create", "secret", "generic", "shop", *values)
+        kubectl("apply", "--filename", MANIFESTS)
+        rollout("status")
+        self.attach_through_port_forward(secret)
 
-        images = kubectl("get", "pods", "--selector=app=shop", "--output=jsonpath={..spec.containers[*].image}")
-        require(images.split() == [tag] * 3, f"the pods run {images}")
+    def scale(self, size: int) -> None:
+        kubectl("scale", "deployment/shop", f"--replicas={size}")
 
-    def grow_to(self, size: int) -> None:
-        roll_out(size)
-        if size == 5:
-            only_one_pod_is_evicted()
+    def updates(self) -> dict[str, Callable[[], None]]:
+        return {f"rollout {verb}": partial(self.replace_all, verb) for verb in ["restart", "undo"]}
 
-    def expect(self, size: int) -> None:
-        roll_out(size)
+    def set_secret(self, secret: str) -> None:
+        kubectl("patch", "secret", "shop", "--patch", json.dumps({"stringData": {"secret": secret}}))
+        self.replace_all("restart")
 
-    def stop(self, node: str) -> None:
-        kubectl("delete", "statefulset", node, "--ignore-not-found")
-        kubectl("wait", "--for=delete", f"pod/{node}-0", "--timeout=3m")
+    def replace_all(self, verb: str) -> None:
+        before = self.ready().keys()
+        rollout(verb)
+        rollout("status")
+        require(before.isdisjoint(self.ready()), f"`rollout {verb}` has kept some of {before}")
 
-    def kill(self, node: str) -> None:
-        container = field(f"{node}-0", ".status.containerStatuses[0].containerID").removeprefix("containerd://")
-        # Stopped, it cannot react to SIGTERM. Killed before its pod is deleted, it would be started again.
-        ctr("tasks", "kill", "--signal", "SIGSTOP", container)
-        kubectl("delete", "statefulset", node)
-        until(f"{node} is being deleted", lambda: field(f"{node}-0", ".metadata.deletionTimestamp"))
-        ctr("tasks", "kill", "--signal", "SIGKILL", container)
-        self.stop(node)
+    def kill(self, nodes: list[str]) -> None:
+        listed = kubectl("get", "pods", *nodes, "--output=jsonpath={..status.containerStatuses[0].containerID}")
+        containers = listed.replace("containerd://", "").split()
 
-    def revive(self, node: str) -> None:
-        run("env", "NODES=3", "./roll-out", node)
+        # Stopped, they cannot react to SIGTERM. Killed before their pods are deleted, they would come back under their names.
+        for container in containers:
+            ctr("tasks", "kill", "--signal", "SIGSTOP", container)
+        kubectl("delete", "pods", *nodes, "--wait=false")
+        for container in containers:
+            ctr("tasks", "kill", "--signal", "SIGKILL", container)
+        until("they are not ready", lambda: self.ready().keys().isdisjoint(nodes))
 
-    def ready_addresses(self) -> list[str]:
-        ready = "{.items[*].endpoints[?(@.conditions.ready==true)].addresses[0]}"
-        front = "--selector=kubernetes.io/service-name=shop-front"
-        return kubectl("get", "endpointslices", front, f"--output=jsonpath={ready}").split()
+    def attach_inside(self, command: str) -> str:
+        return kubectl("exec", min(self.ready()), "--", "regatta", "attach", command)
+
+    def ready(self) -> dict[str, str]:
+        pairs = "{range .items[*].endpoints[?(@.conditions.ready==true)]}{.targetRef.name}={.addresses[0]} {end}"
+        listed = kubectl("get", "endpointslices", "--selector=kubernetes.io/service-name=shop", f"--output=jsonpath={pairs}")
+        return dict(pair.split("=") for pair in listed.split())
 
     def address(self, node: str) -> str:
-        return field(f"{node}-0", ".status.podIP")
+        return self.ready()[node]
 
     def exit_codes(self) -> list[int]:
         codes = dict(re.findall(r"^(containerd://\S+) (\d+)$", Path("exits.log").read_text(), re.MULTILINE))
         return [int(code) for code in codes.values()]
 
+    def attach_through_port_forward(self, secret: str) -> None:
+        step("attach through kubectl port-forward, as an operator without the secret")
+        run("env", f"REGATTA_SECRET={secret}", "regatta", "secret", "issue", "alice", "certs/operators/alice")
+        until("three pods are listed", lambda: len(self.ready()) == 3)
+        nodes = sorted(self.ready())
+        forwarder = laptop.forward("kubectl", "port-forward", f"pod/{nodes[0]}", "4370")
 
-def start_database() -> None:
-    """Outside of the cluster, as the manifests expect."""
+        laptop.look_around(self, nodes)
+        # It can exit when a pod resets a stream.
+        require(forwarder.poll() is None, "kubectl port-forward has ended")
+        forwarder.terminate()
+
+
+def start_database() -> str:
+    """Outside of the cluster, as the manifests expect. Returns its URL."""
     password = secrets.token_hex()
     run("docker", "run", "--detach", "--network=host", f"--env=POSTGRES_PASSWORD={password}", image.POSTGRES)
-    url = f"postgres://postgres:{password}@{one_node.ADDRESS}/postgres"
-    kubectl("create", "secret", "generic", "shop-database", f"--from-literal=url={url}")
+    return f"postgres://postgres:{password}@{one_node.ADDRESS}/postgres"
 
 
-def default_mode_is_refused() -> None:
-    """For a key in a folder of its volume."""
-    spec = pod_spec("shop-0")
-    spec["restartPolicy"] = "Never"
-    items = [{"key": file, "path": f"folder/{file}"} for file in ["node.pem", "node-key.pem", "roots.pem", "crl.pem"]]
-    spec["volumes"][0]["secret"] = {"secretName": "shop-0", "items": items}
-    identity = next(variable for variable in spec["containers"][0]["env"] if variable["name"] == "REGATTA_IDENTITY")
-    identity["value"] += "/folder"
-
-    one_node.create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "exposed"}, "spec": spec})
-    until("a key with the default mode is refused", lambda: "644" in kubectl("logs", "exposed"))
-    until("that node has failed", lambda: field("exposed", ".status.phase") == "Failed")
-    kubectl("delete", "pod", "exposed")
-
-
-def attach_through_port_forward(cluster: Kubernetes) -> None:
-    """With the commands at the top of kubernetes.yaml."""
-    step("attach through kubectl port-forward")
-    run("regatta", "ca", "issue", "--operator", "alice")
-    forwarder = laptop.forward("kubectl", "port-forward", "pod/shop-0-0", "4370")
-
-    laptop.look_around(cluster)
-    # It can exit when a pod resets a stream.
-    require(forwarder.poll() is None, "kubectl port-forward has ended")
-    forwarder.terminate()
-
-
-def only_one_pod_is_evicted() -> None:
-    def evict(pod: str) -> str:
-        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
-        url = f"/api/v1/namespaces/default/pods/{pod}/eviction"
-        return kubectl("create", "--raw", url, "--filename", "-", stdin=json.dumps(eviction))
-
-    step("evict a pod, and try a second one")
-    evicted = field("shop-1-0", ".metadata.uid")
-    until("the budget allows an eviction", lambda: evict("shop-1-0"))
-    refused("disruption budget", lambda: evict("shop-2-0"))
-    until("the pod is replaced", lambda: field("shop-1-0", ".metadata.uid") != evicted)
-
-
-def roll_out(size: int) -> None:
-    run("./roll-out", *names(size), patience_s=size * PATIENCE_S)
-
-
-def manifest(node: str, size: int) -> str:
-    return NODE.read_text().replace("$NODE", node).replace("$COUNT", str(size))
-
-
-def pod_spec(node: str) -> dict[str, Any]:
-    parsed = kubectl("create", "--dry-run=client", "--output=json", "--filename", "-", stdin=manifest(node, 3))
-    spec: dict[str, Any] = json.loads(parsed)["spec"]["template"]["spec"]
-    return spec
+def rollout(verb: str) -> None:
+    kubectl("rollout", verb, "deployment/shop")
 
 
 def check(manifests: str) -> None:
     kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename", "-", stdin=manifests)
-
-
-def field(pod: str, path: str) -> str:
-    return kubectl("get", "pod", pod, f"--output=jsonpath={{{path}}}")

@@ -1,4 +1,4 @@
-"""An operator's machine: a network namespace that reaches the cluster only through a port that is forwarded to shop-0."""
+"""An operator's machine: a network namespace that reaches the cluster only through a port that is forwarded to one node."""
 
 import itertools
 import json
@@ -13,11 +13,10 @@ from typing import Any
 
 from buyer import fetch
 from commands import refused, require, run, start, step, until
-from drill import Addresses, metric, names
+from drill import Addresses, metric
 
 ON_LAPTOP = ["ip", "netns", "exec", "laptop"]
 FORWARDED = "127.0.0.1:4370"
-RELAY = "shop-0"
 
 
 def create(gateway: str) -> None:
@@ -54,21 +53,22 @@ def statuses() -> dict[str, str]:
     return {row["node"]: row["status"] for row in rows("nodes")}
 
 
-def look_around(cluster: Addresses) -> None:
-    """Inspects a cluster of three as the operator alice."""
-    for node in names(3):
+def look_around(cluster: Addresses, nodes: list[str]) -> None:
+    """Inspects a cluster as the operator alice. The port is forwarded to its first node."""
+    relay, other, *_ = nodes
+    for node in nodes:
         refused("unreachable", run, *ON_LAPTOP, "ip", "route", "get", cluster.address(node))
 
     step("  nodes")
-    until("all nodes are listed as up", lambda: statuses() == dict.fromkeys(names(3), "up"))
+    until("all nodes are listed as up", lambda: statuses() == dict.fromkeys(nodes, "up"))
 
     step("  ps, the state of an entity, and trace on another node")
     # Shards still move in a young cluster, so a cart can leave between two commands.
-    until("a cart is inspected", lambda: inspect_cart("shop-1", f"http://{cluster.address(RELAY)}:3000/carts"))
+    until("a cart is inspected", lambda: inspect_cart(other, f"http://{cluster.address(relay)}:3000/carts"))
 
     step("  top")
-    top()
-    until("the relay has counted datagrams", lambda: metric(cluster, RELAY, "regatta_datagrams_relayed_total") > 0)
+    top(nodes)
+    until("the relay has counted datagrams", lambda: metric(cluster, relay, "regatta_datagrams_relayed_total") > 0)
 
 
 def inspect_cart(node: str, carts: str) -> bool:
@@ -96,7 +96,7 @@ def cart_on(node: str, carts: str) -> tuple[str, str]:
     return process["name"].removeprefix("cart/"), process["pid"]
 
 
-def top() -> None:
+def top(nodes: list[str]) -> None:
     """Runs `top` in a terminal until it shows figures of each node."""
     ours, theirs = pty.openpty()
     termios.tcsetwinsize(theirs, (40, 160))
@@ -115,7 +115,7 @@ def top() -> None:
         text = read()
         # It writes only the cells that change, unless the size does.
         termios.tcsetwinsize(theirs, (40, next(widths)))
-        require(all(re.search(rf"{node} up \d", text) for node in names(3)), text[-2000:])
+        require(all(re.search(rf"{node} up \d", text) for node in nodes), text[-2000:])
         return True
 
     until("top shows all nodes", shows_all)

@@ -1,9 +1,8 @@
-"""A Kubernetes cluster of one node, on a host of scripts/hosts. It has no kube-proxy: a headless Service needs none."""
+"""A Kubernetes cluster of one node, on a host of scripts/hosts. It has no kube-proxy and no DNS: replicas need neither."""
 
 import json
 import os
 import secrets
-from collections.abc import Mapping
 from pathlib import Path
 
 from commands import run, start, step, until
@@ -60,9 +59,6 @@ def start_node() -> None:
     start("kube-scheduler", "kube-scheduler", *options)
     start("kube-controller-manager", "kube-controller-manager", *options, f"--flex-volume-plugin-dir={path('plugins')}")
 
-    corefile = f".:53 {{\n bind {ADDRESS}\n kubernetes cluster.local {{\n kubeconfig {config} test\n }}\n}}\n"
-    start("coredns", "coredns", "-conf", write("Corefile", corefile))
-
     isolate()
     start_containerd()
     import_image("base")
@@ -78,10 +74,6 @@ def import_image(tag: str) -> None:
 
 def kubectl(*arguments: str | Path, stdin: str = "") -> str:
     return run("kubectl", *arguments, stdin=stdin)
-
-
-def create(resource: Mapping[str, object]) -> None:
-    kubectl("create", "--filename", "-", stdin=json.dumps(resource))
 
 
 def ctr(*arguments: str) -> str:
@@ -143,11 +135,7 @@ def start_kubelet() -> None:
         "volumePluginDir": path("plugins"),
         "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
         "authorization": {"mode": "AlwaysAllow"},
-        "clusterDNS": [ADDRESS],
-        "clusterDomain": "cluster.local",
         "resolvConf": "",
-        # A changed Secret reaches its pods this often; the default is a minute.
-        "syncFrequency": "5s",
         # A full disk on the machine must not evict pods or remove images.
         "evictionHard": {"memory.available": "1Mi"},
         "imageGCHighThresholdPercent": 100,

@@ -11,9 +11,9 @@ import laptop
 import ssh
 from buyer import fetch
 from commands import refused, require, run, start, step, until
-from drill import metric, names
+from drill import metric
 
-NODES = names(3)
+NODES = ["shop-0", "shop-1", "shop-2"]
 BASTION = "192.0.2.254"
 
 # The operator alice may do everything, bob may observe only the relay, and carol all nodes but the relay.
@@ -63,10 +63,8 @@ class Shops:
             "LISTEN=0.0.0.0:3000",
             "REGATTA_ACL=acl.toml",
             "REGATTA_ADDRESS=0.0.0.0:4370",
-            "REGATTA_EXPECT_NODES=3",
             "REGATTA_HTTP=0.0.0.0:9370",
             f"REGATTA_IDENTITY=certs/nodes/{node}",
-            f"REGATTA_SEEDS={self.address('shop-0')}:4370",
             "REGATTA_TCP=fallback",
         ]
         self.processes[node] = start(node, *firewall.within(node), "env", *variables, "shop")
@@ -106,8 +104,8 @@ def test() -> None:
     step("attach through ssh -L")
     laptop.create(BASTION)
     client = ssh.start_server(BASTION)
-    laptop.forward(*client, "-N", "-L", f"4370:{shops.address(laptop.RELAY)}:4370", "bastion")
-    laptop.look_around(shops)
+    laptop.forward(*client, "-N", "-L", f"4370:{shops.address(NODES[0])}:4370", "bastion")
+    laptop.look_around(shops, NODES)
 
     step("  connections and check")
     until("`connections` says tcp", lambda: uses_tcp("shop-1"))

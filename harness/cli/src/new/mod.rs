@@ -170,10 +170,7 @@ const FILES: &[(&str, &str)] = &[
     ("deploy/.dockerignore", template!("deploy/dockerignore")),
     ("deploy/Dockerfile", template!("deploy/Dockerfile")),
     ("deploy/compose.yaml", template!("deploy/compose.yaml")),
-    ("deploy/copy-to-secret", template!("deploy/copy-to-secret")),
     ("deploy/kubernetes.yaml", template!("deploy/kubernetes.yaml")),
-    ("deploy/node.yaml", template!("deploy/node.yaml")),
-    ("deploy/roll-out", template!("deploy/roll-out")),
 ];
 
 /// Keywords, built-in crates, folders of Cargo, names in the template and its containers, and what YAML reads as no text.

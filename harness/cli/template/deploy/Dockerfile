@@ -1,14 +1,20 @@
 # In this folder, on Linux:
 #   cargo install --locked --all-features --path .. --root .
+#   cp "$(command -v regatta)" bin     # optional: for `regatta attach` inside a container
 #   docker build --tag shop:1 .
 # The base needs bash, and a C library that is as new as that of the machine that has built bin/shop.
 ARG BASE=debian:stable-slim
 FROM $BASE
 
-COPY bin/shop /usr/local/bin/shop
+# For `sslrootcert=system`, and for your own requests over HTTPS.
+RUN [ -e /etc/ssl/certs/ca-certificates.crt ] || \
+    (apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists)
+
+COPY bin/ /usr/local/bin/
 USER 65532:65532
 
-ENV LISTEN=0.0.0.0:3000 REGATTA_ADDRESS=0.0.0.0:4370 REGATTA_HTTP=0.0.0.0:9370
+# TCP is for networks without UDP, and for `kubectl port-forward` and `ssh -L`.
+ENV LISTEN=0.0.0.0:3000 REGATTA_ADDRESS=0.0.0.0:4370 REGATTA_TCP=fallback REGATTA_HTTP=0.0.0.0:9370
 EXPOSE 3000 4370/udp 4370/tcp 9370
 # The front's port is open once the node hosts, and `/ready` tells whether it reaches the others.
 HEALTHCHECK --interval=2s --start-period=30s \

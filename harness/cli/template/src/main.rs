@@ -7,6 +7,7 @@ use std::env;
 
 use anyhow::Context;
 use regatta::NodeSettings;
+use regatta::cluster::ClusterNodeBuilder;
 use regatta_entities::EffectAttempt;
 use regatta_entities::store::SharedStore;
 
@@ -24,9 +25,9 @@ async fn main() -> anyhow::Result<()> {
 
     let settings = NodeSettings::load()?;
     let version = env!("CARGO_PKG_VERSION");
-    let node = settings
-        .start_with(telemetry.runtime(), |node| node.version(version))
-        .await?;
+    // The nodes find each other in the store, which also decides who holds each shard.
+    let configure = |node: ClusterNodeBuilder| node.roster(store.clone()).version(version);
+    let node = settings.start_with(telemetry.runtime(), configure).await?;
     // From here on, SIGTERM has the node hand its entities over before it exits.
     let left = node.leave_on_signal(settings.leave_within());
 

@@ -20,6 +20,7 @@ static ALLOCATOR: Counting = Counting;
 
 fn main() -> ExitCode {
     let mut behaviours = Behaviours::default();
+    behaviours.set_roster(node::store);
     behaviours.add("host", node::host);
     behaviours.add("load", customer::serve_load);
     behaviours.add("observer", audits::observer);

@@ -115,7 +115,8 @@ def top(nodes: list[str]) -> None:
         text = read()
         # It writes only the cells that change, unless the size does.
         termios.tcsetwinsize(theirs, (40, next(widths)))
-        require(all(re.search(rf"{node} up \d", text) for node in nodes), text[-2000:])
+        # It shows the end of a long name.
+        require(all(re.search(rf"{node[-15:]} up \d", text) for node in nodes), text[-2000:])
         return True
 
     until("top shows all nodes", shows_all)

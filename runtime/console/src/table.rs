@@ -81,6 +81,16 @@ pub(crate) fn shortened(text: &str, max: usize) -> String {
     }
 }
 
+/// At most `max` characters of a node's name or of a pid. It keeps the end, because the names of replicas differ only there.
+pub(crate) fn end_of(text: &str, max: usize) -> String {
+    let count = text.chars().count();
+    if count <= max {
+        text.to_owned()
+    } else {
+        ['…'].into_iter().chain(text.chars().skip(count + 1 - max)).collect()
+    }
+}
+
 impl From<String> for Value {
     fn from(text: String) -> Self {
         Self::Text(text)
@@ -166,5 +176,16 @@ impl Table {
             self.keys.iter().copied().zip(row.iter().map(Value::json)).collect()
         };
         self.rows.iter().map(object).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_replica_keeps_the_end_by_which_it_differs() {
+        assert_eq!(end_of("shop-5cd6478944-jwkzz", 12), "…78944-jwkzz");
+        assert_eq!(end_of("shop-1", 6), "shop-1");
     }
 }

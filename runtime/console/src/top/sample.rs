@@ -10,7 +10,7 @@ use crate::command::processes::{Sort, info, mailbox};
 use crate::inquiry::{ByNode, Inquiry, Result, name_of};
 use crate::response::Response;
 use crate::table::Value::{Bytes, Nanos};
-use crate::table::{Table, one_line, row, shortened};
+use crate::table::{Table, end_of, one_line, row, shortened};
 
 /// Characters of a name, so that the numbers fit into 80 columns.
 const NAME_WIDTH: usize = 20;
@@ -90,7 +90,7 @@ impl Sample {
             };
             row!(
                 table,
-                node = shortened(node, NAME_WIDTH),
+                node = end_of(node, NAME_WIDTH),
                 status = now.map_or("no answer", |now| if now.draining { "draining" } else { "up" }),
                 processes = now.map(|now| now.processes),
                 change = change(both.map(|(now, then)| (now.processes, then.processes))),

@@ -7,7 +7,7 @@ use super::sequence::Message;
 use crate::inquiry::{Inquiry, name_of};
 use crate::payload;
 use crate::table::Value::{self, Bytes, Nanos};
-use crate::table::{one_line, shortened};
+use crate::table::{end_of, one_line, shortened};
 
 /// Further processes share one lifeline.
 const LIFELINES_MAX: usize = 7;
@@ -65,8 +65,9 @@ impl Diagram {
     pub(super) fn lines(&self) -> Vec<String> {
         let Some(last) = self.lifelines.len().checked_sub(1) else { return Vec::new() };
         let heading = |part: usize| {
+            let cut = [end_of, shortened][part];
             let cells =
-                self.lifelines.iter().map(|lifeline| format!("{:GAP$}", shortened(&lifeline[part], GAP - 1)));
+                self.lifelines.iter().map(|lifeline| format!("{:GAP$}", cut(&lifeline[part], GAP - 1)));
             format!("{:8}{}", "", cells.collect::<String>().trim_end())
         };
         let line = |Arrow { time, from, to, kind, note }: &Arrow| {
@@ -97,7 +98,7 @@ impl Diagram {
         for (at, [pid, name]) in self.lifelines.iter().enumerate() {
             parts.extend([
                 text("name", x(at), 20, &shortened(name, 18)),
-                text("pid", x(at), 37, &shortened(pid, 20)),
+                text("pid", x(at), 37, &end_of(pid, 20)),
             ]);
             parts.push(format!(r#"<path class="life" d="M{} {TOP}V{}"/>"#, x(at), height - 8));
         }

@@ -31,7 +31,7 @@
 // | `settings` | `NodeSettings`: a node from a file and from variables |
 // | `http` | probes and metrics on an HTTP port |
 // | `client` | `ClusterClient`: a program that uses the cluster and is no member |
-// | `builder`, `work` | configures and starts a node; hands the engine's work to the capabilities |
+// | `start`, `builder`, `work` | starts a node; configures it; hands the engine's work to the capabilities |
 // | `metrics` | counters and gauges for exporters |
 // | `attach` | asks other nodes about themselves, and answers such queries |
 // | `roster` | members and confirmed names in a database |
@@ -73,6 +73,7 @@ mod roster;
 mod settings;
 #[doc(hidden)]
 pub mod spawn;
+mod start;
 mod state;
 mod trust;
 mod work;

@@ -11,7 +11,7 @@ use super::setup::Setup;
 pub(crate) type GiveRoster = Arc<dyn Fn(ClusterNodeBuilder, &Setup) -> ClusterNodeBuilder + Send + Sync>;
 
 impl Behaviours {
-    /// Sets the [`Roster`] of the nodes that have `roster = true`. The harness lets those dial no one.
+    /// Sets the [`Roster`] of the nodes that have `roster = true`. The harness does not connect those nodes.
     ///
     /// `make` is called before each start of such a node. Its [`Setup`] has the `args` of the node's first process, so that both
     /// can choose the same database. With `regatta-entities`, that is usually

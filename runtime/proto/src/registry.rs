@@ -41,7 +41,7 @@ impl FencingToken {
     #[doc(hidden)]
     #[must_use]
     pub fn at(wall_ms: u64) -> Self {
-        // Half of all tokens stay for the counter, whatever the clock says.
+        // Half of all tokens stay for the counter, even if the clock is absurd.
         Self(wall_ms.min(TOKEN_MAX >> (TOKEN_COUNTER_BITS + 1)) << TOKEN_COUNTER_BITS)
     }
 

@@ -1,6 +1,6 @@
 # Give the cluster the image of the Dockerfile, and a PostgreSQL database. Then:
 #   kubectl create secret generic shop \
-#       --from-literal database=postgres://USER:PASSWORD@HOST/DATABASE --from-literal secret="$(regatta secret new)"
+#       --from-literal database='postgres://USER:PASSWORD@HOST/DATABASE' --from-literal secret="$(regatta secret new)"
 #   kubectl apply --filename kubernetes.yaml
 #   kubectl exec --stdin --tty deployment/shop -- regatta attach
 # Scale, update and roll back as you would any Deployment.

@@ -266,7 +266,7 @@ impl Rounds {
             self.snapshot.names = row;
         }
 
-        // A request that has ended meanwhile has left its name in the row, and one for a taken name waits. Another round sees to both.
+        // A request that has ended during the write has left its name in the row, and one for a taken name waits. Another round sees to both.
         self.answer(plan);
         Ok(if is_waited_for { Outcome::Unsettled } else { Outcome::Settled })
     }

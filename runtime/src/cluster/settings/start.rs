@@ -152,6 +152,8 @@ impl NodeSettings {
                     drop(listing);
                 });
             }
+            // With the same variables, `regatta attach` finds this node without the list.
+            Err(_) if self.address.port() != 0 && (self.secret.is_some() || self.secret_file.is_some()) => {}
             // Usual for a service without a home folder.
             Err(error) => tracing::info!(%error, "`regatta attach` will need this node's address"),
         }

@@ -120,8 +120,8 @@ mod issue {
             Ok(hex(&key))
         }
 
-        /// Issues an identity to the node `name`. It is valid whatever the clocks say, because its key never leaves the program
-        /// that has the secret anyway.
+        /// Issues an identity to the node `name`. It is valid from 1970 to 2200. A shorter time would protect nothing, because its key
+        /// stays in the program that has the secret.
         ///
         /// # Errors
         /// As [`ClusterCa::issue`].

@@ -50,6 +50,28 @@ fn a_node_finds_its_name_and_its_only_address() {
 
 #[test]
 #[ignore = "needs ip and user namespaces"]
+fn with_a_secret_attach_needs_no_option_and_an_operator_only_a_certificate() {
+    // As in a container with a read-only file system, there is no list of nodes.
+    let script = r#"
+        export XDG_STATE_HOME=/proc/none REGATTA_ADDRESS=0.0.0.0:4370 REGATTA_SECRET=$("$PROGRAM" secret new)
+        node 'ready;'
+        echo inside: $(echo nodes | "$PROGRAM" attach)
+        "$PROGRAM" secret issue alice certs/alice
+        unset REGATTA_SECRET
+        echo outside: $("$PROGRAM" attach 10.9.0.2:4370 --identity certs/alice nodes)
+        REGATTA_SECRET=$("$PROGRAM" secret new) "$PROGRAM" attach nodes || echo "another secret: $?"
+        REGATTA_SECRET=hunter2 "$PROGRAM" secret issue bob certs/bob || echo "a weak one: $?"
+    "#;
+    let text = in_container(&Folder::new(), script);
+    for place in ["inside:", "outside:"] {
+        assert!(text.lines().any(|line| line.starts_with(place) && line.contains("shop-0 up")), "{text}");
+    }
+    assert!(text.contains("another secret: 69") && text.contains("a weak one: 65"), "{text}");
+    assert!(text.contains("make one with `regatta secret new`") && !text.contains("hunter2"), "{text}");
+}
+
+#[test]
+#[ignore = "needs ip and user namespaces"]
 fn the_development_identity_is_refused_on_a_public_address_except_in_a_file_of_the_command() {
     let folder = Folder::new();
     folder.write("a.toml", "name = 'a'\naddress = '10.9.0.2:4370'");

@@ -25,10 +25,10 @@ pub trait RosterStore: Send + Sync {
     fn unmark(&self) -> StoreFuture<'_, ()>;
 
     /// See [`Roster::read`].
-    fn read(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>>;
+    fn read_roster(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>>;
 
     /// See [`Roster::write`].
-    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool>;
+    fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool>;
 }
 
 /// Which nodes a store serves.
@@ -77,11 +77,11 @@ pub async fn use_majorities(store: &impl Store) -> Result<Option<SystemTime>, St
     }
 
     // No row has the stamp 0, so all values are read.
-    let before = roster.read(0).await?;
+    let before = roster.read_roster(0).await?;
     let summary = RosterSummary::of(&before);
     tokio::time::sleep(summary.lease.min(WATCH_MAX)).await;
 
-    let mut written = roster.read(0).await?;
+    let mut written = roster.read_roster(0).await?;
     written.retain(|row| !before.contains(row));
     if !written.is_empty() {
         let members = RosterSummary::of(&written).members.join(", ");
@@ -117,12 +117,12 @@ pub(crate) async fn admit_host(store: &dyn RosterStore, has_roster: bool) -> Res
     if has_roster {
         // No row has the stamp 0, so nothing changes.
         store
-            .write(RosterWrite::Replace {
+            .write_roster(RosterWrite::Replace {
                 expected: 0,
                 row: RosterRow { id: 0, stamp: 0, value: Vec::new() },
             })
             .await?;
-        store.write(RosterWrite::Delete { expected: 0, id: 0 }).await?;
+        store.write_roster(RosterWrite::Delete { expected: 0, id: 0 }).await?;
     }
     Ok(())
 }

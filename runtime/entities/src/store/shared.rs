@@ -128,13 +128,15 @@ impl Roster for SharedStore {
                 admit(roster, true).await?;
             }
 
-            let rows = roster.read(known).await?;
+            let rows = roster.read_roster(known).await?;
             self.is_marked.store(true, Relaxed);
             Ok(rows)
         })
     }
 
     fn write(&self, write: RosterWrite) -> RosterFuture<'_, bool> {
-        Box::pin(async { Ok(self.store.roster().ok_or_else(StoreError::no_roster)?.write(write).await?) })
+        Box::pin(async {
+            Ok(self.store.roster().ok_or_else(StoreError::no_roster)?.write_roster(write).await?)
+        })
     }
 }

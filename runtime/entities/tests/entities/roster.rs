@@ -38,23 +38,23 @@ pub(crate) async fn keeps_the_contract(one: &impl Store, other: &impl Store) {
 async fn writes_only_on_its_condition(one: &dyn RosterStore, other: &dyn RosterStore) {
     let id = i64::MAX as u64;
     let row = |stamp, value: &[u8]| RosterRow { id, stamp, value: value.to_vec() };
-    assert_eq!(one.write(RosterWrite::Replace { expected: 0, row: row(1, b"") }).await, Ok(false));
-    assert_eq!(one.write(RosterWrite::Insert(row(1, b"\0\xff"))).await, Ok(true));
-    assert_eq!(other.write(RosterWrite::Insert(row(2, b""))).await, Ok(false));
-    assert_eq!(other.read(0).await, Ok(vec![row(1, b"\0\xff")]));
-    assert_eq!(other.read(1).await, Ok(vec![row(1, b"")]));
+    assert_eq!(one.write_roster(RosterWrite::Replace { expected: 0, row: row(1, b"") }).await, Ok(false));
+    assert_eq!(one.write_roster(RosterWrite::Insert(row(1, b"\0\xff"))).await, Ok(true));
+    assert_eq!(other.write_roster(RosterWrite::Insert(row(2, b""))).await, Ok(false));
+    assert_eq!(other.read_roster(0).await, Ok(vec![row(1, b"\0\xff")]));
+    assert_eq!(other.read_roster(1).await, Ok(vec![row(1, b"")]));
 
     let replace = |stamp| RosterWrite::Replace { expected: 1, row: row(stamp, b"next") };
-    let results = join_all([one.write(replace(2)), other.write(replace(3))]).await;
+    let results = join_all([one.write_roster(replace(2)), other.write_roster(replace(3))]).await;
     let winner = match results[..] {
         [Ok(true), Ok(false)] => 2,
         [Ok(false), Ok(true)] => 3,
         _ => panic!("exactly one of two writes must take effect: {results:?}"),
     };
 
-    assert_eq!(one.write(RosterWrite::Delete { expected: 1, id }).await, Ok(false));
-    assert_eq!(one.write(RosterWrite::Delete { expected: winner, id }).await, Ok(true));
-    assert_eq!(other.read(0).await, Ok(vec![]));
+    assert_eq!(one.write_roster(RosterWrite::Delete { expected: 1, id }).await, Ok(false));
+    assert_eq!(one.write_roster(RosterWrite::Delete { expected: winner, id }).await, Ok(true));
+    assert_eq!(other.read_roster(0).await, Ok(vec![]));
 }
 
 fn replica(name: &str, identity: &Identity, store: &SharedStore) -> ClusterNode {

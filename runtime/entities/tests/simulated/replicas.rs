@@ -144,7 +144,7 @@ async fn watch_roster(setup: &Setup, faults: &Faults) {
     let mut count = 0;
     loop {
         sleep(Duration::from_secs(3)).await;
-        let Ok(rows) = store.read(0).await else { continue };
+        let Ok(rows) = store.read_roster(0).await else { continue };
 
         setup.report_state(&format!("rows-{count}"), count == rows.len());
         count = rows.len();

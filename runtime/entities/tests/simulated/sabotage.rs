@@ -39,11 +39,11 @@ impl Sabotage {
     ) -> Result<bool, StoreError> {
         if let RosterWrite::Replace { expected, row } = &mut write
             && self.ignores_stamps
-            && let Some(stored) = RosterStore::read(store, 0).await?.iter().find(|stored| stored.id == row.id)
+            && let Some(stored) = store.read_roster(0).await?.iter().find(|stored| stored.id == row.id)
         {
             *expected = stored.stamp;
         }
-        store.write(write).await
+        store.write_roster(write).await
     }
 
     pub(super) async fn commit(

@@ -165,7 +165,7 @@ impl OutboxStore for Way {
 
     fn read(&self, kind: &'static str, spans: Vec<Span>, bytes_max: usize) -> StoreFuture<'_, Vec<Vec<Row>>> {
         Box::pin(async move {
-            let rows = OutboxStore::read(self.reach().await?, kind, spans, bytes_max).await;
+            let rows = self.reach().await?.read(kind, spans, bytes_max).await;
             if regatta::fault_point!("commits overtake the answer to a read") {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -195,16 +195,16 @@ impl RosterStore for Way {
         Box::pin(async { self.reach().await?.unmark().await })
     }
 
-    fn read(&self, _known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
+    fn read_roster(&self, _known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
         Box::pin(async {
             if !self.renews_in_vain() {
-                *self.rows.lock() = RosterStore::read(self.reach().await?, 0).await?;
+                *self.rows.lock() = self.reach().await?.read_roster(0).await?;
             }
             Ok(self.rows.lock().clone())
         })
     }
 
-    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
+    fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
         Box::pin(async {
             if self.renews_in_vain() {
                 return Ok(true);

@@ -61,6 +61,30 @@ fn a_silent_collector_holds_up_no_request_and_the_log_says_that_spans_are_lost()
     shop.nodes[0].logged("SpanDroppingStarted");
 }
 
+#[test]
+fn variables_that_the_export_does_not_follow_are_logged() {
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let folder = tempfile::tempdir().expect("a folder");
+    let node = Node::start(
+        Command::new(std::env::current_exe().expect("this program"))
+            .args(["a_request_is_one_trace", "--nocapture"])
+            .env_clear()
+            .env(FOLDER, folder.path())
+            // The node ends at this mistake, and with it the wait for a line.
+            .env("REGATTA_ADDRESS", "nowhere")
+            .env(
+                "OTEL_EXPORTER_OTLP_ENDPOINT",
+                format!("http://{}", silent.local_addr().expect("it is bound")),
+            )
+            .env("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
+            .env("OTEL_TRACES_SAMPLER", "traceidratio")
+            .env("OTEL_TRACES_SAMPLER_ARG", "1%"),
+    );
+
+    node.logged("OTEL_EXPORTER_OTLP_COMPRESSION");
+    node.logged("OTEL_TRACES_SAMPLER_ARG");
+}
+
 struct Shop {
     nodes: [Node; 3],
     front: String,

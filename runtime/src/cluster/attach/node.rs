@@ -98,7 +98,7 @@ impl Core {
         self.read_engine(|engine| {
             let voters = engine.voters(now);
             let count = engine.lost_voters().count();
-            let is_voter = voters.votes_in.is_some();
+            let is_voter = voters.votes_in.is_some() && self.standing.get().is_none();
             (is_voter && count > 0).then(|| LostVoters {
                 count: count as u64,
                 names: engine.lost_voters().take(LOST_NAMES_MAX).map(ToString::to_string).collect(),

@@ -40,7 +40,7 @@ impl RosterStore for Postgres {
         })
     }
 
-    fn read(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
+    fn read_roster(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
         let roster_row = |row: &Row| {
             let number = |column| value(row, column).map(i64::cast_unsigned);
             Ok(RosterRow { id: number(0)?, stamp: number(1)?, value: value(row, 2)? })
@@ -50,7 +50,7 @@ impl RosterStore for Postgres {
         })
     }
 
-    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
+    fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
         Box::pin(async move {
             let changed = match write {
                 RosterWrite::Insert(RosterRow { id, stamp, value }) => {

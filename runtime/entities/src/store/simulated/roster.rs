@@ -32,7 +32,7 @@ impl RosterStore for Simulated {
         }))
     }
 
-    fn read(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
+    fn read_roster(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
         let copy = move |row: &RosterRow| {
             let value = if row.stamp == known { Vec::new() } else { row.value.clone() };
             RosterRow { value, ..*row }
@@ -40,7 +40,7 @@ impl RosterStore for Simulated {
         Box::pin(self.exchange(move |tables| Ok(rows(tables)?.values().map(copy).collect())))
     }
 
-    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
+    fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
         Box::pin(self.exchange(|tables| {
             if fault_point!("a write to the roster reaches the store late") {
                 return Err(tables.delay(Late::Roster(write)));

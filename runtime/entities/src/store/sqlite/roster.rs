@@ -54,7 +54,7 @@ impl RosterStore for Sqlite {
         })
     }
 
-    fn read(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
+    fn read_roster(&self, known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
         let roster_row = |row: &rusqlite::Row<'_>| {
             let number = |column| row.get(column).map(i64::cast_unsigned);
             Ok(RosterRow { id: number(0)?, stamp: number(1)?, value: row.get(2)? })
@@ -64,7 +64,7 @@ impl RosterStore for Sqlite {
         }))
     }
 
-    fn write(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
+    fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
         Box::pin(run(&self.writer, move |db| {
             // In a transaction of its own, so that a failed sync is an error.
             let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;

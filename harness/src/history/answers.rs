@@ -1,6 +1,6 @@
 //! The service answers again once the faults have ended. A service that answers nothing is linearizable too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Deserialize as _;
@@ -77,9 +77,15 @@ pub(crate) fn is_about_answers(event: &Event) -> bool {
 /// The clients, by label, that have asked since this time and have got no answer.
 pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
     let mut clients: BTreeMap<&str, Outcomes<'_>> = BTreeMap::new();
+    let mut gone = BTreeSet::new();
     for Event { at_ns, kind } in events {
-        if let EventKind::Node { node, runs: false } = kind {
-            clients.retain(|_, of| of.node != node);
+        match kind {
+            EventKind::Node { node, runs: false } => {
+                clients.retain(|_, of| of.node != node);
+                gone.insert(node.as_str());
+            }
+            EventKind::Node { node, runs: true } => drop(gone.remove(node.as_str())),
+            _ => {}
         }
         let EventKind::Recorded { node, label, kind, value } = kind else { continue };
         let Some(name) = kind.strip_prefix(OPERATIONS_OF) else { continue };
@@ -97,6 +103,28 @@ pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outc
             _ => {}
         }
     }
+    // A node that leaves counts as gone while its clients can still begin an operation.
+    clients.retain(|_, of| !gone.contains(of.node));
     clients.retain(|_, of| !of.is_answered && (of.failures > 0 || of.open_ns.is_some()));
     clients
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operation_that_begins_while_its_node_leaves_needs_no_answer() {
+        let value = serde_json::to_value(ClientEvent::<(), ()>::Invoked(0, ())).expect("it is JSON");
+        let invoked = EventKind::Recorded {
+            node: "n1".to_owned(),
+            label: "client".to_owned(),
+            kind: format!("{OPERATIONS_OF}client"),
+            value,
+        };
+        let gone = EventKind::Node { node: "n1".to_owned(), runs: false };
+        let events = [gone, invoked].map(|kind| Event { at_ns: 1, kind });
+
+        assert_eq!((unanswered(&events[1..], 0).len(), unanswered(&events, 0).len()), (1, 0));
+    }
 }

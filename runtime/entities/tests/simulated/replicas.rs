@@ -124,6 +124,8 @@ struct Outage {
 /// It has the state `rows-N` while the roster has N rows, and `idle` if the last 3 s have seen at most four writes for each of them.
 async fn database(mut inbox: Inbox, setup: Setup) {
     let faults = setup.shared::<Faults>();
+    // A crash of this node must not make an outage last for ever.
+    faults.cut.lock().clear();
     let outages: Option<Vec<Outage>> =
         serde_json::from_value(setup.args["outages"].clone()).expect("a list of outages");
 

@@ -13,6 +13,7 @@ use super::audits::Audit;
 use super::finder::{FINDER, finder};
 use super::inbox::Inbox;
 use super::message::{Kind, Message};
+use super::requests::Connect;
 use super::roster::GiveRoster;
 use super::setup::{HARNESS_LABEL, Setup, SpawnArgs};
 use super::{basic, caller, client, mixer, names, register, server, supervisor, watcher};
@@ -47,6 +48,8 @@ pub struct Behaviours {
     pub(crate) all: BTreeMap<String, Start>,
     /// Those of the behaviours that have sockets of their own.
     pub(crate) services: BTreeSet<String>,
+    /// The functions that make the requests of loads.
+    pub(crate) requests: BTreeMap<String, Connect>,
     checkers: BTreeMap<String, Checker>,
     /// Those of the checkers that can also find a history inconclusive, draw it and export it.
     pub(crate) linearizability: BTreeMap<String, Arc<dyn Linearizability>>,
@@ -67,6 +70,7 @@ impl Default for Behaviours {
         let mut all = Self {
             all: BTreeMap::new(),
             services: BTreeSet::new(),
+            requests: BTreeMap::new(),
             checkers: history::built_in(),
             linearizability: BTreeMap::new(),
             rules: history::built_in_rules(),
@@ -144,6 +148,8 @@ impl Behaviours {
     ///
     /// The process is a proxy, which starts the server and is linked to it. For each message, it calls the server
     /// with what `call` makes of it. A request gets the server's reply as JSON, and none if the call fails.
+    ///
+    /// The proxy makes one call at a time. For a load with concurrent calls, use [`add_request`](Self::add_request).
     pub fn add_server_proxy<S: Server>(
         &mut self,
         name: impl Into<String>,
@@ -209,7 +215,9 @@ impl Behaviours {
     /// The names that were added to the built-in ones: scenario files may use them.
     #[must_use]
     pub fn vocabulary(&self) -> Vocabulary {
-        self.added.clone()
+        let mut vocabulary = self.added.clone();
+        self.requests.keys().for_each(|name| vocabulary.add_request(name));
+        vocabulary
     }
 
     /// The checker with this name.

@@ -23,10 +23,16 @@ pub struct Request {
 impl Request {
     /// A request without a body. Spaces, control characters and other letters than those of ASCII in `path` are percent-encoded.
     pub fn new(method: &str, path: impl Display) -> Self {
-        let encode =
-            |byte: u8| if byte.is_ascii_graphic() { char::from(byte).into() } else { format!("%{byte:02X}") };
-        let path = path.to_string().bytes().map(encode).collect::<Vec<String>>().concat();
-        Self { method: method.to_owned(), path, headers: Vec::new(), body: Vec::new() }
+        let mut encoded = String::new();
+        for byte in path.to_string().bytes() {
+            if byte.is_ascii_graphic() {
+                encoded.push(byte.into());
+            } else {
+                // Writing to a string does not fail.
+                let _ = write!(encoded, "%{byte:02X}");
+            }
+        }
+        Self { method: method.to_owned(), path: encoded, headers: Vec::new(), body: Vec::new() }
     }
 
     /// Adds a header.
@@ -55,18 +61,26 @@ impl Request {
     /// [`Failure::NoEffect`] if there was no connection, or if the method or a header has a line break. Otherwise
     /// [`Failure::Unknown`].
     pub async fn send(&self, to: SocketAddr) -> Result<Response, Failure> {
-        let bytes = self.encode(to)?;
+        let bytes = self.encode(to, "Connection: close\r\n")?;
         let connected = TcpStream::connect(to).await;
-        let mut stream =
+        let stream =
             connected.map_err(|error| Failure::NoEffect(format!("no connection to {to}: {error}")))?;
+        self.exchange(stream, &bytes).await
+    }
 
+    /// Sends the request on a connection to `to` that may be [used again](Response::finish).
+    pub(crate) async fn send_on(&self, stream: TcpStream, to: SocketAddr) -> Result<Response, Failure> {
+        self.exchange(stream, &self.encode(to, "")?).await
+    }
+
+    async fn exchange(&self, mut stream: TcpStream, bytes: &[u8]) -> Result<Response, Failure> {
         // A server may answer and close before it has read the whole body, and that answer counts.
-        let written = stream.write_all(&bytes).await;
+        let written = stream.write_all(bytes).await;
         let response = Response::read(stream, self.method == "HEAD").await;
         response.map_err(|failure| written.map_or_else(unknown, |()| failure))
     }
 
-    fn encode(&self, to: SocketAddr) -> Result<Vec<u8>, Failure> {
+    fn encode(&self, to: SocketAddr, closing: &str) -> Result<Vec<u8>, Failure> {
         let Self { method, path, headers, body } = self;
         let mut texts = headers.iter().flat_map(|(name, value)| [name, value]).chain([method]);
         if let Some(text) = texts.find(|text| text.contains(['\r', '\n'])) {
@@ -75,8 +89,7 @@ impl Request {
             )));
         }
 
-        let mut head =
-            format!("{method} {path} HTTP/1.1\r\nConnection: close\r\nContent-Length: {}\r\n", body.len());
+        let mut head = format!("{method} {path} HTTP/1.1\r\n{closing}Content-Length: {}\r\n", body.len());
         // Writing to a string does not fail.
         if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("Host")) {
             let _ = write!(head, "Host: {to}\r\n");

@@ -15,6 +15,8 @@ use crate::behaviour::Failure;
 #[derive(Debug)]
 pub struct Response {
     status: u16,
+    /// Whether it is of HTTP/1.1, in which a connection stays open by default.
+    is_version_1_1: bool,
     headers: Vec<(String, String)>,
     stream: TcpStream,
     /// What has arrived and was not returned yet.
@@ -33,8 +35,14 @@ enum Rest {
 
 impl Response {
     pub(super) async fn read(stream: TcpStream, is_head: bool) -> Result<Self, Failure> {
-        let mut response =
-            Self { status: 0, headers: Vec::new(), stream, buffer: BytesMut::new(), rest: Rest::UntilClose };
+        let mut response = Self {
+            status: 0,
+            is_version_1_1: false,
+            headers: Vec::new(),
+            stream,
+            buffer: BytesMut::new(),
+            rest: Rest::UntilClose,
+        };
         // Informational responses come before the real one.
         while response.status < 200 && response.status != 101 {
             if !response.take_head()? {
@@ -42,11 +50,9 @@ impl Response {
             }
         }
 
-        let is_chunked =
-            response.header("Transfer-Encoding").is_some_and(|it| it.eq_ignore_ascii_case("chunked"));
         response.rest = match response.header("Content-Length") {
             _ if is_head || [204, 304].contains(&response.status) => Rest::Bytes(0),
-            _ if is_chunked => Rest::Chunks(None),
+            _ if response.has("Transfer-Encoding", "chunked") => Rest::Chunks(None),
             Some(length) => Rest::Bytes(length.parse().map_err(unknown)?),
             None => Rest::UntilClose,
         };
@@ -103,6 +109,30 @@ impl Response {
         Events::new(self)
     }
 
+    /// Reads the body and drops it. Returns the connection, if it can carry another request.
+    pub(crate) async fn finish(mut self) -> Result<Option<TcpStream>, Failure> {
+        let framing = self.rest;
+        while self.next_part().await?.is_some() {}
+
+        match framing {
+            Rest::UntilClose => return Ok(None),
+            Rest::Bytes(_) if !self.buffer.is_empty() => return Ok(None),
+            Rest::Bytes(_) => {}
+            // The last chunk is still in the buffer. Trailers and an empty line follow it.
+            Rest::Chunks(_) => {
+                while !self.buffer.ends_with(b"\r\n\r\n") {
+                    self.expect_more().await?;
+                }
+            }
+        }
+        let stays_open = self.is_version_1_1 && !self.has("Connection", "close");
+        Ok(stays_open.then_some(self.stream))
+    }
+
+    fn has(&self, header: &str, value: &str) -> bool {
+        self.header(header).is_some_and(|given| given.eq_ignore_ascii_case(value))
+    }
+
     /// The next bytes of the body, or `None` at its end. It is cancel safe.
     pub(super) async fn next_part(&mut self) -> Result<Option<Bytes>, Failure> {
         loop {
@@ -142,6 +172,7 @@ impl Response {
         let Status::Complete(length) = head.parse(&self.buffer).map_err(unknown)? else { return Ok(false) };
 
         self.status = head.code.unwrap_or_default();
+        self.is_version_1_1 = head.version == Some(1);
         let owned =
             |it: &httparse::Header<'_>| (it.name.to_owned(), String::from_utf8_lossy(it.value).into_owned());
         self.headers = head.headers.iter().map(owned).collect();

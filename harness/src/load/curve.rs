@@ -1,12 +1,11 @@
 //! The curve of latency over rate, below saturation.
 
-use regatta::Pid;
 use regatta_scenario::document::Figures;
 use regatta_scenario::document::lost::LOST;
 use regatta_scenario::model::Load;
 
 use super::error::LoadError;
-use super::open::{self, Offer};
+use super::open::{self, Offer, Target};
 use super::search;
 use super::source::Source;
 use super::staircase::Enough;
@@ -18,7 +17,7 @@ const STEPS: u32 = 10;
 const TRIALS: usize = 3;
 
 /// Finds saturation, and measures at 10 % to 100 % of it.
-pub(super) async fn run(load: &Load, from: &Source, to: Pid) -> Result<Figures, LoadError> {
+pub(super) async fn run(load: &Load, from: &Source, to: &Target) -> Result<Figures, LoadError> {
     let saturation = search::run(load, from, to, Enough::CURVE).await?.rate;
     let mut trials: Vec<Trial> = Vec::new();
     for step in 1..=STEPS {

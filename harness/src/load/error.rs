@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use regatta_scenario::document::Failures;
 use regatta_scenario::model::SCHEDULED_REQUESTS_MAX;
 use thiserror::Error;
 use tokio::sync::oneshot::error::RecvError;
@@ -19,6 +20,9 @@ pub(crate) enum LoadError {
     /// No message came back, or none arrived.
     #[error("nothing was measured: no message came back, or none arrived")]
     Nothing,
+    /// No request was answered.
+    #[error("nothing was measured, because every request has failed: {0}")]
+    AllFailed(Failures),
     /// At this rate, the load would schedule too many requests.
     #[error(
         "at {0:.0} requests a second, the load is above the limit of {SCHEDULED_REQUESTS_MAX} scheduled requests; use a \

@@ -5,6 +5,8 @@
 //! - `open` sends at given times, without waiting for replies; so does a `ramp`, at a changing rate.
 //!   `search` and `curve` are series of open trials;
 //! - `flood` sends one way, as fast as the connection takes it.
+//!
+//! A request is a message of the runtime, or else it goes through a client (`requests`).
 
 pub mod allocation;
 mod closed;
@@ -16,10 +18,12 @@ mod intervals;
 mod meter;
 mod nodes;
 mod open;
+mod open_messages;
 mod operations;
 mod pacing;
 mod payload;
 mod reference;
+mod requests;
 mod run;
 mod schedule;
 mod search;
@@ -32,6 +36,7 @@ mod trial;
 
 pub(crate) use meter::Meter;
 pub(crate) use nodes::merge_nodes;
+pub(crate) use requests::{RequestNumbers, Requester};
 pub(crate) use run::run;
 pub(crate) use slices::Slices;
 pub(crate) use source::{SocketCounts, Source};

@@ -1,7 +1,7 @@
 //! The figures of a load that several nodes have sent at the same time.
 
 use regatta_scenario::document::{
-    Figures, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
+    Failures, Figures, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
 };
 
 /// The figures of all nodes together. Response times are merged as histograms, since percentiles cannot be averaged. Each node
@@ -33,6 +33,9 @@ pub(crate) fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, Stri
         Some(weighted.sum::<Option<f64>>()? / replies.max(1) as f64)
     };
 
+    let mut failures = Failures::default();
+    nodes.iter().for_each(|node| failures.add_all(&node.failures()));
+
     let all = Figures {
         requests: count(|of| of.requests),
         replies,
@@ -52,7 +55,8 @@ pub(crate) fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, Stri
         socket_calls_per_message: per_message(|of| of.socket_calls_per_message),
         allocations_per_message: per_message(|of| of.allocations_per_message),
         log: write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times)))
-            + &write_lost(nodes.iter().flat_map(|node| read_lost(&node.log))),
+            + &write_lost(nodes.iter().flat_map(|node| read_lost(&node.log)))
+            + &failures.log(),
         ..nodes[0].clone()
     };
     let lost = all.lost();

@@ -1,31 +1,29 @@
 //! Open loads: requests are sent at given times, and response times count from when a request was due.
 //!
-//! A dedicated thread sends them, or in a simulation a process ([`pacing`](super::pacing)); `senders` processes receive the
-//! replies. A pause of the system delays every request that is due in it, so there is no coordinated omission to correct.
+//! A dedicated thread sends them, or in a simulation a process ([`pacing`](super::pacing)). A pause of the system delays every
+//! request that is due in it, so there is no coordinated omission to correct.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta::{Context, Pid, Runtime, SendError};
+use regatta::Pid;
 use regatta_scenario::document::Percentiles;
 use regatta_scenario::model::Load;
 use regatta_scenario::random::Random;
-use tokio::sync::oneshot;
 
 use super::cost::Reading;
 use super::error::LoadError;
 use super::intervals::{IntervalHistograms, histogram};
 use super::meter::Meter;
-use super::pacing::{Clock, SystemClock, VirtualClock, blocking, pace};
+use super::open_messages;
+use super::pacing::Time;
 use super::payload::Sizes;
+use super::requests::{self, Requester};
 use super::schedule::{self, Rates};
-use super::source::{REPLY_WITHIN, Source};
+use super::source::Source;
 use super::trial::Trial;
-use crate::behaviour::message::{self, Kind, Message};
-use crate::platform::wake_early;
 
 /// From this lateness on, a request was sent late.
 const LATE: Duration = Duration::from_millis(1);
@@ -64,99 +62,84 @@ impl Offer {
     }
 }
 
-/// What the generator and the collectors share. Times are nanoseconds since the start.
-struct Schedule {
-    time: Time,
+/// Where the requests go.
+#[derive(Clone)]
+pub(super) enum Target {
+    /// They are messages to this process.
+    Process(Pid),
+    /// This client makes them.
+    Client(Arc<Requester>),
+}
+
+/// What the generator shares with those that get the answers. Times are nanoseconds since the start.
+pub(super) struct Schedule {
+    pub(super) time: Time,
     /// When each request is due.
-    due: Vec<u64>,
+    pub(super) due: Vec<u64>,
     /// When each was sent, until it is [`ANSWERED`].
-    sent_at: Vec<AtomicU64>,
+    pub(super) sent_at: Vec<AtomicU64>,
+    /// When a request that finds no room is given up.
+    pub(super) give_up: u64,
     /// Requests that are due from here on are measured.
     warm: u64,
     meter: Option<Arc<Meter>>,
 }
 
 impl Schedule {
-    fn now(&self) -> u64 {
-        match &self.time {
-            Time::Real(clock) => clock.now(),
-            Time::Virtual(clock) => clock.now(),
-        }
+    pub(super) fn is_measured(&self, index: usize) -> bool {
+        self.due[index] >= self.warm
+    }
+
+    /// The number of requests that are measured.
+    pub(super) fn measured(&self) -> u64 {
+        (self.due.len() - self.due.partition_point(|due| *due < self.warm)) as u64
     }
 }
 
-/// The clock of a load.
+/// The answers that have arrived.
 #[derive(Clone)]
-enum Time {
-    Real(SystemClock),
-    Virtual(VirtualClock),
+pub(super) struct Answers {
+    pub(super) trial: Trial,
+    /// The times since the requests were actually sent.
+    service: Histogram<u64>,
 }
 
-impl Time {
-    /// For a load that starts in a moment.
-    fn of(from: &Source) -> Self {
-        match &from.virtual_clock {
-            Some(clock) => Self::Virtual(VirtualClock { clock: clock.clone(), start: clock.now() + LEAD }),
-            None => Self::Real(SystemClock(Instant::now() + LEAD)),
+impl Answers {
+    pub(super) fn record(&mut self, schedule: &Schedule, index: usize, now: u64) {
+        let Some(due) = schedule.due.get(index) else { return };
+        let sent_at = schedule.sent_at[index].swap(ANSWERED, Relaxed);
+        // A second reply to one request must not make up for a lost one.
+        if sent_at == ANSWERED {
+            return;
         }
-    }
-}
 
-/// Sends the requests of a schedule.
-struct Generator<F> {
-    runtime: Runtime,
-    schedule: Arc<Schedule>,
-    to: Pid,
-    /// The processes that receive the replies, in turns.
-    collectors: Vec<Pid>,
-    sizes: Sizes,
-    /// When a request that finds no room is given up.
-    give_up: u64,
-    before_each: F,
-}
-
-impl<F: FnMut(usize) + Send + 'static> Generator<F> {
-    /// Starts to send. The result is how late the requests were.
-    fn start(self, from: &Source) -> Result<oneshot::Receiver<Histogram<u64>>, LoadError> {
-        match self.schedule.time.clone() {
-            Time::Virtual(clock) => Ok(from.spawn(move |_| self.run(clock)).1),
-            Time::Real(clock) => {
-                let (done, late) = oneshot::channel();
-                let generate = move || {
-                    wake_early();
-                    // The harness may have given up the run.
-                    let _ = done.send(blocking(self.run(clock)));
-                };
-                let spawned = thread::Builder::new().name("load generator".to_owned()).spawn(generate);
-                spawned.map_err(LoadError::Generator)?;
-                Ok(late)
-            }
+        let trial = &mut self.trial;
+        let took = now.saturating_sub(*due);
+        trial.handled += 1;
+        if let Some(meter) = &schedule.meter {
+            meter.record(took);
+        }
+        if schedule.is_measured(index) {
+            let at = Duration::from_nanos(now.saturating_sub(schedule.warm));
+            trial.figures.replies += 1;
+            trial.elapsed = trial.elapsed.max(at);
+            trial.times.record(at, took);
+            self.service.saturating_record(now.saturating_sub(sent_at).max(1));
         }
     }
 
-    async fn run(self, clock: impl Clock) -> Histogram<u64> {
-        let Self { runtime, schedule, to, collectors, sizes, give_up, mut before_each } = self;
-        let mut buffer = Vec::new();
-        let mut sent = vec![0; collectors.len()];
-
-        let send = |index| {
-            before_each(index);
-            let collector = index % collectors.len();
-            buffer.resize(sizes.of_number(index as u64), 0);
-            message::seal(&mut buffer, Kind::Request, collectors[collector], index as u64);
-            schedule.sent_at[index].store(schedule.now(), Relaxed);
-            let result = runtime.try_send(to, buffer.clone());
-            sent[collector] += u64::from(result.is_ok());
-            !matches!(result, Err(SendError::Busy | SendError::MailboxFull))
-        };
-        let late = pace(&clock, &schedule.due, give_up, send).await;
-
-        for (pid, sent) in collectors.into_iter().zip(sent) {
-            // A collector that has ended needs no number.
-            let _ = runtime.try_send(pid, message::write(Kind::Data, pid, sent, &[]));
-        }
-        late
+    pub(super) fn add(&mut self, other: &Self) {
+        self.trial.add(&other.trial);
+        // Both have the same bounds, so nothing can be out of range.
+        let _ = self.service.add(&other.service);
     }
+}
+
+/// A schedule whose requests have all been answered or given up.
+pub(super) struct Sent {
+    pub(super) answers: Answers,
+    /// How late the generator was with each request.
+    pub(super) late: Histogram<u64>,
 }
 
 /// Runs the offer; [`punctual`] checks the generator. `before_each` runs before each request on the pacing thread, where a test
@@ -164,7 +147,7 @@ impl<F: FnMut(usize) + Send + 'static> Generator<F> {
 pub(super) async fn run(
     load: &Load,
     from: &Source,
-    to: Pid,
+    to: &Target,
     offer: Offer,
     before_each: impl FnMut(usize) + Send + 'static,
 ) -> Result<Trial, LoadError> {
@@ -179,36 +162,25 @@ pub(super) async fn run(
     let requests = measured.len() as u64;
     due.extend(measured.into_iter().map(|time| time.saturating_add(warm)));
     let Some(last) = due.last().copied().filter(|_| requests > 0) else { return Err(LoadError::Nothing) };
-    let senders = (load.senders.max(1) as usize).min(due.len());
-    let sent_at = due.iter().map(|_| AtomicU64::new(0)).collect();
-    let schedule = Arc::new(Schedule { time: Time::of(from), due, sent_at, warm, meter: from.meter.clone() });
-    let empty = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
-    let reading = Reading::now(from);
-    let (pids, collectors): (Vec<Pid>, Vec<_>) = (0..senders)
-        .map(|_| {
-            let (schedule, trial) = (schedule.clone(), empty.clone());
-            from.spawn(move |context| collect(context, schedule, trial))
-        })
-        .unzip();
-
-    let generator = Generator {
-        runtime: from.node.runtime().clone(),
-        schedule: schedule.clone(),
-        to,
-        collectors: pids,
-        sizes: Sizes::of(load, offer.seed),
+    let schedule = Arc::new(Schedule {
+        sent_at: due.iter().map(|_| AtomicU64::new(0)).collect(),
+        due,
         give_up: last.saturating_add(SEND_WITHIN.as_nanos() as u64),
-        before_each,
-    };
-    let late = generator.start(from)?.await?;
+        warm,
+        meter: from.meter.clone(),
+        time: Time::of(from, LEAD),
+    });
+    let trial = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
+    let empty = Answers { trial, service: histogram() };
 
-    let (mut trial, mut service) = (empty, histogram());
-    for collector in collectors {
-        let (one, one_service) = collector.await?;
-        trial.add(&one);
-        // Both have the same bounds, so nothing can be out of range.
-        let _ = service.add(one_service);
-    }
+    let reading = Reading::now(from);
+    let Sent { answers: Answers { mut trial, service }, late } = match to {
+        Target::Process(to) => {
+            let sizes = Sizes::of(load, offer.seed);
+            open_messages::send(from, *to, load.senders, sizes, &schedule, &empty, before_each).await?
+        }
+        Target::Client(client) => requests::open::send(from, client, &schedule, &empty, before_each).await?,
+    };
     reading.since(from, 2 * trial.handled, &mut trial.figures);
     trial.elapsed = trial.elapsed.max(offer.length);
 
@@ -240,42 +212,4 @@ pub(super) fn punctual(trial: &Trial) -> Result<(), LoadError> {
     }
     let worst = Duration::from_secs_f64(trial.figures.send_delay_max_us / 1e6);
     Err(LoadError::Late { share: trial.late_share, worst })
-}
-
-/// Receives the replies to one sender's requests. Returns the trial, and the times since requests were actually sent.
-async fn collect(mut context: Context, schedule: Arc<Schedule>, mut trial: Trial) -> (Trial, Histogram<u64>) {
-    let mut service = histogram();
-    // The generator tells at its end how many requests it has sent.
-    let mut sent = None;
-    while sent.is_none_or(|sent| trial.handled < sent) {
-        let Some(received) = context.recv_timeout(REPLY_WITHIN).await else {
-            if sent.is_some() {
-                break;
-            }
-            continue;
-        };
-        let now = schedule.now();
-        let Some(Message { kind, number, .. }) = received.message().and_then(Message::read) else { continue };
-        if kind == Kind::Data {
-            sent = Some(number);
-        }
-        let index = number as usize;
-        let Some(due) = schedule.due.get(index).filter(|_| kind == Kind::Reply) else { continue };
-        let sent_at = schedule.sent_at[index].swap(ANSWERED, Relaxed);
-        // A second reply to one request must not make up for a lost one.
-        if sent_at == ANSWERED {
-            continue;
-        }
-        trial.handled += 1;
-        if let Some(meter) = &schedule.meter {
-            meter.record(now.saturating_sub(*due));
-        }
-        if *due >= schedule.warm {
-            trial.figures.replies += 1;
-            trial.elapsed = Duration::from_nanos(now.saturating_sub(schedule.warm));
-            trial.times.record(trial.elapsed, now.saturating_sub(*due));
-            service.saturating_record(now.saturating_sub(sent_at).max(1));
-        }
-    }
-    (trial, service)
 }

@@ -77,7 +77,7 @@ impl Operator {
                 let request = message::write(Kind::Request, me, number, name.as_bytes());
                 self.context.send(finder, request).await.is_ok() && self.answered(number).await
             }
-            Round::One(_) | Round::Each(_) | Round::Group(_) => unreachable!("these rounds are messages"),
+            _ => unreachable!("no other round is an operation"),
         }
     }
 

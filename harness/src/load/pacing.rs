@@ -13,8 +13,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use hdrhistogram::Histogram;
+use tokio::sync::oneshot;
 
+use super::error::LoadError;
 use super::intervals::histogram;
+use super::source::Source;
+use crate::platform::wake_early;
 
 /// How much earlier than a request is due the sleep ends. A sleep that ends wakes a core, which takes tens of
 /// microseconds on virtual machines.
@@ -67,8 +71,63 @@ impl Clock for VirtualClock {
     }
 }
 
+/// The clock of a load.
+pub(super) enum Time {
+    Real(SystemClock),
+    Virtual(VirtualClock),
+}
+
+impl Time {
+    /// For a load that starts after `lead`.
+    pub(super) fn of(from: &Source, lead: Duration) -> Self {
+        match &from.virtual_clock {
+            Some(clock) => Self::Virtual(VirtualClock { clock: clock.clone(), start: clock.now() + lead }),
+            None => Self::Real(SystemClock(Instant::now() + lead)),
+        }
+    }
+
+    /// Starts a generator that waits only for this clock: on a thread of its own, or in a simulation as a process.
+    pub(super) fn start<T: Send + 'static>(
+        &self,
+        from: &Source,
+        generator: impl Future<Output = T> + Send + 'static,
+    ) -> Result<oneshot::Receiver<T>, LoadError> {
+        if let Self::Virtual(_) = self {
+            return Ok(from.spawn(move |_| generator).1);
+        }
+
+        let (done, result) = oneshot::channel();
+        let generate = move || {
+            wake_early();
+            // The harness may have given up the run.
+            let _ = done.send(blocking(generator));
+        };
+        thread::Builder::new()
+            .name("load generator".to_owned())
+            .spawn(generate)
+            .map_err(LoadError::Generator)?;
+        Ok(result)
+    }
+}
+
+impl Clock for Time {
+    fn now(&self) -> u64 {
+        match self {
+            Self::Real(clock) => clock.now(),
+            Self::Virtual(clock) => clock.now(),
+        }
+    }
+
+    async fn wait_until(&self, at: u64) {
+        match self {
+            Self::Real(clock) => clock.wait_until(at).await,
+            Self::Virtual(clock) => clock.wait_until(at).await,
+        }
+    }
+}
+
 /// Runs work on this thread that waits only for a clock that blocks.
-pub(super) fn blocking<T>(work: impl Future<Output = T>) -> T {
+fn blocking<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().expect("a clock that blocks never yields")
 }
 

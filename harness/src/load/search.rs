@@ -6,12 +6,11 @@
 
 use std::time::{Duration, Instant};
 
-use regatta::Pid;
-use regatta_scenario::document::Figures;
+use regatta_scenario::document::{Failures, Figures};
 use regatta_scenario::model::{Amount, Goal, Load};
 
 use super::error::LoadError;
-use super::open::{self, Offer};
+use super::open::{self, Offer, Target};
 use super::reference;
 use super::source::Source;
 use super::staircase::{Enough, Next, Staircase};
@@ -31,15 +30,24 @@ const BACKLOG_MAX: f64 = 0.03;
 
 /// Finds the highest rate that holds the goal, as well as is `enough`. The rate comes from all trials, the other figures
 /// from the trial that held and is nearest to that rate.
-pub(super) async fn run(load: &Load, from: &Source, to: Pid, enough: Enough) -> Result<Figures, LoadError> {
+pub(super) async fn run(
+    load: &Load,
+    from: &Source,
+    to: &Target,
+    enough: Enough,
+) -> Result<Figures, LoadError> {
     let goal = load.model.goal().unwrap_or(&GOAL);
     let (begun, mut staircase, mut steps) = (Instant::now(), Staircase::new(enough), Vec::new());
     let mut nearest: Option<(f64, Trial)> = None;
+    let mut failures = Failures::default();
+    // The speed of the machine means nothing to a simulation.
+    let is_real = from.virtual_clock.is_none();
     loop {
         let rate = match staircase.next(begun.elapsed()) {
             Next::Try(rate) => rate,
             Next::Found { rate, multiple } => {
                 let (_, nearest) = nearest.ok_or(LoadError::Nothing)?;
+                let multiple = multiple.filter(|_| is_real);
                 return Ok(Figures {
                     rate: rate.value,
                     offered_rate: rate.value,
@@ -50,15 +58,19 @@ pub(super) async fn run(load: &Load, from: &Source, to: Pid, enough: Enough) -> 
                     ..nearest.report(load, &[])?
                 });
             }
+            Next::Inconclusive(why) if failures.total() > 0 => {
+                return Err(LoadError::Inconclusive(format!("{why}; the failures: {failures}")));
+            }
             Next::Inconclusive(why) => return Err(LoadError::Inconclusive(why)),
         };
-        let machine = reference::read().await.map_err(LoadError::Reference)?;
+        let machine = if is_real { reference::read().await.map_err(LoadError::Reference)? } else { 1.0 };
         let mut offer = offer(load, rate);
         // Each trial has its own times.
         offer.seed = offer.seed.wrapping_add(steps.len() as u64 + 1);
         let trial = open::run(load, from, to, offer, |_| {}).await?;
         let held = holds(&trial, offer.length, goal);
         steps.push(trial.figures.clone());
+        failures.add_all(&trial.failures);
         staircase.tried(held, machine);
         if held && nearest.as_ref().is_none_or(|(before, _)| staircase.is_nearer(rate, *before)) {
             nearest = Some((rate, trial));

@@ -18,7 +18,7 @@ impl Slices {
     pub(super) fn add(&self, load: &Load, slice: Trial) -> Result<Option<Figures>, LoadError> {
         // Without an error, the machine stalled for the whole slice. The other slices have figures.
         if slice.figures.replies == 0 && slice.figures.errors > 0 {
-            return Err(LoadError::Nothing);
+            return Err(slice.why_nothing());
         }
         let mut all = self.0.lock();
         let slices = all.entry(load.id.clone()).or_default();

@@ -6,7 +6,7 @@ use regatta::{ClusterNode, Identity, Pid, Runtime};
 use regatta_scenario::model::{Address, Amount, Arrivals, Load, LoadModel, Round};
 
 use super::error::LoadError;
-use super::open::{self, Offer};
+use super::open::{self, Offer, Target};
 use super::schedule::Rates;
 use super::staircase::Enough;
 use super::{Source, closed, search};
@@ -70,7 +70,9 @@ async fn a_server_pause_shows_in_the_open_p99_and_not_in_the_closed_one() {
     let (a, _b, echo) = pair(true).await;
     let open = load(LoadModel::Open { rate: 1_000.0, arrivals: Arrivals::Constant }, length);
     // On a busy machine the generator may be late, which adds to these times: they can only grow.
-    let open = open::run(&open, &a, echo, offer(1_000.0, length), |_| {}).await.expect("it measures");
+    let open = open::run(&open, &a, &Target::Process(echo), offer(1_000.0, length), |_| {})
+        .await
+        .expect("it measures");
     let (a, _b, echo) = pair(true).await;
     let closed = closed::run(&load(LoadModel::Closed(vec![1]), length), &a, &[echo], 1).await;
     let closed = closed.expect("it measures");
@@ -89,7 +91,8 @@ async fn a_generator_that_stalls_is_invalid_and_no_good_latency() {
     let length = Duration::from_secs(1);
     let (a, _b, echo) = pair(false).await;
     let load = load(LoadModel::Open { rate: 1_000.0, arrivals: Arrivals::Constant }, length);
-    let stalled = open::run(&load, &a, echo, offer(1_000.0, length), |index| {
+    let echo = Target::Process(echo);
+    let stalled = open::run(&load, &a, &echo, offer(1_000.0, length), |index| {
         if index == 300 {
             std::thread::sleep(PAUSE);
         }
@@ -109,7 +112,7 @@ async fn a_search_over_rates_tells_what_it_tried_and_a_trial_that_held() {
         LoadModel::Search { in_flight: Vec::new(), goal: None, arrivals: Arrivals::Poisson },
         Duration::from_millis(100),
     );
-    let figures = match search::run(&load, &a, echo, Enough::ANY).await {
+    let figures = match search::run(&load, &a, &Target::Process(echo), Enough::ANY).await {
         Err(LoadError::Inconclusive(why)) => return eprintln!("not judged, on a busy machine: {why}"),
         figures => figures.expect("it measures"),
     };
@@ -127,7 +130,9 @@ async fn an_open_load_of_mixed_sizes_answers_what_it_offers() {
     let open = LoadModel::Open { rate: 1_000.0, arrivals: Arrivals::Poisson };
     let load = Load { mix: vec![(64, 9), (4_096, 1)], senders: 3, ..load(open, Duration::from_secs(1)) };
     // A busy machine makes the generator late, which a whole load refuses. The counts of its trial hold all the same.
-    let trial = open::run(&load, &a, echo, Offer::new(&load, 1_000.0), |_| {}).await.expect("it measures");
+    let trial = open::run(&load, &a, &Target::Process(echo), Offer::new(&load, 1_000.0), |_| {})
+        .await
+        .expect("it measures");
     let figures = trial.report(&load, &[]).expect("there are replies");
     assert_eq!((figures.errors, figures.replies), (0, figures.requests));
     // A thousand on average; four standard deviations of a Poisson process.
@@ -142,7 +147,7 @@ async fn a_ramp_warms_up_at_its_first_rate_and_offers_the_mean_of_both() {
     let load = load(ramp, Duration::from_secs(1));
     let offer = Offer::changing(&load, Rates { first: 200.0, last: 1_800.0 });
 
-    let trial = open::run(&load, &a, echo, offer, |_| {}).await.expect("it measures");
+    let trial = open::run(&load, &a, &Target::Process(echo), offer, |_| {}).await.expect("it measures");
     let figures = &trial.figures;
     assert_eq!((&*figures.model, figures.requests, figures.replies), ("ramp", 1_000, 1_000));
     assert_eq!(trial.handled, 1_020, "a tenth of a second at 200 comes before");

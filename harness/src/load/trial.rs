@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{Figures, Percentiles};
+use regatta_scenario::document::{Failures, Figures, Percentiles};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
@@ -23,6 +23,8 @@ pub(super) struct Trial {
     pub(super) times: IntervalHistograms,
     /// All response times; filled by [`finish`](Self::finish).
     pub(super) whole: Histogram<u64>,
+    /// Why requests were lost, if they went through a client.
+    pub(super) failures: Failures,
     /// Replies of the whole time, warm-up included: what costs are divided by.
     pub(super) handled: u64,
     /// Of an open load: the share of requests that the generator sent late.
@@ -42,6 +44,7 @@ impl Trial {
             elapsed: Duration::ZERO,
             times: IntervalHistograms::new(load.amount.length()),
             whole: histogram(),
+            failures: Failures::default(),
             handled: 0,
             late_share: 0.0,
         }
@@ -66,6 +69,7 @@ impl Trial {
         self.figures.replies += other.figures.replies;
         self.figures.errors += other.figures.errors;
         self.figures.out_of_order += other.figures.out_of_order;
+        self.failures.add_all(&other.failures);
         self.handled += other.handled;
     }
 
@@ -93,14 +97,23 @@ impl Trial {
     /// The figures with the interval log, and with all trials as steps if there are several.
     ///
     /// # Errors
-    /// [`LoadError::Nothing`] without a reply.
+    /// There was no reply.
     pub(super) fn report(&self, load: &Load, trials: &[Self]) -> Result<Figures, LoadError> {
         if self.figures.replies == 0 {
-            return Err(LoadError::Nothing);
+            return Err(self.why_nothing());
         }
         let steps = if trials.len() > 1 { trials } else { &[] };
         let steps = steps.iter().map(|trial| trial.figures.clone()).collect();
-        Ok(Figures { log: self.times.log(&load.id), steps, ..self.figures.clone() })
+        Ok(Figures { log: self.times.log(&load.id) + &self.failures.log(), steps, ..self.figures.clone() })
+    }
+
+    /// The error of a trial without a reply.
+    pub(super) fn why_nothing(&self) -> LoadError {
+        if self.failures.total() > 0 {
+            LoadError::AllFailed(self.failures.clone())
+        } else {
+            LoadError::Nothing
+        }
     }
 }
 
@@ -110,7 +123,10 @@ pub(super) fn best(load: &Load, trials: &[Trial]) -> Result<Figures, LoadError> 
     let order = |a: &&Trial, b: &&Trial| {
         a.holds(goal).cmp(&b.holds(goal)).then(a.figures.rate.total_cmp(&b.figures.rate))
     };
-    let best = trials.iter().max_by(order).ok_or(LoadError::Nothing)?;
+    let mut best = trials.iter().max_by(order).ok_or(LoadError::Nothing)?.clone();
+    best.failures = Failures::default();
+    trials.iter().for_each(|trial| best.failures.add_all(&trial.failures));
+
     let mut figures = best.report(load, trials)?;
     if !best.holds(goal) {
         // No rate reached the goal.

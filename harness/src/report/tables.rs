@@ -25,8 +25,12 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     let rate = format!("{} {what}/s", grouped(shown.rate.round() as u64));
 
     let mut summary = match load.rate_margin {
-        // Only these read the exact clock of a simulation.
-        _ if world == World::Sim && load.offered_rate > 0.0 => {
+        Some(margin) => format!("{rate} ± {:.1} %", margin * 100.0),
+        None if knee.is_some() => format!("{rate} at the knee"),
+        // Closed loads of messages do not read the exact clock of a simulation. Those through a client may send no datagram.
+        _ if world == World::Sim
+            && (load.offered_rate > 0.0 || load.datagrams_per_message == 0.0 && load.p50_us >= 1.0) =>
+        {
             format!("{} at {rate}, in virtual time", median_and_p99(load))
         }
         _ if world == World::Sim => {
@@ -36,8 +40,6 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
                 load.datagrams_per_message
             )
         }
-        Some(margin) => format!("{rate} ± {:.1} %", margin * 100.0),
-        None if knee.is_some() => format!("{rate} at the knee"),
         None if shown.is_latency() => {
             format!("{} at {rate}", median_and_p99(shown))
         }

@@ -231,6 +231,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         if let Some(loss) = load.loss() {
             writeln!(self.out, "{INDENT}    {}  {loss}{note}", self.out.paint("lost", Style::new().yellow()));
         }
+        for (kind, count) in load.failures().by_count() {
+            writeln!(self.out, "{INDENT}          {count} × {}", name_text(kind));
+        }
     }
 
     /// Writes, below the line of a load, the stall that its percentiles hide.

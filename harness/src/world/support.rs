@@ -1,6 +1,6 @@
 //! What each world supports.
 
-use regatta_scenario::model::Tcp;
+use regatta_scenario::model::{Load, LoadModel, RequestClient, Tcp};
 use regatta_scenario::{Capability, Scenario, World};
 
 use crate::behaviour::Behaviours;
@@ -9,7 +9,7 @@ use crate::{platform, system};
 /// Why a scenario cannot run in a world on this operating system; empty if it can.
 #[must_use]
 pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
-    let missing = scenario.needs.iter().filter(|need| !supports(world, **need));
+    let missing = scenario.needs.iter().filter(|need| !supports(scenario, world, **need));
     let reason = |need: &Capability| {
         if needs_container(*need) {
             format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
@@ -27,7 +27,9 @@ pub(crate) const NO_SOCKETS: &str = "the sockets of a service are simulated only
 pub(crate) fn lacks_sockets(scenario: &Scenario, world: World, behaviours: &Behaviours) -> bool {
     let has_service =
         scenario.processes.iter().any(|process| behaviours.services.contains(&process.behaviour));
-    has_service && world == World::Sim && !system::HAS_SOCKETS
+    let mut requests = scenario.loads.iter().filter_map(|load| load.round.requests());
+    let has_http = requests.any(|requests| matches!(requests.client, RequestClient::Http(_)));
+    (has_service || has_http) && world == World::Sim && !system::HAS_SOCKETS
 }
 
 /// Why a run needs Linux, if it does and this is another system.
@@ -57,13 +59,24 @@ pub(crate) const fn runs_programs(world: World) -> bool {
     !matches!(world, World::Inproc | World::Sim)
 }
 
-fn supports(world: World, need: Capability) -> bool {
+fn supports(scenario: &Scenario, world: World, need: Capability) -> bool {
     match (need.0, need.1) {
-        // These need real threads.
-        ("fault kind", "cpu-hog") | ("model", "curve" | "search over rates") => world != World::Sim,
+        // This needs real threads.
+        ("fault kind", "cpu-hog") => world != World::Sim,
+        ("model", "curve" | "search over rates") => {
+            world != World::Sim || !scenario.loads.iter().any(seeks_limit_of_processor)
+        }
         ("key", "during_write" | "after_write") => world == World::Sim,
         _ => world == World::Docker || !needs_container(need),
     }
+}
+
+/// Whether a load raises the rate of messages until the processor is the limit, which a simulated one never is. A service
+/// behind a client has other limits, such as its connections and its database.
+fn seeks_limit_of_processor(load: &Load) -> bool {
+    let seeks =
+        matches!(load.model, LoadModel::Search { .. } | LoadModel::Curve { .. }) && load.model.is_open();
+    seeks && load.round.requests().is_none()
 }
 
 fn needs_container(need: Capability) -> bool {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::format::Earlier;
 use super::lost::{self, Figure};
-use super::{Percentiles, merge, read_log};
+use super::{Failures, Percentiles, merge, read_log};
 
 /// The figures of a load, as conditions, reports and gates see them. Times are in microseconds, rates a second. A time that
 /// falls on a request without a reply is lost.
@@ -135,6 +135,12 @@ impl Figures {
         }
         let is_reported = |step: &&Self| step.in_flight == self.in_flight && step.count == self.count;
         self.steps.iter().filter(|step| step.in_flight > 0).find(is_reported).unwrap_or(self).errors
+    }
+
+    /// Why requests were lost, from the [`log`](Self::log). Only a load through a client knows that.
+    #[must_use]
+    pub fn failures(&self) -> Failures {
+        Failures::read(&self.log)
     }
 
     /// What the load has lost, as `199 of 800 requests (24.9 %)`; `None` if it has lost nothing.

@@ -2,6 +2,7 @@
 
 mod detection;
 pub mod explore;
+mod failures;
 mod figures;
 pub mod format;
 pub mod live;
@@ -19,6 +20,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use detection::Detection;
+pub use failures::Failures;
 pub use figures::{FIGURES, FigureInfo, Figures};
 pub use machine::{Machine, RUSTC, revision};
 pub use outcome::{Finding, Outcome};

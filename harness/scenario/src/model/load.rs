@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::requests::Requests;
 use super::step::Address;
 use crate::words::words;
 
@@ -95,6 +96,8 @@ pub enum Round {
     },
     /// Registers a new global name; ends when this other node has found it and answered.
     Register(String),
+    /// A request through a client; ends with its result.
+    Requests(Box<Requests>),
 }
 
 impl Round {
@@ -104,11 +107,17 @@ impl Round {
         match self {
             Self::One(one) => std::slice::from_ref(one),
             Self::Each(each) => each.as_slice(),
-            Self::Group(_) | Self::Spawn { .. } | Self::Register(_) => &[],
+            Self::Group(_) | Self::Spawn { .. } | Self::Register(_) | Self::Requests(_) => &[],
         }
     }
 
-    /// Whether it is a message to one process: all that a flood, and a load at given times, can do.
+    /// Its requests, if they go through a client.
+    #[must_use]
+    pub fn requests(&self) -> Option<&Requests> {
+        if let Self::Requests(requests) = self { Some(requests) } else { None }
+    }
+
+    /// Whether it is a message to one process.
     #[must_use]
     pub const fn is_one(&self) -> bool {
         matches!(self, Self::One(_))

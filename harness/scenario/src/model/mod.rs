@@ -13,6 +13,7 @@ mod expect;
 mod fault;
 mod load;
 mod nemesis;
+mod requests;
 mod scenario;
 mod step;
 
@@ -29,6 +30,7 @@ pub use load::{
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
+pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests};
 pub use scenario::{
     Capability, Constants, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, Tolerance,
     World,

@@ -117,7 +117,7 @@ impl Fields<'_> {
     /// The behaviours that are built in or registered.
     fn behaviours(&self) -> impl Iterator<Item = &str> + Clone {
         let built_in = BEHAVIOURS.iter().map(|(name, _)| *name);
-        built_in.chain(self.context.vocabulary.behaviours.iter().map(String::as_str))
+        built_in.chain(self.context.vocabulary.of_processes())
     }
 
     /// A behaviour that is built in or registered.

@@ -39,6 +39,10 @@ pub(super) const HISTOGRAMS_MAX: u64 = 1_000_000;
 pub(super) const SLICES_MAX: u64 = 1_000;
 /// The largest weight in a `mix`.
 pub(super) const WEIGHT_MAX: u64 = 1_000_000;
+/// The most keys of a load. Skewed ones take 8 bytes each.
+pub(super) const KEYS_MAX: u64 = 10_000_000;
+/// The most connections of an HTTP load. One address has no more ports.
+pub(super) const CONNECTIONS_MAX: u64 = 60_000;
 
 /// The longest that a process computes for one message, in seconds. A run cannot be given up meanwhile.
 pub(super) const WORK_SECONDS_MAX: u64 = 60;
@@ -91,6 +95,8 @@ mod tests {
             ("histograms", HISTOGRAMS_MAX),
             ("`slices`", SLICES_MAX),
             ("`weight`", WEIGHT_MAX),
+            ("`keys.count`", KEYS_MAX),
+            ("`http.connections`", CONNECTIONS_MAX),
             ("seconds of `work`", WORK_SECONDS_MAX),
             ("`args.work_turns`", WORK_TURNS_MAX),
             ("`args.work_allocations`", WORK_ALLOCATIONS_MAX),

@@ -8,6 +8,7 @@ use super::choice::Choice;
 use super::declared::around;
 use super::fields::Fields;
 use super::limits::{IN_FLIGHT_MAX, SENDERS_MAX, SLICES_MAX, WEIGHT_MAX, WORK_SECONDS_MAX};
+use super::requests;
 use crate::model::{
     AMOUNT_DEFAULT, Amount, Gate, GateRule, Goal, Level, Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round,
 };
@@ -32,6 +33,8 @@ const ROUNDS: &[Choice<Round>] = &[
     Choice::table("register", "Registers a global name, until a node has found it.", |f| {
         Round::Register(f.node("on").required())
     }),
+    Choice::keys("request", "Runs a function that the suite has registered.", requests::by_function),
+    Choice::keys("http", "Sends HTTP requests to nodes.", requests::by_http),
 ];
 
 /// How a load makes its traffic. To add a model, add it here and to [`LoadModel`].
@@ -69,7 +72,11 @@ fn goal(f: &Fields<'_>) -> Goal {
 pub(super) fn load(f: &Fields<'_>) -> Load {
     let (_, round) = f.one_of("target", ROUNDS);
     let model = f.by_word("model", MODELS);
-    if f.is_right() && !round.is_one() && !model.has_rounds() {
+    let has_client = round.requests().is_some();
+    if f.is_right() && has_client && model == LoadModel::Flood {
+        f.report("model", "a `flood` has no answers, so it makes no requests", "use `model = \"closed\"`");
+    }
+    if f.is_right() && !has_client && !round.is_one() && !model.has_rounds() {
         let message = format!("`{}` loads send to one process", model.name());
         f.report("model", message, "write `to = \"svc/echo\"`, or use `model = \"closed\"`");
     }
@@ -121,6 +128,10 @@ pub(super) fn load(f: &Fields<'_>) -> Load {
 fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
     if matches!(load.round, Round::Spawn { .. } | Round::Register(_)) {
         let why = "a spawn or a registration has no body";
+        f.ignores("payload", why);
+        f.ignores("mix", why);
+    } else if load.round.requests().is_some() {
+        let why = "the client makes each request";
         f.ignores("payload", why);
         f.ignores("mix", why);
     } else if !load.mix.is_empty() {

@@ -35,6 +35,7 @@ pub(crate) mod matrix;
 mod names;
 mod points;
 mod portable;
+mod requests;
 mod schema;
 mod size;
 mod step;

@@ -174,9 +174,12 @@ fn histograms(load: &Load, requests: f64) -> f64 {
     };
     let intervals = length.div_duration_f64(INTERVAL_MIN).ceil().clamp(1.0, f64::from(INTERVALS_MAX));
 
-    // Spawns and registrations have a process for each one in flight.
-    let is_operation = matches!(load.round, Round::Spawn { .. } | Round::Register(_));
-    let senders = if is_operation { requests } else { load.senders as f64 };
+    let senders = match load.round {
+        // Spawns and registrations have a process for each one in flight.
+        Round::Spawn { .. } | Round::Register(_) => requests,
+        Round::Requests(_) => 1.0,
+        _ => load.senders as f64,
+    };
     let trials = load.slices.max(in_flight(load).len() as u64);
     (senders + trials as f64) * intervals
 }

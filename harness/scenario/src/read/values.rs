@@ -97,6 +97,25 @@ impl Fields<'_> {
         })
     }
 
+    /// A float or an integer within `range`.
+    pub(super) fn number(
+        &self,
+        key: &'static str,
+        example: &'static str,
+        range: RangeInclusive<f64>,
+    ) -> Found<'_, f64> {
+        let (start, end) = (range.start(), range.end());
+        let schema = &|| schema::or_cell(json!({ "type": "number", "minimum": start, "maximum": end }));
+        self.value(key, example, schema, |given| {
+            let value = given.number("a number")?;
+            if !range.contains(&value) {
+                given.report(format!("`{key}` must be from {start} to {end}, not {value}"), None);
+                return None;
+            }
+            Some(value)
+        })
+    }
+
     /// Messages a second.
     pub(super) fn rate(&self, key: &'static str) -> Found<'_, f64> {
         let schema = &|| schema::or_cell(json!({ "type": "number", "exclusiveMinimum": 0 }));

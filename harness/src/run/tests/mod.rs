@@ -2,6 +2,7 @@
 
 mod linear;
 mod repeat;
+mod requests;
 mod runs;
 mod standstill;
 mod upgrade;

@@ -20,7 +20,7 @@ use super::checks::Checks;
 use super::gauges::Sampler;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::{Network, NodeIndex};
-use crate::load::{self, Slices, SocketCounts, Source};
+use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -73,6 +73,7 @@ pub(crate) struct Agent {
     pub(super) platform: Arc<dyn NodePlatform>,
     /// The slices of loads that have not measured all of them.
     slices: Slices,
+    request_numbers: RequestNumbers,
     /// Whether the fault `cpu-hog` is active.
     hog: Arc<AtomicBool>,
     /// Counts the starts and ends of the fault `hostile`.
@@ -116,6 +117,7 @@ impl Agent {
             clock,
             platform,
             slices: Slices::default(),
+            request_numbers: RequestNumbers::default(),
             hog: Arc::default(),
             hostile_changes: Arc::default(),
             calls: Calls::default(),
@@ -284,7 +286,13 @@ impl Agent {
         };
         let tally = self.context.shared.tallies.find(label);
         let load = &self.context.scenario.loads[load];
-        load::run(load, &source, to, tally.as_deref(), &self.slices).await.map_err(NodeError::new)
+        let connect = |requests| {
+            Requester::new(load, requests, &self.setup, &self.context.behaviours, &self.request_numbers)
+        };
+        let client = load.round.requests().map(connect).transpose().map_err(NodeError::new)?;
+        load::run(load, &source, to, tally.as_deref(), client.map(Arc::new), &self.slices)
+            .await
+            .map_err(NodeError::new)
     }
 
     /// Runs an audit as a process, so that its panic is its result.

@@ -1,0 +1,101 @@
+//! Why requests were lost, by kind. The counts are comments in the interval log of a load.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The lost requests of a load, counted by their kind, such as `status 503` or `timeout`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Failures(BTreeMap<String, u64>);
+
+impl Failures {
+    /// The counts in an interval log.
+    #[must_use]
+    pub fn read(log: &str) -> Self {
+        let mut failures = Self::default();
+        for (count, kind) in log.lines().filter_map(|line| line.strip_prefix(LINE)?.split_once(',')) {
+            failures.add(kind, count.parse().unwrap_or(0));
+        }
+        failures
+    }
+
+    /// The lines that add the counts to an interval log.
+    #[must_use]
+    pub fn log(&self) -> String {
+        self.0.iter().map(|(kind, count)| format!("{LINE}{count},{kind}\n")).collect()
+    }
+
+    /// Counts failures of one kind. Its first 100 characters count, as one line. After 16 kinds, each further one is `other`.
+    pub fn add(&mut self, kind: &str, count: u64) {
+        if count == 0 {
+            return;
+        }
+        let line = kind.chars().take(CHARACTERS_MAX).map(|it| if it.is_control() { ' ' } else { it });
+        let mut kind: String = line.collect();
+        if self.0.len() >= KINDS_MAX && !self.0.contains_key(&kind) {
+            OTHER.clone_into(&mut kind);
+        }
+
+        let sum = self.0.entry(kind).or_default();
+        *sum = sum.saturating_add(count);
+    }
+
+    /// Adds those of another sender or trial.
+    pub fn add_all(&mut self, other: &Self) {
+        for (kind, count) in &other.0 {
+            self.add(kind, *count);
+        }
+    }
+
+    /// Each kind with its count, the most frequent first.
+    #[must_use]
+    pub fn by_count(&self) -> Vec<(&str, u64)> {
+        let mut kinds: Vec<_> = self.0.iter().map(|(kind, count)| (kind.as_str(), *count)).collect();
+        kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        kinds
+    }
+
+    /// The failures of all kinds.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.0.values().fold(0, |sum, count| sum.saturating_add(*count))
+    }
+}
+
+/// As `120 × status 503, 4 × timeout`.
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kinds: Vec<_> = self.by_count().iter().map(|(kind, count)| format!("{count} × {kind}")).collect();
+        f.write_str(&kinds.join(", "))
+    }
+}
+
+const LINE: &str = "#Failed=";
+/// An error with a key or an address in its text would otherwise make a kind of each request.
+const KINDS_MAX: usize = 16;
+const OTHER: &str = "other";
+/// A kind fits into a line of a report.
+const CHARACTERS_MAX: usize = 100;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kinds_read_back_from_a_log_and_cannot_add_a_line_to_it() {
+        let mut failures = Failures::default();
+        failures.add("timeout", 2);
+        failures.add("no, thanks\n#Failed=9,forged", 5);
+
+        assert_eq!(Failures::read(&failures.log()), failures);
+        assert_eq!(failures.to_string(), "5 × no, thanks #Failed=9,forged, 2 × timeout");
+    }
+
+    #[test]
+    fn kinds_are_bounded_and_no_failure_is_left_out() {
+        let mut failures = Failures::default();
+        (0..100).for_each(|key| failures.add(&format!("key {key} is missing"), 1));
+
+        assert_eq!((failures.by_count().len(), failures.total()), (KINDS_MAX + 1, 100));
+        assert_eq!(Failures::read(&failures.log()), failures);
+    }
+}

@@ -1,0 +1,132 @@
+//! `request` and `http` of a `[[load]]`, with the keys that go with them.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::fields::Fields;
+use super::limits::{CONNECTIONS_MAX, KEYS_MAX};
+use super::schema;
+use crate::model::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Round};
+
+/// As long as a load waits for the reply to a message.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+/// Histograms record no longer time.
+const TIMEOUT_MAX: Duration = Duration::from_secs(60);
+/// With this skew, the first key gets 999 of 1,000 requests.
+const SKEW_MAX: f64 = 10.0;
+
+/// Reads a load whose requests a function of the suite makes.
+pub(super) fn by_function(f: &Fields<'_>, key: &'static str) -> Round {
+    let known = f.context.vocabulary.requests();
+    let name = f.value(key, "checkout", &schema::text, |given| given.known("request", known.clone()));
+    let name = name.required();
+    let args = f.json("args", "{ item = \"tea\" }").or_default();
+    requests(f, RequestClient::Function { name, args })
+}
+
+/// Reads a load of plain HTTP.
+pub(super) fn by_http(f: &Fields<'_>, key: &'static str) -> Round {
+    let given = f.table(key, http).optional();
+    let given = given.unwrap_or_else(|| super::fields::describe(http).0);
+
+    let has_key = texts(&given).any(|(_, text)| text.contains(KEY_PLACEHOLDER));
+    if f.is_right() && !has_key {
+        f.ignores("keys", "neither the path, the body nor a header has `{key}`");
+    }
+    requests(f, RequestClient::Http(given))
+}
+
+fn requests(f: &Fields<'_>, client: RequestClient) -> Round {
+    let keys = f.table("keys", keys).or_default();
+    let timeout = f.time("timeout").or(TIMEOUT_DEFAULT);
+    if timeout > TIMEOUT_MAX {
+        f.report(
+            "timeout",
+            format!("`timeout` of a request must be at most {}s", TIMEOUT_MAX.as_secs()),
+            None,
+        );
+    }
+    Round::Requests(Box::new(Requests { client, keys, timeout }))
+}
+
+fn keys(f: &Fields<'_>) -> Keys {
+    Keys {
+        count: f.integer("count", 1..=KEYS_MAX).required(),
+        skew: f.number("skew", "1.0", 0.0..=SKEW_MAX).or_default(),
+    }
+}
+
+fn http(f: &Fields<'_>) -> HttpRequests {
+    let http = HttpRequests {
+        to: f.nodes("to").not_empty().required(),
+        port: f.integer("port", 1..=u16::MAX.into()).required() as u16,
+        method: f.text("method", "POST").or("GET".to_owned()),
+        path: f.text("path", "/carts/{key}").required(),
+        headers: headers(f),
+        body: f.text("body", "{}").or_default(),
+        statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
+        connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
+    };
+    if !f.is_right() || !f.has("path") {
+        return http;
+    }
+
+    if !is_token(&http.method) {
+        f.report("method", "`method` must be one word", "for example \"POST\"");
+    }
+    if !http.path.starts_with('/') {
+        f.report("path", "`path` must begin with `/`", "name the nodes in `to`, and the port in `port`");
+    }
+    for (key, text) in texts(&http) {
+        if let Some(word) = unknown_placeholder(text) {
+            let help = format!("the placeholders are `{KEY_PLACEHOLDER}` and `{NUMBER_PLACEHOLDER}`");
+            f.warn(key, format!("`{word}` is sent as it stands"), &help);
+        }
+    }
+    http
+}
+
+/// The texts that may have placeholders, each with its key in the file.
+fn texts(http: &HttpRequests) -> impl Iterator<Item = (&'static str, &String)> {
+    let values = http.headers.iter().map(|(_, value)| ("headers", value));
+    [("path", &http.path), ("body", &http.body)].into_iter().chain(values)
+}
+
+fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
+    let schema = &|| json!({ "type": "object", "additionalProperties": { "type": "string" } });
+    let headers = f.value("headers", "{ Idempotency-Key = \"{number}\" }", schema, |given| {
+        let table = given.node.as_table().or_else(|| given.wrong_type("a table of texts"))?;
+        let mut headers = Vec::new();
+        for entry in &table.entries {
+            let name = &entry.key;
+            let value = entry.node.as_text().filter(|value| !value.contains(char::is_control));
+            let is_framing = FRAMING.iter().any(|framing| framing.eq_ignore_ascii_case(name));
+            match value {
+                _ if !is_token(name) => given.report(format!("`{name}` is not the name of a header"), None),
+                _ if is_framing => given.report(format!("the client sets `{name}` itself"), "remove it"),
+                Some(value) => headers.push((name.clone(), value.to_owned())),
+                None => given.report(format!("the header `{name}` must be a text of one line"), None),
+            }
+        }
+        Some(headers)
+    });
+    headers.or_default()
+}
+
+/// The headers that say where a body ends.
+const FRAMING: [&str; 2] = ["Content-Length", "Transfer-Encoding"];
+
+/// As RFC 9110 defines it, in section 5.6.2.
+fn is_token(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|it| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it))
+}
+
+/// The first word in braces that is no placeholder. JSON has none, because it quotes its names.
+fn unknown_placeholder(text: &str) -> Option<&str> {
+    text.match_indices('{').find_map(|(start, _)| {
+        let letters = text[start + 1..].find(|it: char| !it.is_ascii_alphabetic() && it != '_')?;
+        let word = text.get(start..start + letters + 2).filter(|word| letters > 0 && word.ends_with('}'))?;
+        (![KEY_PLACEHOLDER, NUMBER_PLACEHOLDER].contains(&word)).then_some(word)
+    })
+}

@@ -1,0 +1,131 @@
+//! Requests with a fixed number in flight: the next one begins when one ends, with an answer or without.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta_scenario::model::{Amount, Load};
+use tokio::task::JoinSet;
+
+use super::requester::Requester;
+use crate::behaviour::work;
+use crate::load::cost::Reading;
+use crate::load::meter::Meter;
+use crate::load::pacing::{Clock, Time};
+use crate::load::source::Source;
+use crate::load::trial::Trial;
+
+/// A failed request holds its place for at least so long. A client that fails at once would otherwise take the processor from
+/// the service, and in a simulation no time would pass.
+const FAILURE_TIME_MIN: Duration = Duration::from_millis(1);
+
+pub(in crate::load) async fn run(
+    load: &Load,
+    from: &Source,
+    requester: &Arc<Requester>,
+    in_flight: u64,
+) -> Trial {
+    let senders = load.senders.max(1);
+    let warm = load.warmup.as_nanos() as u64;
+    let until = match load.amount {
+        Amount::Duration(length) => Until::Time(warm.saturating_add(length.as_nanos() as u64)),
+        Amount::Messages(each) => Until::Requests(each.saturating_mul(senders)),
+    };
+    let shared = Arc::new(Shared {
+        requester: requester.clone(),
+        time: Time::of(from, Duration::ZERO),
+        warm,
+        work: load.work,
+        meter: from.meter.clone(),
+        state: Mutex::new(State { trial: Trial::new(load, in_flight), until }),
+    });
+
+    let reading = Reading::now(from);
+    let places: JoinSet<()> = (0..senders * in_flight).map(|_| shared.clone().repeat()).collect();
+    places.join_all().await;
+
+    let mut trial = std::mem::replace(&mut shared.state.lock().trial, Trial::new(load, in_flight));
+    reading.since(from, 2 * trial.handled, &mut trial.figures);
+    trial.figures.requests = trial.figures.replies + trial.figures.errors;
+    trial.elapsed = trial.elapsed.max(load.amount.length());
+    trial.finish()
+}
+
+/// What the tasks of a trial share. Times are nanoseconds since its start.
+struct Shared {
+    requester: Arc<Requester>,
+    time: Time,
+    /// When the warm-up ends.
+    warm: u64,
+    work: Duration,
+    meter: Option<Arc<Meter>>,
+    state: Mutex<State>,
+}
+
+struct State {
+    trial: Trial,
+    until: Until,
+}
+
+enum Until {
+    Time(u64),
+    /// So many requests are still to begin after the warm-up.
+    Requests(u64),
+}
+
+impl Shared {
+    async fn repeat(self: Arc<Self>) {
+        loop {
+            work::spin(self.work);
+            let Some(begun) = self.begin() else { return };
+            let result = self.requester.request().await;
+            let ended = self.time.now();
+            self.record(begun, ended, &result);
+
+            let left = FAILURE_TIME_MIN.saturating_sub(Duration::from_nanos(ended - begun));
+            if result.is_err() && !left.is_zero() {
+                tokio::time::sleep(left).await;
+            }
+            // A function that never waits must not keep the other tasks from running.
+            tokio::task::consume_budget().await;
+        }
+    }
+
+    /// The time, if another request may begin.
+    fn begin(&self) -> Option<u64> {
+        let now = self.time.now();
+        match &mut self.state.lock().until {
+            Until::Time(end) if now >= *end => return None,
+            Until::Requests(left) if now >= self.warm => *left = left.checked_sub(1)?,
+            _ => {}
+        }
+        Some(now)
+    }
+
+    fn record(&self, begun: u64, ended: u64, result: &Result<(), String>) {
+        let State { trial, until } = &mut *self.state.lock();
+        if result.is_ok() {
+            trial.handled += 1;
+            self.meter.iter().for_each(|meter| meter.record(ended - begun));
+        }
+
+        // With a time, a request counts if it ends after the warm-up. So a stall that begins in the warm-up shows.
+        let decisive = if matches!(until, Until::Time(_)) { ended } else { begun };
+        if decisive < self.warm {
+            return;
+        }
+        let measured = |at: u64| Duration::from_nanos(at.saturating_sub(self.warm));
+        trial.elapsed = trial.elapsed.max(measured(ended));
+        match result {
+            Ok(()) => {
+                trial.figures.replies += 1;
+                trial.times.record(measured(ended), ended - begun);
+            }
+            Err(kind) => {
+                trial.figures.errors += 1;
+                trial.failures.add(kind, 1);
+                trial.times.record_lost(measured(begun));
+            }
+        }
+    }
+}

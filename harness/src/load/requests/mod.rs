@@ -1,0 +1,18 @@
+//! Loads whose requests go through a client. Each request is a future on the executor of the node that sends.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `requester` | numbers each request, draws its key, and makes it within its time |
+//! | `keys` | uniform and skewed keys |
+//! | `http` | the client for plain HTTP |
+//! | `closed`, `open` | when requests begin, and which of them are measured |
+//!
+//! A request that fails counts as lost, however quickly it has failed. So a server that sheds load never looks faster.
+
+pub(super) mod closed;
+mod http;
+mod keys;
+pub(super) mod open;
+mod requester;
+
+pub(crate) use requester::{RequestNumbers, Requester};

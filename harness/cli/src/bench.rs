@@ -11,7 +11,7 @@ use regatta_scenario::World;
 use regatta_scenario::document::{Machine, revision};
 use regatta_text::exit;
 
-use super::output::{Outputs, Progress, keep};
+use super::output::{Outputs, Progress, Shown, keep};
 
 /// Measure latency, throughput and costs of load scenarios.
 #[derive(Debug, Args)]
@@ -62,7 +62,7 @@ impl BenchArgs {
         };
         if let Some(mut benchmark) = stored {
             compare(&mut benchmark);
-            self.outputs.write(&benchmark, &benchmark.report(), None, terminal)?;
+            self.outputs.write(&benchmark, &Shown::new(benchmark.report(), &benchmark), None, terminal)?;
             return Ok(if baseline.is_some() { benchmark.exit_code() } else { exit::PASS });
         }
         self.save.as_deref().map_or(Ok(()), |name| store::check_place(&results, name))?;
@@ -89,7 +89,12 @@ impl BenchArgs {
             Ok(run.finish()?)
         });
         let benchmark = &measurement.benchmark;
-        self.outputs.write(benchmark, &benchmark.report(), folder.as_deref(), terminal)?;
+        self.outputs.write(
+            benchmark,
+            &Shown::new(measurement.report(), benchmark),
+            folder.as_deref(),
+            terminal,
+        )?;
         if self.save.is_some() && folder.is_none() {
             return Ok(exit::INTERNAL);
         }

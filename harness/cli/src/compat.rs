@@ -15,7 +15,7 @@ use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_perf::tiers::method::Method;
 use regatta_text::{exit, name_text};
 
-use crate::output::Outputs;
+use crate::output::{Outputs, Shown};
 use crate::{bench, gate};
 
 /// The flags of `gate` that have another name now.
@@ -170,7 +170,7 @@ impl Compare {
         }
 
         benchmark.compare(&baseline);
-        self.outputs.write(&benchmark, &benchmark.report(), None, terminal)?;
+        self.outputs.write(&benchmark, &Shown::new(benchmark.report(), &benchmark), None, terminal)?;
         Ok(benchmark.exit_code())
     }
 
@@ -183,8 +183,8 @@ impl Compare {
         let method =
             Method { counts: None, paired: self.scenario.clone(), blocks: self.blocks, seed: self.seed };
         let plan = Plan { paths: Vec::new(), base: Some(self.a.clone()), tiers: vec![Tier::Paired], method };
-        let result = gate::measure(&suite, &plan, terminal)?;
-        gate::report(&result, &self.outputs, terminal)
+        let (result, profile) = gate::measure(&suite, &plan, terminal)?;
+        gate::report(&result, profile.as_ref(), &self.outputs, terminal)
     }
 }
 

@@ -4,12 +4,14 @@ use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_harness::world::DockerOptions;
 use regatta_perf::gate::{self, GateResult, Tier};
+use regatta_perf::profile::Profile;
+use regatta_perf::report::bencher::Measures;
 use regatta_perf::results::{self, RunFolder};
 use regatta_perf::self_test::SelfTest;
 use regatta_perf::suite::{Choice, Stop, Suite};
 use regatta_perf::{Error, self_test};
 
-use super::output::{Outputs, Progress, keep};
+use super::output::{Outputs, Progress, Shown, keep};
 
 /// Compare this build with another one, and fail if it is worse.
 #[derive(Debug, Args)]
@@ -25,7 +27,7 @@ pub(super) struct GateArgs {
     #[arg(long, conflicts_with_all = ["base", "tiers", "self_test"])]
     accept: bool,
     /// Measure the gate itself: its false positives, and the slowdowns that it catches.
-    #[arg(long, conflicts_with_all = ["base", "tiers"])]
+    #[arg(long, conflicts_with_all = ["base", "tiers", "bencher"])]
     self_test: bool,
     #[command(flatten)]
     self_test_plan: self_test::Plan,
@@ -60,11 +62,11 @@ impl GateArgs {
             return self.test_itself(&suite, terminal);
         }
 
-        let mut gate = measure(&suite, &self.plan, terminal)?;
+        let (mut gate, profile) = measure(&suite, &self.plan, terminal)?;
         if self.accept {
             gate.accept(&results::folder())?;
         }
-        report(&gate, &self.outputs, terminal)
+        report(&gate, profile.as_ref(), &self.outputs, terminal)
     }
 
     fn test_itself(&self, suite: &Suite, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
@@ -77,7 +79,7 @@ impl GateArgs {
             let mut show = |text: &str| progress.show(text);
             self_test::run(suite, &self.plan.method, &self.self_test_plan, &mut show)?
         };
-        self.outputs.write(&test, &test.report(), None, terminal)?;
+        self.outputs.write(&test, &Shown::new(test.report(), Measures::default()), None, terminal)?;
         if results.is_dir() {
             keep(terminal, || Ok(test.store(&results)?));
         }
@@ -90,7 +92,7 @@ pub(super) fn measure(
     suite: &Suite,
     plan: &gate::Plan,
     terminal: &mut Terminal<'_>,
-) -> Result<GateResult, Error> {
+) -> Result<(GateResult, Option<Profile>), Error> {
     let results = results::folder();
     if let Err(error) = SelfTest::read(&results, &suite.info.machine) {
         writeln!(terminal.err, "warning: the report leaves out the self-test: {error}");
@@ -100,19 +102,28 @@ pub(super) fn measure(
     }
 
     let mut progress = Progress::new(terminal);
-    gate::run(suite, &results, plan, &mut |text| progress.show(text))
+    gate::run_with_profile(suite, &results, plan, &mut |text| progress.show(text))
 }
 
 /// Stores and shows the result of a gate, and returns its exit code.
-pub(super) fn report(gate: &GateResult, outputs: &Outputs, terminal: &mut Terminal<'_>) -> Result<u8, Error> {
+pub(super) fn report(
+    gate: &GateResult,
+    profile: Option<&Profile>,
+    outputs: &Outputs,
+    terminal: &mut Terminal<'_>,
+) -> Result<u8, Error> {
     let results = results::folder();
+    let shown = Shown { profile, ..Shown::new(gate.report(), gate) };
     let store = || {
         let run = RunFolder::unique(&results, &format!("gate-{}", gate.origin.revision))?;
         gate.store(run.path())?;
+        if let Some(profile) = profile {
+            profile.store(&shown.report, run.path())?;
+        }
         Ok(run.finish()?)
     };
     let folder = if results.is_dir() { keep(terminal, store) } else { None };
 
-    outputs.write(gate, &gate.report(), folder.as_deref(), terminal)?;
+    outputs.write(gate, &shown, folder.as_deref(), terminal)?;
     Ok(gate.verdict.exit_code())
 }

@@ -8,6 +8,8 @@ use regatta_harness::cli::{Output, Terminal};
 use regatta_perf::Error;
 use regatta_perf::bench::Benchmark;
 use regatta_perf::gate::GateResult;
+use regatta_perf::profile::Profile;
+use regatta_perf::report::bencher::{self, Measures};
 use regatta_perf::report::{PAGE, Report};
 use regatta_perf::results::{check_not_later, check_writable, write_text};
 use regatta_perf::self_test::SelfTest;
@@ -29,6 +31,25 @@ pub(super) struct Outputs {
     /// Write the results as JUnit tests.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
+    /// Write the figures for `bencher run --adapter json --file FILE`.
+    #[arg(long, value_name = "FILE")]
+    bencher: Option<PathBuf>,
+    /// The version of the Bencher Metric Format that your project in Bencher reads.
+    #[arg(long, value_name = "N", default_value = "1", requires = "bencher", hide_possible_values = true)]
+    bmf_version: bencher::Version,
+}
+
+/// A result in all its forms.
+pub(super) struct Shown<'a> {
+    pub(super) report: Report,
+    pub(super) measures: Measures,
+    pub(super) profile: Option<&'a Profile>,
+}
+
+impl Shown<'_> {
+    pub(super) fn new(report: Report, measures: impl Into<Measures>) -> Self {
+        Self { report, measures: measures.into(), profile: None }
+    }
 }
 
 impl Outputs {
@@ -44,6 +65,7 @@ impl Outputs {
         json.chain(&self.markdown)
             .chain(&self.html)
             .chain(&self.junit)
+            .chain(&self.bencher)
             .try_for_each(|path| check_writable(path))
     }
 
@@ -51,7 +73,7 @@ impl Outputs {
     pub(super) fn write(
         &self,
         document: &impl serde::Serialize,
-        report: &Report,
+        Shown { report, measures, profile }: &Shown<'_>,
         folder: Option<&Path>,
         terminal: &mut Terminal<'_>,
     ) -> Result<(), Error> {
@@ -70,10 +92,13 @@ impl Outputs {
             write_text(path, &report.markdown())?;
         }
         if let Some(path) = &self.html {
-            write_text(path, &report.html())?;
+            write_text(path, &report.html_with(*profile))?;
         }
         if let Some(path) = &self.junit {
             write_text(path, &report.junit())?;
+        }
+        if let Some(path) = &self.bencher {
+            write_text(path, &measures.json(self.bmf_version))?;
         }
         let text = report.text(out.colour);
         out.write_raw(&text);

@@ -10,6 +10,7 @@ use regatta_text::name_text;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, TrialError};
+use crate::profile::Profile;
 use crate::results::{self, Document, MANIFEST, Origin, write_lines, write_text};
 use crate::self_test::SelfTest;
 use crate::suite::{Program, Suite, revision};
@@ -161,6 +162,19 @@ pub fn run(
     plan: &Plan,
     progress: &mut dyn FnMut(&str),
 ) -> Result<GateResult, Error> {
+    run_with_profile(suite, results, plan, progress).map(|(gate, _)| gate)
+}
+
+/// As [`run`]. If instructions or allocations have grown against a base, this also returns where, for a flame graph.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with_profile(
+    suite: &Suite,
+    results: &Path,
+    plan: &Plan,
+    progress: &mut dyn FnMut(&str),
+) -> Result<(GateResult, Option<Profile>), Error> {
     let (counts, paired) = (plan.runs(Tier::Counts), plan.runs(Tier::Paired));
     let Method { blocks, seed, .. } = plan.method;
     plan.check()?;
@@ -187,13 +201,15 @@ pub fn run(
         paired: None,
         self_test,
     };
+    let mut profile = None;
     if let Some(base) = base {
-        gate.base_commit = Some(base.commit);
+        gate.base_commit = Some(base.commit.clone());
         if counts {
             let scenario = plan.method.counts();
             let is_asked_for = !plan.tiers.is_empty() || plan.method.counts.is_some();
             let tools = if is_asked_for || !paired { Tools::Required } else { Tools::Optional };
             gate.counts = Some(counts::compare(&base.program, suite, scenario, tools, progress)?);
+            profile = gate.explain(&base, suite, scenario, progress)?;
         }
         if paired {
             let (_, metrics) = paired_metrics(plan.method.paired(), &suite.info.vocabulary)?;
@@ -212,7 +228,7 @@ pub fn run(
         return Err(why.to_owned().into());
     }
     gate.decide();
-    Ok(gate)
+    Ok((gate, profile))
 }
 
 /// Runs the tier `exact` for every scenario that has exact values, or had them.

@@ -54,9 +54,11 @@
 //! | Module | Job | Uses |
 //! |---|---|---|
 //! | [`report`] | benchmarks, gates and self-tests as text, Markdown, HTML and JUnit | all below |
-//! | [`gate`] | decides whether a build may replace another one | `tiers`, `self_test` |
+//! | [`gate`] | decides whether a build may replace another one | `tiers`, `profile`, `self_test` |
+//! | `explain` | adds the call paths that have grown to the result of a gate | `profile` |
 //! | [`self_test`] | false-positive rate and resolution of the gate | `tiers` |
 //! | [`mod@bench`] | load scenarios in rounds | `trial` |
+//! | [`profile`] | what has grown between two builds, by call path | `tiers` |
 //! | [`tiers`] | three ways to compare two builds | `trial`, `stats` |
 //! | `trial` | programs that run a scenario, alone or in turns | `suite` |
 //! | [`suite`] | the program of a project that runs scenarios, now and at another revision | |
@@ -66,8 +68,10 @@
 
 pub mod bench;
 mod error;
+mod explain;
 pub mod gate;
 mod platform;
+pub mod profile;
 pub mod report;
 pub mod results;
 pub mod self_test;

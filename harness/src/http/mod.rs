@@ -1,7 +1,7 @@
 //! A small HTTP/1.1 client for the clients and audits of a scenario. It needs no further crate, and each of its errors says
 //! whether the request may have taken effect.
 //!
-//! It opens a connection for each request, and has neither TLS nor a timeout. Any other client for tokio works in a scenario too.
+//! A [`Request`] opens a connection for itself, unless a [`Pool`] sends it. There is neither TLS nor a timeout. Any other client for tokio works in a scenario too.
 //!
 //! ```
 //! use regatta_harness::behaviour::Failure;
@@ -19,9 +19,11 @@
 //! ```
 
 mod events;
+mod pool;
 mod request;
 mod response;
 
 pub use events::{Event, Events};
+pub use pool::{Answer, Pool};
 pub use request::Request;
 pub use response::Response;

@@ -69,7 +69,7 @@ impl Request {
     }
 
     /// Sends the request on a connection to `to` that may be [used again](Response::finish).
-    pub(crate) async fn send_on(&self, stream: TcpStream, to: SocketAddr) -> Result<Response, Failure> {
+    pub(super) async fn send_on(&self, stream: TcpStream, to: SocketAddr) -> Result<Response, Failure> {
         self.exchange(stream, &self.encode(to, "")?).await
     }
 

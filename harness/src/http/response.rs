@@ -95,6 +95,10 @@ impl Response {
     /// # Errors
     /// Like [`text`](Self::text).
     pub async fn bytes(mut self) -> Result<Vec<u8>, Failure> {
+        self.read_body().await
+    }
+
+    async fn read_body(&mut self) -> Result<Vec<u8>, Failure> {
         let mut body = Vec::new();
         while let Some(part) = self.next_part().await? {
             body.extend_from_slice(&part);
@@ -109,24 +113,24 @@ impl Response {
         Events::new(self)
     }
 
-    /// Reads the body and drops it. Returns the connection, if it can carry another request.
-    pub(crate) async fn finish(mut self) -> Result<Option<TcpStream>, Failure> {
+    /// Reads the whole body. Also returns the connection, if that can carry another request.
+    pub(super) async fn finish(mut self) -> Result<(Vec<u8>, Option<TcpStream>), Failure> {
         let framing = self.rest;
-        while self.next_part().await?.is_some() {}
+        let body = self.read_body().await?;
 
-        match framing {
-            Rest::UntilClose => return Ok(None),
-            Rest::Bytes(_) if !self.buffer.is_empty() => return Ok(None),
-            Rest::Bytes(_) => {}
+        let has_ended = match framing {
+            Rest::UntilClose => false,
+            Rest::Bytes(_) => self.buffer.is_empty(),
             // The last chunk is still in the buffer. Trailers and an empty line follow it.
             Rest::Chunks(_) => {
                 while !self.buffer.ends_with(b"\r\n\r\n") {
                     self.expect_more().await?;
                 }
+                true
             }
-        }
-        let stays_open = self.is_version_1_1 && !self.has("Connection", "close");
-        Ok(stays_open.then_some(self.stream))
+        };
+        let stays_open = has_ended && self.is_version_1_1 && !self.has("Connection", "close");
+        Ok((body, stays_open.then_some(self.stream)))
     }
 
     fn has(&self, header: &str, value: &str) -> bool {

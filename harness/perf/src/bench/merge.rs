@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use regatta_scenario::document::{
-    self, Figures, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log, read_lost,
+    self, Failures, Figures, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log, read_lost,
 };
 
-use super::{LoadResult, Moment, Spread};
-use crate::stats::median;
+use super::{FAILED, LoadResult, Moment, Spread};
 
 /// Points of a distribution per halving of the share above.
 const POINTS_PER_HALVING: u32 = 4;
@@ -70,12 +69,14 @@ fn spreads(rounds: &[Round<'_>]) -> BTreeMap<String, Spread> {
     for (name, value) in rounds.iter().flat_map(|(.., figures)| figures.numbers()) {
         values.entry(name).or_default().push(value);
     }
-    let spread = |values: &[f64]| Spread {
-        median: median(values).unwrap_or(0.0),
-        min: values.iter().copied().fold(f64::INFINITY, f64::min),
-        max: values.iter().copied().fold(f64::NEG_INFINITY, f64::max),
-    };
-    values.into_iter().map(|(name, values)| (name, spread(&values))).collect()
+    let failures: Vec<_> = rounds.iter().map(|(.., figures)| figures.failures()).collect();
+    for (kind, count) in failures.iter().flat_map(Failures::by_count) {
+        values.entry(format!("{FAILED}{kind}")).or_default().push(count as f64);
+    }
+    for (_, counts) in values.iter_mut().filter(|(name, _)| name.starts_with(FAILED)) {
+        counts.resize(rounds.len(), 0.0);
+    }
+    values.into_iter().filter_map(|(name, values)| Some((name, Spread::of(&values)?))).collect()
 }
 
 /// Quantiles with their times in microseconds, up to the last one that more than one request lies above.

@@ -25,6 +25,7 @@ use regatta_scenario::exit;
 use serde::{Deserialize, Serialize};
 
 use crate::results::{Document, Origin};
+use crate::stats::median;
 use crate::trial::Health;
 pub use compare::{Change, Comparison, LOST_SHARE, Rounds};
 pub use measure::{Measurement, Plan, measure};
@@ -90,7 +91,7 @@ pub struct LoadResult {
     pub is_latency: bool,
     /// The number of rounds with figures.
     pub rounds: u64,
-    /// Each figure by its name, over the rounds.
+    /// Each figure by its name, over the rounds. The requests that have failed with one kind are the figure `failed: KIND`.
     pub figures: BTreeMap<String, Spread>,
     /// Response times of all rounds; absent for one-way loads.
     pub times: Option<Percentiles>,
@@ -125,6 +126,20 @@ pub struct Spread {
     pub max: f64,
 }
 
+impl Spread {
+    /// `None` without values.
+    pub(crate) fn of(values: &[f64]) -> Option<Self> {
+        Some(Self {
+            median: median(values)?,
+            min: values.iter().copied().fold(f64::INFINITY, f64::min),
+            max: values.iter().copied().fold(f64::NEG_INFINITY, f64::max),
+        })
+    }
+}
+
+/// What the name of a figure begins with that counts one kind of failure.
+const FAILED: &str = "failed: ";
+
 /// The response times of one interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -148,6 +163,11 @@ impl LoadResult {
     #[must_use]
     pub fn median(&self, figure: &str) -> Option<f64> {
         self.figures.get(figure).map(|spread| spread.median)
+    }
+
+    /// Why requests were lost: each kind, with its count over the rounds.
+    pub fn failures(&self) -> impl Iterator<Item = (&str, &Spread)> {
+        self.figures.iter().filter_map(|(name, counts)| Some((name.strip_prefix(FAILED)?, counts)))
     }
 
     /// The share of the requests that each round has lost, from 0 to 1. All rounds count with the median number of requests.

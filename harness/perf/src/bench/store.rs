@@ -68,7 +68,7 @@ pub fn write(run: &RunFolder, measurement: &mut Measurement) -> io::Result<()> {
     for (name, file) in &measurement.files {
         files::write(&folder.join(format!("files/{name}.toml")), fs::read(file)?)?;
     }
-    measurement.benchmark.report().store(folder)?;
+    measurement.report().store(folder)?;
     results::write(&folder.join(MANIFEST), &measurement.benchmark)
 }
 

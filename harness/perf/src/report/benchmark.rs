@@ -2,7 +2,7 @@
 
 use regatta_scenario::World;
 use regatta_scenario::document::lost::LOST;
-use regatta_scenario::document::{FIGURES, Figures, Stall};
+use regatta_scenario::document::{FIGURES, Figures, Stall, Stretch};
 use regatta_text::plural;
 
 use super::number::{change, figure, figure_or_dash, short};
@@ -66,7 +66,8 @@ impl Benchmark {
             let before = change.map_or("-".to_owned(), |change| share(change.before.max));
             let errors = load.figures.get("errors").map_or(0.0, |errors| errors.max);
             let cells = [word.to_owned(), title, before, share(now.max), errors.to_string()];
-            Some(Row { status, ..Row::new(cells) })
+            let kinds = load.failures().map(|(kind, counts)| format!("up to {} × {kind}", counts.max));
+            Some(Row { status, details: kinds.collect(), ..Row::new(cells) })
         });
         let columns = ["verdict", "load", "before", "now", "lost"];
         Section::of_tests("Lost requests, in the worst round", &columns, rows)
@@ -150,6 +151,8 @@ impl Benchmark {
         let mut section = Section::new("Throughput, messages or round trips a second", &columns, 2, rows);
         section.notes = self.stalls(false);
         section.charts.extend(self.loads(false).filter(|load| load.steps.len() > 1).map(steps_chart));
+        let has_faults = |load: &&LoadResult| load.over_time.len() > 1 && !load.faults.is_empty();
+        section.charts.extend(self.loads(false).filter(has_faults).map(over_time_chart));
         section
     }
 
@@ -230,14 +233,19 @@ fn over_time_chart(load: &LoadResult) -> Chart {
     let times = ("µs", Scale::log(times));
     let title = format!("{} over time", load.title());
     let mut chart = Chart::new(title, ("seconds", Scale::Linear(0.0, end)), times, lines);
-    let spans = load.faults.iter().map(|fault| Span {
+    chart.spans = fault_spans(load, end);
+    chart.explain_lost();
+    chart
+}
+
+/// The faults of a load on an axis that ends at this second.
+pub(super) fn fault_spans(load: &LoadResult, end: f64) -> Vec<Span> {
+    let span = |fault: &Stretch| Span {
         name: fault.name.clone(),
         from: fault.begun_s.max(0.0),
         to: fault.ended_s.unwrap_or(end).min(end),
-    });
-    chart.spans = spans.collect();
-    chart.explain_lost();
-    chart
+    };
+    load.faults.iter().map(span).collect()
 }
 
 /// Response times by rate.

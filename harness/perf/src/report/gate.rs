@@ -9,7 +9,7 @@ use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, S
 use crate::gate::GateResult;
 use crate::self_test::SelfTest;
 use crate::stats::times_worse;
-use crate::tiers::counts::{CountResult, Counts};
+use crate::tiers::counts::{CountResult, Counts, Growth};
 use crate::tiers::exact::ExactResult;
 use crate::tiers::paired::PairedComparison;
 use crate::tiers::rule::PairedResult;
@@ -34,12 +34,14 @@ impl GateResult {
     pub fn report(&self) -> Report {
         let losses = self.losses();
         let mut summary = losses.loss_notes();
+        summary.extend(self.counts.iter().flat_map(|counts| &counts.metrics).filter_map(greatest_growth));
         summary.extend(self.warnings());
 
         let mut sections = Vec::new();
         if !losses.rows.is_empty() {
             sections.push(losses);
         }
+        sections.extend(self.counts.iter().flat_map(|counts| &counts.metrics).filter_map(growth));
         if !self.exact.is_empty() {
             let columns = ["verdict", "scenario", "values"];
             sections.push(Section::of_tests("Exact values", &columns, self.exact.iter().map(exact_row)));
@@ -109,6 +111,10 @@ impl GateResult {
         if self.is_base_unjudged() {
             warnings.push(Note::new(Status::Inconclusive, "no metric has a verdict on the base"));
         }
+        if self.allocates_more() && self.counts.is_none() {
+            let text = "to see which call path allocates more, run `regatta gate --base REV`";
+            warnings.push(Note::new(Status::Neutral, text));
+        }
         warnings
     }
 }
@@ -174,14 +180,40 @@ fn limit(metric: &Metric) -> String {
     format!("{}{note}", percent(metric.threshold))
 }
 
+/// The call paths, functions or system calls that have grown.
+fn growth(of: &CountResult) -> Option<Section> {
+    let row = |part: &Growth| {
+        let (own, in_libraries) = split_path(&part.name);
+        let cells =
+            [own.to_owned(), format!("{:+.1}", part.head - part.base), figure(part.base), figure(part.head)];
+        Row { details: in_libraries.into_iter().collect(), ..Row::new(cells) }
+    };
+    let title = format!("What has grown in {}", of.metric.name);
+    let section = Section::new(&title, &["where", "grown by", "base", "head"], 1, of.growth.iter().map(row));
+    (of.worse > 0.0 && !section.rows.is_empty()).then_some(section)
+}
+
+/// A path up to the function that has grown, and what that calls.
+fn split_path(path: &str) -> (&str, Option<String>) {
+    match path.split_once(") › ") {
+        Some((own, rest)) => (&path[..=own.len()], Some(format!("› {rest}"))),
+        None => (path, None),
+    }
+}
+
+/// One line for the summary, if a count is beyond its limit.
+fn greatest_growth(of: &CountResult) -> Option<Note> {
+    let first = of.growth.first().filter(|_| matches!(of.verdict, Verdict::Regression | Verdict::Warn))?;
+    let (place, _) = split_path(&first.name);
+    let text = format!("{} is {}, most of all in {place}", of.metric.name, change(of.worse));
+    Some(Note::new(of.verdict.status(), text))
+}
+
 fn counts(of: &Counts) -> Section {
     let row = |of: &CountResult| {
-        let growth = of.growth.iter().filter(|_| of.worse > 0.0).map(|part| {
-            format!("{:+.1}  {} ({:.1} -> {:.1})", part.head - part.base, part.name, part.base, part.head)
-        });
         let varies = format!("{:.2} %", of.base_difference * 100.0);
         let cells = [figure(of.base[0]), figure(of.head[0]), change(of.worse), limit(&of.metric), varies];
-        test(of.verdict, &of.metric.name, cells, of.notes.iter().cloned().chain(growth).collect())
+        test(of.verdict, &of.metric.name, cells, of.notes.clone())
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "limit", "base varies by"];
     // A loss in the place of a count is in the section of lost requests.

@@ -4,6 +4,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use regatta_text::printable;
 
 use super::{Note, Report, Row, Section, Status};
+use crate::profile::Profile;
 
 /// The style of reports and their charts.
 pub const STYLE: &str = include_str!("style.css");
@@ -23,6 +24,12 @@ impl Report {
     /// The report as a page.
     #[must_use]
     pub fn html(&self) -> String {
+        self.html_with(None)
+    }
+
+    /// The same, with the flame graphs of a profile.
+    #[must_use]
+    pub fn html_with(&self, profile: Option<&Profile>) -> String {
         let page = html! {
             (DOCTYPE)
             html lang="en" {
@@ -33,7 +40,7 @@ impl Report {
                     style { (PreEscaped(STYLE)) }
                 }
                 body {
-                    (self.body())
+                    (self.body_with(profile))
                     footer { "Regatta " (env!("CARGO_PKG_VERSION")) ". This page is one file and needs no network." }
                 }
             }
@@ -44,6 +51,10 @@ impl Report {
     /// The report as a part of a page with [`STYLE`].
     #[must_use]
     pub fn body(&self) -> Markup {
+        self.body_with(None)
+    }
+
+    fn body_with(&self, profile: Option<&Profile>) -> Markup {
         html! {
             h1 {
                 (self.title)
@@ -52,6 +63,7 @@ impl Report {
             p.sub { (self.subtitle.join(" · ")) }
             @if !self.summary.is_empty() { div.box { @for note in &self.summary { (paragraph(note)) } } }
             @for part in &self.sections { (section(part)) }
+            @if let Some(profile) = profile { (profile.flame_graphs()) }
             h2 { "Machine and command" }
             dl { @for (name, value) in &self.details { dt { (name) } dd { (value) } } }
         }

@@ -28,7 +28,7 @@ impl Report {
         lines.extend(
             self.summary.iter().map(|note| format!("- {}{}", note.status.emoji(), escape(&note.text))),
         );
-        for section in self.sections.iter().filter(|section| !section.is_collapsed) {
+        for section in self.sections.iter().filter(|section| section.is_shown_as_text()) {
             section.markdown(&mut lines);
         }
         printable(&(lines.join("\n") + "\n")).into_owned()

@@ -11,10 +11,16 @@
 // | `number` | figures as people read them |
 // | `text`, `markdown`, `html`, `junit` | the formats |
 // | `chart` | charts as SVG, within the HTML |
+// | `flame` | flame graphs, within the HTML |
+// | `failures` | the lost requests of a benchmark by kind, and over time |
+// | `bencher` | the figures in Bencher's format |
 // | `style.css` | light, dark, narrow and printed pages |
 
+pub mod bencher;
 mod benchmark;
 mod chart;
+mod failures;
+mod flame;
 mod gate;
 mod html;
 mod junit;
@@ -32,6 +38,7 @@ use serde_json::Value;
 
 use crate::bench::Benchmark;
 use crate::gate::GateResult;
+use crate::profile::Profile;
 use crate::results::{self, MANIFEST, write_text};
 pub use html::STYLE;
 pub use model::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Span, Status};
@@ -67,5 +74,16 @@ impl Report {
     pub fn store(&self, folder: &Path) -> io::Result<()> {
         write_text(&folder.join("summary.md"), &self.markdown())?;
         write_text(&folder.join(PAGE), &self.html())
+    }
+}
+
+impl Profile {
+    /// Adds the flame graphs to a report that is stored in this folder, and writes the [stacks](Self::folded) beside it.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn store(&self, report: &Report, folder: &Path) -> io::Result<()> {
+        write_text(&folder.join("instructions.folded"), &self.folded())?;
+        write_text(&folder.join(PAGE), &report.html_with(Some(self)))
     }
 }

@@ -160,6 +160,11 @@ impl Note {
 }
 
 impl Section {
+    /// Whether the formats without charts show it.
+    pub(super) const fn is_shown_as_text(&self) -> bool {
+        !self.is_collapsed && (self.charts.is_empty() || !self.rows.is_empty() || !self.notes.is_empty())
+    }
+
     /// A section with a table whose first `text_columns` columns are text.
     pub(super) fn new(
         title: &str,

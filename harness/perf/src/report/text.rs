@@ -30,7 +30,7 @@ impl Report {
             let entry = format!("{indent}{text}");
             let _ = writeln!(out, "{indent}{}", paint(&indented(&entry)[indent.len()..], style));
         };
-        for section in self.sections.iter().filter(|section| !section.is_collapsed) {
+        for section in self.sections.iter().filter(|section| section.is_shown_as_text()) {
             line("", &section.title, Style::new().bold());
             let rows = section.rows.iter().map(|row| &row.cells[..]);
             let columns = std::iter::once(&section.columns[..]);

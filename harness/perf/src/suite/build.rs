@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use super::dependencies::Dependencies;
 use super::{Sharing, Stop, Target, child};
 use crate::error::Error;
 
@@ -22,6 +23,8 @@ pub(super) struct Built {
     pub(super) program: PathBuf,
     /// The folders of the packages that it consists of.
     pub(super) packages: BTreeSet<PathBuf>,
+    /// What a build of another revision can take over.
+    pub(super) dependencies: Dependencies,
 }
 
 impl Target {
@@ -37,6 +40,16 @@ impl Target {
         if let Some(profile) = profile {
             cargo.args(["--profile", profile]);
         }
+        // Only these packages get the debug information, so that their dependencies need no second build.
+        for package in &self.with_lines {
+            let key = format!("profile.{}.package.{package}", profile.unwrap_or("test"));
+            cargo.args([
+                "--config",
+                &format!("{key}.debug='limited'"),
+                "--config",
+                &format!("{key}.strip=false"),
+            ]);
+        }
         // The folder is given since it may depend on where Cargo is started.
         cargo.arg("--target-dir").arg(&self.build_folder);
         if self.sharing == Sharing::Gate {
@@ -48,10 +61,13 @@ impl Target {
         cargo.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
         let output = child::output(&mut cargo, stop)?;
         let program = output.status.success().then(|| program(&output.stdout, &self.name, kind)).flatten();
-        program.map(|program| Built { program, packages: packages(&output.stdout) }).ok_or_else(|| {
-            let (name, package) = (&self.name, self.package.display());
-            format!("the {kind} target `{name}` of {package} does not build").into()
-        })
+        let dependencies = Dependencies::of(&self.build_folder, messages(&output.stdout));
+        program.map(|program| Built { program, packages: packages(&output.stdout), dependencies }).ok_or_else(
+            || {
+                let (name, package) = (&self.name, self.package.display());
+                format!("the {kind} target `{name}` of {package} does not build").into()
+            },
+        )
     }
 }
 

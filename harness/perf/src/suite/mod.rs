@@ -7,6 +7,7 @@
 // | `project` | finds the suite of a Cargo project |
 // | `build` | builds it with Cargo |
 // | `revision` | builds it as it was at another revision |
+// | `dependencies` | lets that build take over what is compiled |
 // | `previous` | keeps such a build for a run with two builds |
 // | `outside` | path dependencies that lead out of the repository |
 // | `child` | ends the programs that it has started when it is interrupted |
@@ -14,6 +15,7 @@
 
 mod build;
 pub(crate) mod child;
+mod dependencies;
 mod outside;
 mod previous;
 mod program;
@@ -27,6 +29,7 @@ use std::sync::Arc;
 
 use regatta_scenario::document::{Machine, SuiteInfo};
 
+use dependencies::Dependencies;
 pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
 pub use project::Choice;
@@ -49,6 +52,8 @@ pub struct Suite {
     profile: String,
     /// The options of `run` for measurements in containers; empty for others.
     containers: Vec<String>,
+    /// What its build consists of, if it was built here.
+    dependencies: Arc<Dependencies>,
 }
 
 /// Where the program of a suite comes from.
@@ -111,21 +116,23 @@ impl Suite {
     /// The project is not clear about its suite, or the suite does not build.
     pub fn open_for_base(choice: &Choice, stop: Stop) -> Result<Self, Error> {
         let apart = |target: Target| {
+            let target = target.for_call_paths();
             if target.sharing == Sharing::Shared { target.in_gate_folder(HEAD) } else { target }
         };
         Self::of_target(Target::find(choice)?.map(apart), choice.profile.as_deref().unwrap_or(PROFILE), stop)
     }
 
     fn of_target(target: Option<Target>, profile: &str, stop: Stop) -> Result<Self, Error> {
-        let program = match &target {
+        let (program, dependencies) = match &target {
             Some(target) => {
-                Program::copy(&target.build(Some(profile), &stop)?.program, target.is_test, stop)?
+                let built = target.build(Some(profile), &stop)?;
+                (Program::copy(&built.program, target.is_test, stop)?, Arc::new(built.dependencies))
             }
-            None => Program::copy(&std::env::current_exe()?, false, stop)?,
+            None => (Program::copy(&std::env::current_exe()?, false, stop)?, Arc::default()),
         };
         let info = Arc::new(program::info(program.command())?);
         let source = target.map_or(Source::ThisProgram, Source::Target);
-        Ok(Self { program, info, source, profile: profile.to_owned(), containers: Vec::new() })
+        Ok(Self { program, info, source, profile: profile.to_owned(), containers: Vec::new(), dependencies })
     }
 
     /// The suite of a program that is the command `regatta`.
@@ -135,7 +142,14 @@ impl Suite {
     pub fn of_command(program: &Path) -> Result<Self, Error> {
         let program = Program::copy(program, false, Stop::default())?;
         let info = Arc::new(program::info(program.command())?);
-        Ok(Self { program, info, source: Source::Given, profile: PROFILE.to_owned(), containers: Vec::new() })
+        Ok(Self {
+            program,
+            info,
+            source: Source::Given,
+            profile: PROFILE.to_owned(),
+            containers: Vec::new(),
+            dependencies: Arc::default(),
+        })
     }
 
     /// Builds the suite as it was at another revision. Scenarios are still read with the behaviours of this one.
@@ -144,7 +158,8 @@ impl Suite {
     /// There is no such revision, or it does not build.
     pub fn at_revision(&self, revision: &str) -> Result<Self, Error> {
         let target = self.target()?;
-        let Base { commit, program, .. } = target.at(revision, Some(&self.profile), self.program.stop())?;
+        let Base { commit, program, .. } =
+            target.at(revision, Some(&self.profile), &self.dependencies, self.program.stop())?;
 
         let mut info = SuiteInfo::clone(&self.info);
         info.machine.optimised |= self.profile == PROFILE;
@@ -175,7 +190,7 @@ impl Suite {
     ) -> Result<(Self, Base), Error> {
         let target = self.target()?;
         progress(&format!("building {revision}"));
-        let base = target.at(revision, Some(&self.profile), self.program.stop())?;
+        let base = target.at(revision, Some(&self.profile), &self.dependencies, self.program.stop())?;
         if !self.may_be_stale(&target, &base) {
             return Ok((self.clone(), base));
         }
@@ -200,6 +215,14 @@ impl Suite {
             Source::Target(_) => is_suspect,
             Source::ThisProgram => is_suspect || !is_built_since(&target.build_folder, base),
             Source::Commit(..) | Source::Given => false,
+        }
+    }
+
+    /// The folder of the workspace that it was built from, if it is the suite of a project.
+    pub(crate) fn workspace(&self) -> Option<&Path> {
+        match &self.source {
+            Source::Target(target) => Some(&target.workspace),
+            _ => None,
         }
     }
 

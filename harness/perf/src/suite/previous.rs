@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use super::dependencies::Dependencies;
 use super::{Base, Choice, PROFILE, Stop, Target};
 use crate::error::Error;
 
@@ -29,7 +30,7 @@ pub fn build_previous(choice: &Choice, revision: &str, stop: &Stop) -> Result<Pr
         None => (Target::command("--previous")?, (!cfg!(debug_assertions)).then_some(PROFILE)),
     };
     let Base { mut commit, program, .. } =
-        target.at(revision, choice.profile.as_deref().or(own_profile), stop)?;
+        target.at(revision, choice.profile.as_deref().or(own_profile), &Dependencies::default(), stop)?;
     commit.truncate(12);
 
     // Each content has its own folder, so a run keeps its program while another one builds.

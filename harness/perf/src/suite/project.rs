@@ -46,6 +46,10 @@ pub(super) struct Target {
     pub(super) sharing: Sharing,
     /// Where the gate builds for this workspace, and for no other.
     pub(super) gate_folder: PathBuf,
+    /// The packages of its workspace.
+    members: Vec<String>,
+    /// The packages that are built with the names and lines of their inlined functions.
+    pub(super) with_lines: Vec<String>,
 }
 
 /// Who uses the folders of a build.
@@ -118,6 +122,11 @@ impl Target {
         let why =
             "builds the suite of this project at another revision, and there is none: see docs/SERVICE.md";
         command.ok_or_else(|| format!("{option} {why}").into())
+    }
+
+    /// The same target, built so that a call path can name each function of the workspace.
+    pub(super) fn for_call_paths(self) -> Self {
+        Self { with_lines: self.members.clone(), ..self }
     }
 
     /// The same target, built in the gate's folder of this name.
@@ -193,6 +202,8 @@ impl Metadata {
             build_folder: self.target_directory.clone(),
             sharing: if is_inside && is_one_folder { Sharing::Workspace } else { Sharing::Shared },
             gate_folder,
+            members: self.packages.iter().map(|package| package.name.clone()).collect(),
+            with_lines: Vec::new(),
         }
     }
 }

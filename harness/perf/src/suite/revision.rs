@@ -7,6 +7,7 @@ use std::thread;
 
 use regatta_text::name_text;
 
+use super::dependencies::Dependencies;
 use super::{Program, Stop, Target, child, outside};
 use crate::error::{Error, TrialError};
 
@@ -17,14 +18,22 @@ pub(crate) struct Base {
     pub(crate) commit: String,
     /// Its program.
     pub(crate) program: Program,
+    /// The folder of the workspace that it was built from.
+    pub(crate) workspace: PathBuf,
     /// The Rust sources and manifests that differ in the user's working tree.
     pub(super) changed: Vec<PathBuf>,
 }
 
 impl Target {
     /// Builds this target at `revision`. All revisions use one working tree and one build folder, so that Cargo builds only
-    /// what differs between them. A lock keeps other gates out until the program is copied.
-    pub(super) fn at(&self, revision: &str, profile: Option<&str>, stop: &Stop) -> Result<Base, Error> {
+    /// what differs between them. A lock keeps other gates out until the program is copied. `compiled` is not built again.
+    pub(super) fn at(
+        &self,
+        revision: &str,
+        profile: Option<&str>,
+        compiled: &Dependencies,
+        stop: &Stop,
+    ) -> Result<Base, Error> {
         let commit = format!("{revision}^{{commit}}");
         let commit =
             git(&self.package, &["rev-parse", "--verify", "--end-of-options", &commit]).map_err(|error| {
@@ -65,7 +74,10 @@ impl Target {
         if !package.is_dir() {
             return Err(failed(format!("it has no package in `{}`", name_text(&self.package))));
         }
-        let base = Self { package, workspace, ..self.in_gate_folder("build") };
+        let mut base = self.in_gate_folder("build");
+        (base.package, base.workspace) = (package, workspace);
+        // Cargo builds whatever could not be copied.
+        let _only_saves_time = compiled.copy_to(&base.build_folder, &root);
         let built = base.build(profile, stop).map_err(|error| match error {
             Error::Trial(TrialError::Interrupted) => error,
             _ => failed(error.to_string()),
@@ -82,7 +94,7 @@ impl Target {
             )));
         }
         let program = Program::copy(&built.program, self.is_test, stop.clone())?;
-        Ok(Base { commit, program, changed })
+        Ok(Base { commit, program, workspace: base.workspace, changed })
     }
 }
 

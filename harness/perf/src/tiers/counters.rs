@@ -67,11 +67,7 @@ impl Counter {
 
     /// Counts what one message costs. Calls may run at the same time, since nothing depends on time.
     pub(crate) fn count(self, program: &Program, scenario: &TwoLengths) -> Result<PerMessage, Error> {
-        let (short, long) = thread::scope(|scope| {
-            let short = scope.spawn(|| self.run(program, &scenario.short));
-            let long = self.run(program, &scenario.long);
-            (short.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), long)
-        });
+        let (short, long) = scenario.run_both(|file| self.run(program, file));
         let ((short, short_errors), (mut parts, mut errors)) = (short?, long?);
         for (name, count) in short_errors {
             *errors.entry(name).or_default() += count;
@@ -99,16 +95,7 @@ impl Counter {
                 World::Inproc
             }
         };
-        let arm = Arm { program: program.clone(), scenario: scenario.to_owned(), world: Some(world) };
-        let command = arm.command(1);
-        tool.arg(command.get_program()).args(command.get_args());
-        tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut trial = Trial::start(&mut tool, program.stop())?;
-        trial.wait(COUNT_TIMEOUT)?;
-        let mut errors = NamedFigures::new();
-        for run in trial.results()? {
-            errors.extend(figures_of(&run)?.into_iter().filter(|(name, _)| losing_load(name).is_some()));
-        }
+        let errors = run_under(tool, program, scenario, world)?;
 
         let counts = fs::read(file.path())?;
         let counts = String::from_utf8_lossy(&counts);
@@ -118,6 +105,27 @@ impl Counter {
         };
         Ok((parts, errors))
     }
+}
+
+/// Runs a scenario once under a tool. Returns the `errors` of its loads.
+pub(crate) fn run_under(
+    mut tool: Command,
+    program: &Program,
+    scenario: &Path,
+    world: World,
+) -> Result<NamedFigures, Error> {
+    let arm = Arm { program: program.clone(), scenario: scenario.to_owned(), world: Some(world) };
+    let command = arm.command(1);
+    tool.arg(command.get_program()).args(command.get_args());
+    tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut trial = Trial::start(&mut tool, program.stop())?;
+    trial.wait(COUNT_TIMEOUT)?;
+
+    let mut errors = NamedFigures::new();
+    for run in trial.results()? {
+        errors.extend(figures_of(&run)?.into_iter().filter(|(name, _)| losing_load(name).is_some()));
+    }
+    Ok(errors)
 }
 
 /// The instructions of each function, from cachegrind's file: lines `fn=NAME`, each followed by lines `LINE COUNT`.
@@ -138,7 +146,7 @@ fn by_function(text: &str) -> BTreeMap<String, f64> {
 }
 
 /// A symbol without its hash, which differs from build to build.
-fn without_hash(name: &str) -> &str {
+pub(crate) fn without_hash(name: &str) -> &str {
     match name.rsplit_once("::h") {
         Some((path, hash)) if hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()) => path,
         _ => name,
@@ -160,10 +168,19 @@ pub(crate) struct TwoLengths {
     short: PathBuf,
     long: PathBuf,
     /// One-way messages between the two.
-    messages: f64,
+    pub(crate) messages: f64,
 }
 
 impl TwoLengths {
+    /// The results of `run` for the short and for the long file, which it gets at the same time.
+    pub(crate) fn run_both<T: Send>(&self, run: impl Fn(&Path) -> T + Sync) -> (T, T) {
+        thread::scope(|scope| {
+            let short = scope.spawn(|| run(&self.short));
+            let long = run(&self.long);
+            (short.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), long)
+        })
+    }
+
     /// Writes both into `folder` as `NAME-short.toml` and `NAME-long.toml`. The scenario's only load must be closed and end
     /// by `messages`.
     pub(crate) fn write(mut scenario: Table, folder: &Path, name: &str) -> Result<Self, Error> {

@@ -48,11 +48,11 @@ pub struct CountResult {
     pub worse: f64,
     /// How far the two counts of the base are apart, as a share.
     pub base_difference: f64,
-    /// The functions or system calls that grew most.
+    /// The call paths, functions or system calls that grew most.
     pub growth: Vec<Growth>,
 }
 
-/// A function or system call that costs more than before.
+/// A call path, function or system call that costs more than before.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Growth {

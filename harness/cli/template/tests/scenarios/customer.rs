@@ -1,7 +1,7 @@
 //! Customers who fill carts and check out, and the model that judges the answers they get.
 
 use regatta_entities::typed::{Client, Durable, RequestError};
-use regatta_harness::behaviour::{self, Failure, Inbox, Random, Setup};
+use regatta_harness::behaviour::{self, Failure, Random};
 use serde::{Deserialize, Serialize};
 
 use shop::cart::{self, Cart};
@@ -86,26 +86,6 @@ fn outcome<T, E>(
         Err(RequestError::Rejected(_)) => Ok(Outcome::Rejected),
         Err(RequestError::NotDone(error) | RequestError::Unknown(error)) => {
             Err(Failure::new(error.may_have_happened(), &error))
-        }
-    }
-}
-
-/// Changes a cart for each request of a load. A request without a reply counts as lost.
-pub async fn serve_load(mut inbox: Inbox, _: Setup) {
-    let client = Client::new(inbox.context.runtime());
-    while let Some(request) = inbox.next().await {
-        let customer = customer(request.number % u64::from(CUSTOMERS));
-        let cart = Cart::at(&customer);
-        // Each fifth request clears its cart, so that none gets full.
-        let is_done = if request.number.is_multiple_of(5) {
-            client.call(cart, cart::Clear).await.is_ok()
-        } else {
-            client.call(cart, cart::Add { item: item(0) }).await.is_ok()
-        };
-
-        if is_done {
-            let reply = request.reply(inbox.context.pid(), None);
-            inbox.send(request.from, reply).await;
         }
     }
 }

@@ -3,6 +3,7 @@
 mod audits;
 mod browser;
 mod customer;
+mod load;
 mod node;
 mod page;
 mod patient;
@@ -22,11 +23,11 @@ fn main() -> ExitCode {
     let mut behaviours = Behaviours::default();
     behaviours.set_roster(node::store);
     behaviours.add("host", node::host);
-    behaviours.add("load", customer::serve_load);
     behaviours.add("observer", audits::observer);
     behaviours.add_service("web", node::web);
     behaviours.add("page", page::follow);
     behaviours.add("patient", patient::top_up);
+    behaviours.add_request("visit", load::connect, load::visit);
 
     // Each key is a cart of its own, which starts empty.
     let model = || Keyed(linear::from_fn(Vec::new(), customer::model));

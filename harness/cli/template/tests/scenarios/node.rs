@@ -15,7 +15,7 @@ use regatta_harness::http::Request;
 use shop::order::Receipt;
 use shop::{serve, service};
 
-const PORT: u16 = 3000;
+pub const PORT: u16 = 3000;
 
 /// A provider that can fail and lose answers. It has the order of each idempotency key.
 pub type MailProvider = Outside<BTreeMap<String, String>>;

@@ -266,6 +266,10 @@ impl ClusterNode {
             gauge!(name, vec![label()]).set(value as f64);
         }
 
+        let name = "regatta_network_busy_ratio";
+        describe_gauge!(name, "Share of the last 10 s in which the one network loop worked, from 0 to 1");
+        gauge!(name, vec![label()]).set(self.core().loop_time.share());
+
         let name = "regatta_path_connections";
         describe_gauge!(name, Unit::Count, "Connections to peers, by what carries them");
         let paths: Vec<_> = connections.iter().filter_map(|it| self.path_to(it.peer.name.as_str())).collect();

@@ -77,6 +77,9 @@ pub trait Driven: Send + Sync + 'static {
     /// The fallback driver has worked for this long. It says so each second, and with `None` at its end.
     fn fallback_lasts(&self, _time: Option<Duration>) {}
 
+    /// A turn that received or sent something has taken this long.
+    fn worked(&self, _time: Duration) {}
+
     /// The spinner has taken over.
     fn spinner_started(&self);
 

@@ -127,6 +127,9 @@ impl<D: Driven, S: Socket> Driver<D, S> {
             *yielded = !*yielded && arrived.others_run && messages >= YIELD_MESSAGES;
             !*yielded
         });
+        if turned.as_ref().is_ok_and(|turned| turned.is_none_or(|(arrived, sent)| arrived.any || sent.any)) {
+            driven.worked(clock.now().saturating_duration_since(now));
+        }
         match turned {
             Err(error) => {
                 driven.socket_failed(&error);

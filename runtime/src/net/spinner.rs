@@ -169,6 +169,9 @@ impl<D: Driven, S: Socket> Worker<D, S> {
             // As a task, for the sake of tokio's budget: without one, a process that always finds something
             // to receive would never yield.
             let Ok(Some((arrived, sent))) = self.tokio.block_on(turn) else { return };
+            if arrived.any || sent.any {
+                driven.worked(self.clock.now().saturating_duration_since(now));
+            }
             if sent.is_last || sent.blocked {
                 return;
             }

@@ -100,6 +100,7 @@ impl Driven for DrivenNode {
         self.defer(work);
         if is_due {
             core.check_certificate(now);
+            core.loop_time.review(now, &core.concerns);
         }
     }
 
@@ -187,6 +188,10 @@ impl Driven for DrivenNode {
 
     fn fallback_lasts(&self, time: Option<Duration>) {
         self.0.note_blocked(time.map(|time| Blocked { time, processes: self.0.runtime.running_processes() }));
+    }
+
+    fn worked(&self, time: Duration) {
+        self.0.loop_time.add(time);
     }
 
     fn spinner_started(&self) {

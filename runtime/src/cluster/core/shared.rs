@@ -23,6 +23,7 @@ use crate::cluster::state::concerns::Concerns;
 use crate::cluster::state::factories::Factories;
 use crate::cluster::state::guard::Guard;
 use crate::cluster::state::life::{Life, Stage};
+use crate::cluster::state::loop_time::LoopTime;
 use crate::cluster::state::name_table::NameTable;
 use crate::cluster::state::outbox::Outbox;
 use crate::cluster::state::peers::Peers;
@@ -70,6 +71,7 @@ pub(crate) struct Core {
     pub(crate) changes: Progress<u64>,
     pub(crate) events: Events,
     pub(crate) concerns: Concerns,
+    pub(crate) loop_time: LoopTime,
     pub(crate) reporters: Reporters,
 }
 
@@ -101,6 +103,7 @@ impl Core {
     ) -> Arc<Self> {
         Arc::new_cyclic(|this| Self {
             concerns: Concerns::new(id.name.clone()),
+            loop_time: LoopTime::default(),
             id,
             this: this.clone(),
             runtime,

@@ -26,6 +26,8 @@ pub(crate) enum Concern {
     AuditLog,
     /// Every worker is blocked.
     Blocked,
+    /// The network loop is nearly always busy.
+    NetworkLoop,
     /// The roster cannot be read or written.
     Roster,
     /// The node stands aside, because it is cut off from other members of its roster.
@@ -42,6 +44,7 @@ impl Concern {
             Self::AclFile => "ACL",
             Self::AuditLog => "audit",
             Self::Blocked => "workers",
+            Self::NetworkLoop => "network",
             Self::Roster | Self::CutOff => "roster",
         }
     }

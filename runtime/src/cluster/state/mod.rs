@@ -11,6 +11,7 @@
 //! | `factories` | the kinds of processes that peers can start |
 //! | `attach` | queries and windows of attached clients |
 //! | `guard`, `expiry` | the identity and the audit log; when to warn of the certificate |
+//! | `loop_time` | how busy the network loop is |
 //! | `concerns`, `reporters` | what is wrong with the node for now; what the program adds to that and to the metrics |
 
 pub(super) mod attach;
@@ -20,6 +21,7 @@ pub(super) mod expiry;
 pub(super) mod factories;
 pub(super) mod guard;
 pub(super) mod life;
+pub(super) mod loop_time;
 pub(super) mod name_table;
 pub(super) mod outbox;
 pub(super) mod peers;

@@ -1,5 +1,7 @@
 //! A request that its caller has given an id. The rows lie in the order of their days, in which they expire.
 
+use std::ops::RangeInclusive;
+
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -31,6 +33,16 @@ impl StoredRequest {
 
     pub(crate) const fn day(unix_us: u64) -> u32 {
         (unix_us / 86_400_000_000) as u32
+    }
+
+    /// The days under which an id may be stored. Tomorrow too, because the previous owner's clock may have been ahead.
+    pub(crate) const fn days_around(today: u32) -> RangeInclusive<u32> {
+        today.saturating_sub(1)..=today + 1
+    }
+
+    /// The entity and the id in a key.
+    pub(crate) fn without_day(key: &[u8]) -> &[u8] {
+        key.get(size_of::<u32>()..).unwrap_or_default()
     }
 
     pub(crate) fn key(day: u32, entity: &str, id: &str) -> Vec<u8> {

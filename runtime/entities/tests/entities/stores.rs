@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use regatta_entities::store::tokio_postgres::{self, Client, NoTls};
 use regatta_entities::store::{Change, Commit, Epoch, Postgres, SharedStore, Simulated, Sqlite, Store};
@@ -336,5 +337,69 @@ fn postgres_reads_only_the_rows_that_it_needs_of_a_table_that_was_analysed_while
             "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'regatta_entities'";
         let rows = count(read).await;
         assert!((1..100).contains(&rows), "{rows} rows were read");
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn postgres_gives_each_of_many_loads_its_record_although_some_are_dropped() {
+    let server = Server::start();
+    run(async {
+        let store = Postgres::new(&server.url()).expect("settings");
+        let keys: Vec<String> = (0..300).map(|number| number.to_string()).collect();
+        for kind in ["cart", "room"] {
+            store.open(kind, 1).await.expect("it opens");
+            let epoch = store.claim(kind, 0).await.expect("a claim");
+            let changes =
+                keys.iter().step_by(2).map(|key| put(key, format!("{kind} {key}").as_bytes(), None));
+            store
+                .commit(kind, vec![commit(0, epoch, changes.collect::<Vec<_>>())])
+                .await
+                .expect("it commits");
+        }
+
+        let load = async |(number, key): (usize, &String)| {
+            let kind = if number % 3 == 0 { "room" } else { "cart" };
+            let mut load = Box::pin(store.load(kind, 0, key));
+            // These are dropped after a few polls, some of them while they read for others.
+            if number % 5 == 0 {
+                for _ in 0..=number % 7 {
+                    if load.as_mut().now_or_never().is_some() {
+                        break;
+                    }
+                    tokio::task::yield_now().await;
+                }
+                return;
+            }
+            let expected = (number % 2 == 0).then(|| format!("{kind} {key}").into_bytes());
+            assert_eq!(load.await, Ok(expected));
+        };
+        join_all(keys.iter().enumerate().map(load)).await;
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn in_postgres_a_slow_commit_of_one_kind_does_not_hold_up_another_kind() {
+    let server = Server::start();
+    run(async {
+        let store = Postgres::new(&server.url()).expect("settings");
+        let write =
+            async |kind, epoch| store.commit(kind, vec![commit(0, epoch, [put("k", b"r", None)])]).await;
+        let claim = async |kind| {
+            store.open(kind, 1).await.expect("it opens");
+            store.claim(kind, 0).await.expect("a claim")
+        };
+        let (slow, quick) = (claim("slow").await, claim("quick").await);
+        server.sql(
+            "CREATE FUNCTION dawdle() RETURNS trigger AS 'BEGIN PERFORM pg_sleep(3); RETURN NEW; END' LANGUAGE plpgsql;
+             CREATE TRIGGER dawdle BEFORE INSERT ON regatta_entities FOR EACH ROW WHEN (NEW.kind = 'slow') EXECUTE FUNCTION dawdle()",
+        );
+
+        tokio::select! {
+            biased;
+            _ = write("slow", slow) => panic!("the commits have followed each other"),
+            committed = write("quick", quick) => assert_eq!(committed, Ok(vec![0])),
+        }
     });
 }

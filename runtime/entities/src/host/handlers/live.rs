@@ -5,6 +5,7 @@ use std::sync::{Arc, atomic};
 use regatta::server::Codec;
 use regatta::sometimes;
 
+use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
 use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::shared::failure::{Undone, guarded};
@@ -20,6 +21,8 @@ pub(crate) struct Live<E> {
     state: Option<E>,
     /// What the store has once all changes are committed. An empty state stands for the default.
     pub(crate) record: Record,
+    /// From the first call with an id on.
+    pub(super) known_ids: Option<Box<KnownIds>>,
 }
 
 /// What a job has led to.
@@ -57,7 +60,7 @@ impl Step {
 
 impl<E: Entity> Live<E> {
     pub(crate) const fn stored(record: Record) -> Self {
-        Self { state: None, record }
+        Self { state: None, record, known_ids: None }
     }
 
     /// An entity without a record.

@@ -2,6 +2,7 @@
 
 pub(crate) mod activation;
 pub(crate) mod delivery;
+mod known_ids;
 pub(crate) mod live;
 pub(crate) mod once;
 pub(crate) mod outputs;

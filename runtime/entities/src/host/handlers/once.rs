@@ -1,20 +1,19 @@
 //! A call with an id of its caller. The id and the reply are a row, which is committed with the change.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
+use super::known_ids::{KnownIds, read_committed};
 use super::live::{Live, Origin, Step};
 use super::outputs::Source;
 use super::same_request::is_same_request;
 use crate::entity::Entity;
 use crate::error::Cause;
-use crate::host::shared::concerns::Concern;
 use crate::host::shared::failure::{failure, guarded};
 use crate::host::shared::job::{ActiveEntity, Once, bytes_of};
-use crate::outbox::{StoredRequest, keys_under};
+use crate::outbox::StoredRequest;
 use crate::placement::bytes_hash;
 use crate::protocol::{Answer, is_key};
-use crate::store::{Span, Table};
+use crate::store::Table;
 
 impl Once {
     pub(crate) async fn call<E: Entity>(
@@ -30,7 +29,16 @@ impl Once {
 
         let today = StoredRequest::day(host.runtime.clock().unix_us());
         let digest = bytes_hash(&self.body);
-        match self.recall(entity, today).await? {
+        let key = StoredRequest::key(today, &entity.key, &self.id);
+        let known = match &mut live.known_ids {
+            Some(known) if known.is_for(today) => known,
+            other => other.insert(Box::new(KnownIds::read(entity, today).await?)),
+        };
+        let may_be_repeat = known.may_have(&key);
+        known.add(&key);
+
+        let first = if may_be_repeat { self.recall(entity, today).await? } else { None };
+        match first {
             Some(first) if first.digest == digest || self.is_repeat_of::<E>(&first) => {
                 return Ok(Step { reply: first.reply, ..Step::default() });
             }
@@ -54,11 +62,10 @@ impl Once {
             reply: std::mem::take(&mut handled.reply),
             request: Some(self.body.into()),
         };
-        let key = StoredRequest::key(today, &entity.key, &self.id);
         let writes = vec![entity.term.write(Table::Requests, key, Some(stored.encode()))];
         *entity.term.notes.lock().request_bytes.entry(today).or_default() += bytes_of(&writes) as u64;
 
-        // Always with a change, so that the next such call waits for this commit.
+        // Always with a change, so that a repeat waits for this commit.
         let mut step =
             Step { reply: stored.reply, change: Some(live.change(entity)), writes, ..Step::default() };
         step.add(handled);
@@ -70,21 +77,10 @@ impl Once {
     }
 
     async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {
-        let term = &entity.term;
-        if entity.uncommitted.load(Ordering::SeqCst) > 0 && !entity.flush().await {
-            return Err(Answer::Moving);
-        }
-
-        // Tomorrow too, because the previous owner's clock may have been ahead.
         let keys =
-            (today.saturating_sub(1)..=today + 1).map(|day| StoredRequest::key(day, &entity.key, &self.id));
-        let spans = keys.map(|key| Span::new(Table::Requests, term.shard, keys_under(&key), 1));
-        let pages = term.host.noted(Concern::Reads, term.host.read(spans.collect(), 1).await);
-        let row = pages
-            .map_err(|error| Answer::Store(error.to_string()))?
-            .into_iter()
-            .flat_map(|page| page.rows)
-            .next();
+            StoredRequest::days_around(today).map(|day| StoredRequest::key(day, &entity.key, &self.id));
+        let pages = read_committed(entity, keys, 1, 1).await?;
+        let row = pages.into_iter().flat_map(|page| page.rows).next();
 
         let unreadable =
             |why| Answer::Failed(failure(entity, &format!("cannot read its first reply to this id: {why}")));

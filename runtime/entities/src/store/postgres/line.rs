@@ -98,5 +98,32 @@ impl Line {
     }
 }
 
+/// Lines for statements that wait for the disk, which on one line would follow each other.
+pub(super) struct Lines(Vec<Arc<Line>>);
+
+impl Lines {
+    pub(super) fn new(database: &Arc<Database>, settings: Settings, count: usize) -> Self {
+        Self((0..count).map(|_| Arc::new(Line::new(database, settings))).collect())
+    }
+
+    /// Uses the first of the lines with the fewest queries. So a line connects only once those before it are busy.
+    pub(super) async fn query(
+        &self,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Trouble> {
+        // Each query holds a clone.
+        let line = self.0.iter().min_by_key(|line| Arc::strong_count(line)).expect("there is a line").clone();
+        line.query(query, values).await
+    }
+
+    /// Makes the next query of each line connect again.
+    pub(super) async fn reset(&self) {
+        for line in &self.0 {
+            line.reset().await;
+        }
+    }
+}
+
 const PATIENCE: Duration = Duration::from_secs(5);
 const DIAL_PAUSE: Duration = Duration::from_millis(200);

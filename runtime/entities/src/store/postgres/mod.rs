@@ -10,6 +10,7 @@
 //! | `sql` | the tables and the statements |
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
 //! | `roster` | what format 3 adds |
+//! | `loads` | reads the records of many entities at once |
 //! | `locks` | finds the rows of a commit that another session has locked |
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
@@ -28,6 +29,7 @@ mod keywords;
 #[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
+mod loads;
 mod locks;
 mod outbox;
 mod outbox_sql;
@@ -57,7 +59,8 @@ use tokio_postgres::{Config, NoTls, Row, Socket};
 use self::database::Database;
 use self::history::{History, Mark};
 use self::horizon::Horizon;
-use self::line::Line;
+use self::line::{Line, Lines};
+use self::loads::Loads;
 use self::locks::Locked;
 use self::roster::RosterQuery;
 use self::session::Trouble;
@@ -69,7 +72,7 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 /// A store in a PostgreSQL database, version 13 or later.
 ///
 /// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. A roster adds one, the outbox two, projections up to two, and queries up to two.
+/// connections, which clones share. Commits that overlap add one, a roster one, the outbox two, projections up to two, and queries up to two.
 /// They may lead through PgBouncer, in either mode.
 ///
 /// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
@@ -85,7 +88,7 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 pub struct Postgres {
     /// Claims can wait for a lock, and commits for the disk. Reads wait for neither.
     claims: Arc<Line>,
-    commits: Arc<Line>,
+    commits: Arc<Lines>,
     reads: Arc<Line>,
     /// Readers of the feed, and the count of the backlog, hold up nothing else.
     feeds: Arc<Line>,
@@ -99,6 +102,7 @@ struct Shared {
     database: Arc<Database>,
     history: History,
     horizon: Horizon,
+    loads: Loads,
     locked: Locked,
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
@@ -126,7 +130,7 @@ impl Postgres {
         let database = Arc::new(Database::new(config, tls));
         let line = |lock_timeout| Arc::new(Line::new(&database, Settings { lock_timeout }));
         let claims = line("1s");
-        let commits = line("100ms");
+        let commits = Arc::new(Lines::new(&database, Settings { lock_timeout: "100ms" }, COMMIT_LINES));
         let reads = line("1s");
         let feeds = line("1s");
         let counts = line("1s");
@@ -135,6 +139,7 @@ impl Postgres {
             database,
             history: History::default(),
             horizon: Horizon::default(),
+            loads: Loads::new(),
             locked: Locked::default(),
             is_lax: false.into(),
             has_seen_mark: false.into(),
@@ -281,16 +286,16 @@ impl Store for Postgres {
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
         let claimed = self.shared.history.epoch(kind, shard);
-        let rows = self.reads.query(Query::Load, &[&kind, &shard.cast_signed(), &key.as_bytes()]).await?;
+        let loaded = self.shared.loads.load(&self.reads, kind, shard, key).await?;
 
         // After a fail-over, the lines may lead to different servers.
-        if only::<Option<i64>>(&rows, 1)?.map(|epoch| Epoch(epoch.cast_unsigned())) < claimed {
+        if loaded.epoch < claimed {
             self.reads.reset().await;
             return Err(StoreError::new(
                 "the server lacks a claim that was committed: it is no longer the primary, or has lost data",
             ));
         }
-        only(&rows, 0)
+        Ok(loaded.record)
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
@@ -393,3 +398,5 @@ const LAX: &str =
     "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
 /// How often a commit waits for a lock.
 const LOCK_WAITS: u32 = 10;
+/// The commits of so many kinds overlap, and share their syncs of the disk. Each is a further connection of every node.
+const COMMIT_LINES: usize = 2;

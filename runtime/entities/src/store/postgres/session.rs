@@ -77,6 +77,11 @@ impl Session {
         Ok(Self { client, mode, host, silences, answers: AtomicU64::new(0), _driver: driver })
     }
 
+    /// Whether no pooler is in between.
+    pub(super) const fn is_own(&self) -> bool {
+        matches!(self.mode, Mode::Own(_))
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.client.is_closed()
     }

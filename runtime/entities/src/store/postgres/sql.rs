@@ -46,7 +46,7 @@ impl Query {
             Self::Roster(query) => query.types(),
             Self::EndStalled | Self::Kinds => &[],
             Self::Open | Self::Claim => const { &[Type::TEXT, Type::INT4] },
-            Self::Load => const { &[Type::TEXT, Type::INT4, Type::BYTEA] },
+            Self::Load => const { &[Type::TEXT_ARRAY, Type::INT4_ARRAY, Type::BYTEA_ARRAY] },
             Self::Check => {
                 const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8_ARRAY, Type::INT4, Type::INT8] }
             }
@@ -88,8 +88,9 @@ impl Query {
                    AND wait_event = 'ClientRead' AND backend_xid IS NOT NULL AND xact_start < now() - interval '900 ms'"
             }
             Self::Load => {
-                "SELECT (SELECT record FROM regatta_entities WHERE kind = $1 AND shard = $2 AND key = $3),
-                        (SELECT epoch FROM regatta_shards WHERE kind = $1 AND shard = $2)"
+                "SELECT (SELECT record FROM regatta_entities WHERE kind = of_kind AND shard = home AND key = wanted),
+                        (SELECT epoch FROM regatta_shards WHERE kind = of_kind AND shard = home)
+                 FROM unnest($1, $2, $3) WITH ORDINALITY AS load (of_kind, home, wanted, place) ORDER BY place"
             }
             // This and a commit return the shards that have their epoch, whether the server has the mark `$4` with the count
             // `$5`, and whether it syncs commits.

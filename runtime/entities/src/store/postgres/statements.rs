@@ -1,5 +1,6 @@
 //! The statements of a program, in PostgreSQL. Each transaction has a connection to itself.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::stream::FuturesOrdered;
@@ -20,9 +21,7 @@ impl SqlStore for Postgres {
             let client = &session.client;
             let has_matched = execute(client, guard).await? > 0;
             if has_matched {
-                // Each is sent when it is first polled, so they take one round trip, and the first error is the cause.
-                let all: FuturesOrdered<_> = statements.into_iter().map(|sql| execute(client, sql)).collect();
-                all.try_collect::<Vec<_>>().await?;
+                execute_all(&session, statements).await?;
             }
             Ok((Some(session), has_matched))
         };
@@ -98,11 +97,57 @@ pub(super) async fn start(client: &Client, sql: Sql) -> Result<RowStream, Error>
 
 /// Returns the number of rows that it has changed.
 pub(super) async fn execute(client: &Client, sql: Sql) -> Result<u64, Error> {
-    let mut rows = std::pin::pin!(start(client, sql).await?);
+    rows_affected(start(client, sql).await?).await
+}
+
+/// Runs statements in their order. One that comes many times with the same types is parsed and planned once.
+///
+/// It is prepared only for this transaction, so that no change of a table can outdate it.
+async fn execute_all(session: &Session, statements: Vec<Sql>) -> Result<(), Error> {
+    let client = &session.client;
+    let bind = |sql: Sql| {
+        let (values, types): (Vec<_>, Vec<_>) = sql.values.into_iter().map(values::parameter).unzip();
+        ((sql.text, types), values)
+    };
+    let statements: Vec<_> = statements.into_iter().map(bind).collect();
+
+    let mut counts = HashMap::<_, usize>::new();
+    for (form, _) in &statements {
+        *counts.entry(form).or_default() += 1;
+    }
+
+    let mut prepared = HashMap::new();
+    // Each is sent when it is first polled, so they take one round trip, and the first error is the cause.
+    let mut unsent = FuturesOrdered::new();
+    for (form @ (text, types), values) in &statements {
+        // A pooler may not keep the names of prepared statements apart.
+        if counts[form] >= PREPARE_FROM && session.is_own() && !prepared.contains_key(form) {
+            // An earlier statement may create its table.
+            std::mem::take(&mut unsent).try_collect::<Vec<_>>().await?;
+            prepared.insert(form, client.prepare_typed(text, types).await?);
+        }
+
+        let statement = prepared.get(form).cloned();
+        unsent.push_back(async move {
+            match statement {
+                Some(statement) => client.execute_raw(&statement, values).await,
+                None => {
+                    rows_affected(client.query_typed_raw(text, values.iter().zip(types.clone())).await?).await
+                }
+            }
+        });
+    }
+    unsent.try_collect::<Vec<_>>().await.map(drop)
+}
+
+async fn rows_affected(rows: RowStream) -> Result<u64, Error> {
+    let mut rows = std::pin::pin!(rows);
     while rows.try_next().await?.is_some() {}
     Ok(rows.rows_affected().unwrap_or_default())
 }
 
+/// Preparing takes a round trip, in which the server could have planned about so many statements.
+const PREPARE_FROM: usize = 16;
 const CONNECTIONS: usize = 2;
 const PATIENCE: Duration = Duration::from_secs(10);
 pub(super) const SETTINGS: Settings = Settings { lock_timeout: "2s" };

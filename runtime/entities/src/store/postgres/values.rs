@@ -12,7 +12,12 @@ use crate::store::values::value::uuid_text;
 use crate::store::{SqlRow, SqlValue, StoreError};
 
 pub(super) fn parameter(value: SqlValue) -> (Parameter, Type) {
-    let kind = match value {
+    let kind = type_of(&value);
+    (Parameter(value), kind)
+}
+
+const fn type_of(value: &SqlValue) -> Type {
+    match value {
         SqlValue::Bool(_) => Type::BOOL,
         SqlValue::Integer(_) => Type::INT8,
         SqlValue::Real(_) => Type::FLOAT8,
@@ -21,8 +26,7 @@ pub(super) fn parameter(value: SqlValue) -> (Parameter, Type) {
         // The server takes the type from the statement, as for a literal. So a time fits `timestamp` and `timestamptz`,
         // whatever the time zone of the session is.
         SqlValue::Null | SqlValue::Uuid(_) | SqlValue::Timestamp(_) | SqlValue::Json(_) => Type::UNKNOWN,
-    };
-    (Parameter(value), kind)
+    }
 }
 
 pub(super) fn row(row: &Row) -> Result<SqlRow, StoreError> {
@@ -62,8 +66,9 @@ impl ToSql for Parameter {
         true
     }
 
-    fn encode_format(&self, kind: &Type) -> Format {
-        if *kind == Type::UNKNOWN { Format::Text } else { Format::Binary }
+    /// By the value, because a prepared statement has the type that the server has inferred.
+    fn encode_format(&self, _: &Type) -> Format {
+        if type_of(&self.0) == Type::UNKNOWN { Format::Text } else { Format::Binary }
     }
 
     to_sql_checked!();

@@ -363,6 +363,15 @@ async fn keeps_values(store: &impl Store) {
     assert_eq!(column::<i64>(store, Sql::new("SELECT sum(n) AS it FROM things")).await, [6]);
     assert_eq!(column::<f64>(store, Sql::new("SELECT avg(n) AS it FROM things")).await, [2.0]);
 
+    // PostgreSQL prepares a statement that comes so often, which must change no value.
+    let copy =
+        Sql::new("CREATE TABLE copies (id uuid, at timestamptz, plain timestamp, data jsonb, n bigint)");
+    let insert = Sql::new("INSERT INTO copies VALUES ($1, $2, $3, $4, $5)").bind(last.id).bind(last.at);
+    let insert = insert.bind(last.plain).bind(last.data.0.clone()).bind(SqlValue::Null);
+    transact(store, [vec![copy], vec![insert; 40]].concat()).await.expect("it commits");
+    let copies = Sql::new("SELECT * FROM copies").fetch::<Thing>(store).await.expect("it reads");
+    assert!(copies.len() == 40 && copies.iter().all(|copy| copy == last), "{copies:?}");
+
     let select = |time| Sql::new("SELECT $1 AS it").bind(time);
     assert_eq!(
         column::<String>(store, select(UNIX_EPOCH - Duration::from_nanos(1))).await,

@@ -8,7 +8,7 @@ use regatta::always;
 use regatta_console::Command;
 use regatta_entities::store::{OutboxStore, Simulated, Store, StoreId};
 use regatta_entities::{Cause, Entities, EntitiesBuilder, Entity};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::Counter;
 use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, has_text, note, send, tell};
@@ -171,6 +171,31 @@ pub(super) async fn request_ids(rig: Rig) {
     );
     sleep(ms(5_100)).await;
     rig.reports("raise `request_bytes_max`").await;
+}
+
+pub(super) async fn known_ids(rig: Rig) {
+    let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(ms(100))).await;
+    // An entity reads a few ids when it starts, and gives that up for many.
+    for count in [12, 200] {
+        let key = format!("with {count}");
+        let call_all = || {
+            join_all((0..count).map(async |id| pads.call_once(&key, &format!("{id}"), note(id)).await.ok()))
+        };
+
+        let begun = Instant::now();
+        let first = call_all().await;
+        always!(
+            count > 12 || begun.elapsed() < ms(30),
+            "calls with new ids share a commit",
+            "{:?}",
+            begun.elapsed()
+        );
+        always!(first.iter().all(Option::is_some), "each call with a new id is answered");
+
+        same!(call_all().await, first.clone(), "a live entity knows its ids");
+        sleep(ms(1_000)).await;
+        same!(call_all().await, first, "an entity that starts again knows its ids");
+    }
 }
 
 pub(super) async fn backlog(rig: Rig) {

@@ -42,6 +42,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "hot-receiver" => |rig| Box::pin(messages::hot_receiver(rig)),
         "fan-out" => |rig| Box::pin(messages::fan_out(rig)),
         "request-ids" => |rig| Box::pin(messages::request_ids(rig)),
+        "known-ids" => |rig| Box::pin(messages::known_ids(rig)),
         "turns" => |rig| Box::pin(effects::turns(rig)),
         "rate" => |rig| Box::pin(effects::rate(rig)),
         "pauses" => |rig| Box::pin(effects::pauses(rig)),

@@ -391,6 +391,75 @@ fn a_gate_notices_lost_requests_and_the_gates_that_only_its_base_has() {
 }
 
 #[test]
+fn what_both_revisions_share_is_compiled_once() {
+    let output = Project::with_regression().short_gate().output().expect("it runs");
+    let builds = |package: &str| text(&output).matches(&format!("Compiling {package} ")).count();
+    assert_eq!([builds("outside"), builds("inside"), builds("service")], [1, 2, 2], "{}", text(&output));
+}
+
+/// Calls the service for each message of its scenario, through a library into which the optimiser inlines it.
+const COUNTED_SUITE: &str = r##"
+fn main() {
+    let arguments: Vec<String> = std::env::args().collect();
+    if arguments[2] == "describe" {
+        return println!("{}", include_str!("info.json"));
+    }
+    let scenario = std::fs::read_to_string(&arguments[3]).unwrap();
+    let messages = scenario.lines().find_map(|line| line.strip_prefix("messages = ")).unwrap();
+    outside::repeat(messages.parse().unwrap(), service::handle);
+    println!(r#"{{"scenarios":[{{"outcome":"pass","figures":{{"busy":{{}}}}}}]}}"#);
+}
+"##;
+
+#[test]
+#[ignore = "needs valgrind"]
+fn a_gate_names_the_inlined_function_whose_call_path_has_grown() {
+    let project = Project::new();
+    let service = |copies: u32| {
+        let handle = "#[inline(always)] pub fn handle(number: u64) { std::hint::black_box(Box::new(number)); describe(number) }";
+        let body = format!("for _ in 0..{copies} {{ std::hint::black_box(format!(\"{{number:?}}\")); }}");
+        project.write(
+            "repo/service/src/lib.rs",
+            &format!("{handle}\n#[inline(always)] fn describe(number: u64) {{ {body} }}"),
+        );
+        project.commit();
+    };
+    project.write(
+        "outside/src/lib.rs",
+        "#[inline(never)] pub fn repeat(times: u64, it: impl Fn(u64)) { (0..times).for_each(it) }",
+    );
+    project.write("repo/service/tests/suite.rs", COUNTED_SUITE);
+    let counted = GATE.replace("duration = \"1s\"", "messages = 100").replace("cpu_us", "instructions");
+    project.write("repo/service/scenarios/load/counts.toml", &counted);
+    service(1);
+    service(5);
+
+    let options = ["--tiers", "counts", "--html", "report.html", "--bencher", "bencher.json"];
+    let output = project.regatta(&["gate", "--base", "HEAD~1"]).args(options).output().expect("it runs");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.status.code(), Some(3), "{}", text(&output));
+
+    let lines: Vec<&str> = report.lines().map(str::trim).collect();
+    assert_eq!(lines[0], "What has grown in busy.instructions_per_message", "{report}");
+    assert!(
+        lines[2].starts_with("service::describe (src/lib.rs) ") && lines[3].starts_with("calls "),
+        "{report}"
+    );
+    assert_eq!(lines[4], "called by service::handle", "{report}");
+    // Four more for each request, which counts as two messages.
+    assert!(lines[6].ends_with("allocations_per_message") && lines[8].contains(" +2.0 "), "{report}");
+
+    let read =
+        |name: &str| fs::read_to_string(project.path("repo/service").join(name)).expect("it is written");
+    assert!(read("report.html").contains(r#"<span class="own" title="service::describe"#));
+    let measures: Value = serde_json::from_str(&read("bencher.json")).expect("it is JSON");
+    assert!(
+        measures["counts busy"][0]["measures"]["instructions-per-message"]["value"].is_f64(),
+        "{measures}"
+    );
+}
+
+#[test]
 fn a_gate_that_cannot_make_the_comparison_it_was_asked_for_does_not_pass() {
     let project = Project::with_regression();
     let counted = GATE.replace("duration = \"1s\"", "messages = 10").replace("cpu_us", "instructions");

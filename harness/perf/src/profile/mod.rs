@@ -18,6 +18,7 @@ mod tree;
 use std::path::Path;
 
 use callgrind::CallGraph;
+pub(crate) use paths::CallPath;
 use symbols::Symbols;
 pub use tree::Profile;
 pub(crate) use tree::{Build, NodeId, Quantity};

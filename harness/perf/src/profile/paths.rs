@@ -19,8 +19,27 @@ const PATHS_MAX: usize = 5;
 const SHARE_MIN: f64 = 0.02;
 /// A function has a real part in its growth if this share of that is in itself and in libraries that it calls.
 const PART_MIN: f64 = 0.15;
-/// So many callees end a path: the first, and the innermost ones.
-const CALLEES_MAX: usize = 3;
+/// A long path keeps so many functions up to the one that has grown, and so many after it.
+const FUNCTIONS_MAX: usize = 3;
+
+/// The parts of the name of a [`Growth`].
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct CallPath<'a> {
+    pub(crate) callers: Option<&'a str>,
+    /// The function that has grown, with its file. For a name that is no path, this is all of it.
+    pub(crate) function: &'a str,
+    pub(crate) callees: Option<&'a str>,
+}
+
+impl<'a> CallPath<'a> {
+    pub(crate) fn of(name: &'a str) -> Self {
+        // Only the function that has grown ends with a parenthesis.
+        let end = name.find(&format!("){CALLS}")).map_or(name.len(), |at| at + 1);
+        let (up_to_it, rest) = name.split_at(end);
+        let (callers, function) = up_to_it.rsplit_once(CALLS).unzip();
+        Self { callers, function: function.unwrap_or(up_to_it), callees: rest.strip_prefix(CALLS) }
+    }
+}
 
 /// The costs that belong to one function of the project, or to none.
 #[derive(Default)]
@@ -69,7 +88,9 @@ impl Profile {
 
         let mut is_below_part = vec![false; self.nodes.len()];
         for (id, node) in self.nodes.iter().enumerate().skip(1) {
-            is_below_part[id] = is_below_part[node.parent] || has_part(node.parent);
+            // A handler behind a middleware answers for itself, however much that has grown.
+            let is_awaited = self.name(id).ends_with("Future>::poll");
+            is_below_part[id] = !is_awaited && (is_below_part[node.parent] || has_part(node.parent));
         }
         (0..self.nodes.len()).map(|node| self.is_own(node) && !is_below_part[node]).collect()
     }
@@ -78,23 +99,32 @@ impl Profile {
         let own = self.path(node).into_iter().filter(|node| self.is_own(*node));
         let mut names: Vec<String> = own.map(|node| self.short_name(node)).collect();
         names.dedup();
+        shorten(&mut names, 1);
         match (names.last_mut(), self.functions[self.nodes[node].function].own_file()) {
             (Some(name), Some(file)) => *name = format!("{name} ({file})"),
             _ => names.push(IN_LIBRARIES.to_owned()),
         }
 
-        let has_most = |child: &NodeId| !is_blamed[*child] && grown(held[*child]) > grown(held[node]) / 2.0;
-        let next = |parent: &NodeId| self.children(*parent).find(has_most);
+        // The growth in libraries is spread over much of them, so its path follows a smaller part.
+        let least = grown(held[node]) * if node == Self::ROOT { 0.1 } else { 0.5 };
+        let next = |parent: &NodeId| {
+            let callees = self.children(*parent).filter(|it| !is_blamed[*it] && grown(held[*it]) > least);
+            callees.max_by(|a, b| grown(held[*a]).total_cmp(&grown(held[*b])))
+        };
         let callees = std::iter::successors(next(&node), next).map(|node| self.short_name(node));
         // How the allocator gets to `malloc` says nothing.
-        let mut callees: Vec<_> = callees.take_while(|name| !name.contains("__rust_")).collect();
-        if callees.len() > CALLEES_MAX {
-            // Without a function of the project, the first one starts a thread.
-            let first = usize::from(node != Self::ROOT);
-            callees.splice(first..callees.len() - (CALLEES_MAX - first), ["…".to_owned()]);
-        }
+        let mut callees: Vec<_> = callees.take_while(|name| !name.starts_with("__rustc::")).collect();
+        // Without a function of the project, the first one starts a thread.
+        shorten(&mut callees, usize::from(node != Self::ROOT));
         names.extend(callees);
         names.join(CALLS)
+    }
+}
+
+/// Leaves out the middle of a long path, behind the `first` functions.
+fn shorten(names: &mut Vec<String>, first: usize) {
+    if names.len() > FUNCTIONS_MAX + 1 {
+        names.splice(first..names.len() - (FUNCTIONS_MAX - first), ["…".to_owned()]);
     }
 }
 
@@ -137,6 +167,17 @@ mod tests {
         profile.add(Build::Base, &run(1, 10), &symbols, 1.0);
         profile.add(Build::Head, &run(9, 1_000), &symbols, 1.0);
         profile.growth(quantity).into_iter().map(|it| (it.name, (it.head - it.base).round())).collect()
+    }
+
+    #[test]
+    fn a_path_is_split_at_the_function_with_the_file() {
+        let parts = |name| {
+            let CallPath { callers, function, callees } = CallPath::of(name);
+            (callers, function, callees)
+        };
+        assert_eq!(parts("a › b › c (c.rs) › d › e"), (Some("a › b"), "c (c.rs)", Some("d › e")));
+        assert_eq!(parts("a › c (c.rs)"), (Some("a"), "c (c.rs)", None));
+        assert_eq!(parts("sendmsg"), (None, "sendmsg", None));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use super::chart::round_end;
 use super::number::{change, figure, percent};
 use super::{Chart, Line, LineStyle, Marker, Note, Report, Row, Scale, Section, Status};
 use crate::gate::GateResult;
+use crate::profile::CallPath;
 use crate::self_test::SelfTest;
 use crate::stats::times_worse;
 use crate::tiers::counts::{CountResult, Counts, Growth};
@@ -183,28 +184,26 @@ fn limit(metric: &Metric) -> String {
 /// The call paths, functions or system calls that have grown.
 fn growth(of: &CountResult) -> Option<Section> {
     let row = |part: &Growth| {
-        let (own, in_libraries) = split_path(&part.name);
-        let cells =
-            [own.to_owned(), format!("{:+.1}", part.head - part.base), figure(part.base), figure(part.head)];
-        Row { details: in_libraries.into_iter().collect(), ..Row::new(cells) }
+        let CallPath { callers, function, callees } = CallPath::of(&part.name);
+        let cells = [
+            function.to_owned(),
+            format!("+{}", figure(part.head - part.base)),
+            figure(part.base),
+            figure(part.head),
+        ];
+        let details =
+            [callees.map(|path| format!("calls {path}")), callers.map(|path| format!("called by {path}"))];
+        Row { details: details.into_iter().flatten().collect(), ..Row::new(cells) }
     };
     let title = format!("What has grown in {}", of.metric.name);
     let section = Section::new(&title, &["where", "grown by", "base", "head"], 1, of.growth.iter().map(row));
     (of.worse > 0.0 && !section.rows.is_empty()).then_some(section)
 }
 
-/// A path up to the function that has grown, and what that calls.
-fn split_path(path: &str) -> (&str, Option<String>) {
-    match path.split_once(") › ") {
-        Some((own, rest)) => (&path[..=own.len()], Some(format!("› {rest}"))),
-        None => (path, None),
-    }
-}
-
 /// One line for the summary, if a count is beyond its limit.
 fn greatest_growth(of: &CountResult) -> Option<Note> {
     let first = of.growth.first().filter(|_| matches!(of.verdict, Verdict::Regression | Verdict::Warn))?;
-    let (place, _) = split_path(&first.name);
+    let place = CallPath::of(&first.name).function;
     let text = format!("{} is {}, most of all in {place}", of.metric.name, change(of.worse));
     Some(Note::new(of.verdict.status(), text))
 }

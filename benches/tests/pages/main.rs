@@ -4,12 +4,14 @@
 
 mod chart;
 mod run;
+mod shop;
 mod tables;
 
 use std::fs;
 use std::path::PathBuf;
 
 use crate::run::{ETHERNET, Failure, LOOPBACK, REGATTA, Run, SHAPED};
+use crate::shop::Shops;
 
 fn path(in_project: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(in_project)
@@ -23,12 +25,21 @@ fn assert_current(file: &str, expected: &str) {
     if std::env::var_os("UPDATE_MANUAL").is_some() {
         fs::write(path(file), expected).expect("the file is writable");
     }
-    assert!(read(file) == expected, "{file} differs from results/peers. Run this test with UPDATE_MANUAL=1");
+    assert!(
+        read(file) == expected,
+        "{file} differs from the stored runs. Run this test with UPDATE_MANUAL=1"
+    );
 }
 
 #[test]
 fn the_pages_show_the_stored_run() {
     let run = Run::stored();
+    let shops = Shops::stored();
+    assert!(
+        shops.rounds >= 5,
+        "the stored run of the shops has {} rounds. Run scripts/compare-shop",
+        shops.rounds
+    );
     for file in ["README.md", "docs/PERFORMANCE.md"] {
         let page = read(file);
         let mut parts = page.split("<!-- figures: ");
@@ -38,7 +49,8 @@ fn the_pages_show_the_stored_run() {
         for part in parts {
             let (name, _) = part.split_once(" -->").expect("the comment ends");
             let (_, rest) = part.split_once("<!-- end -->").expect("the figures end");
-            expected += &format!("<!-- figures: {name} -->\n{}<!-- end -->{rest}", tables::named(name, &run));
+            let figures = shops.named(name).unwrap_or_else(|| tables::named(name, &run));
+            expected += &format!("<!-- figures: {name} -->\n{figures}<!-- end -->{rest}");
         }
         assert_current(file, &expected);
     }

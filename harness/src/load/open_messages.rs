@@ -74,7 +74,7 @@ async fn collect(mut context: Context, schedule: Arc<Schedule>, mut answers: Ans
         match received.message().and_then(Message::read) {
             Some(Message { kind: Kind::Data, number, .. }) => sent = Some(number),
             Some(Message { kind: Kind::Reply, number, .. }) => {
-                answers.record(&schedule, number as usize, now)
+                answers.record(&schedule, number as usize, now);
             }
             _ => {}
         }

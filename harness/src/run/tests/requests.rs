@@ -200,7 +200,7 @@ mod http {
             let status = if is_whole && number != 7 { StatusCode::OK } else { StatusCode::IM_A_TEAPOT };
             // Every other body is sent in chunks.
             let chunks = futures_util::stream::iter([Ok::<_, String>("a"), Ok("b")]);
-            (status, if number % 2 == 0 { Body::from("ab") } else { Body::from_stream(chunks) })
+            (status, if number.is_multiple_of(2) { Body::from("ab") } else { Body::from_stream(chunks) })
         };
         let routes = Router::new().route("/keys/{key}", post(answer));
 

@@ -403,3 +403,38 @@ fn in_postgres_a_slow_commit_of_one_kind_does_not_hold_up_another_kind() {
         }
     });
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn in_postgres_commits_of_two_kinds_succeed_although_no_further_connection_can_be_had() {
+    let server = Server::start();
+    run(async {
+        let store = Postgres::new(&server.url()).expect("settings");
+        let write =
+            async |kind, epoch| store.commit(kind, vec![commit(0, epoch, [put("k", b"r", None)])]).await;
+        let begin = async |kind| {
+            store.open(kind, 1).await.expect("it opens");
+            let epoch = store.claim(kind, 0).await.expect("a claim");
+            write(kind, epoch).await.expect("it commits");
+            epoch
+        };
+        let (cart, room) = (begin("cart").await, begin("room").await);
+
+        server.sql("UPDATE pg_database SET datallowconn = false WHERE datname = current_database()");
+        assert_eq!(tokio::join!(write("cart", cart), write("room", room)), (Ok(vec![0]), Ok(vec![0])));
+    });
+}
+
+#[test]
+fn a_crowd_of_loads_ends_within_seconds_if_postgres_is_silent() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("postgres://user@{}/db", silent.local_addr().expect("it is bound"));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    runtime.expect("a runtime").block_on(async {
+        let store = Postgres::new(&url).expect("settings");
+        let begun = tokio::time::Instant::now();
+        let loads = join_all((0..1_000).map(|_| store.load("cart", 0, "k"))).await;
+        assert!(loads.iter().all(Result::is_err));
+        assert!(begun.elapsed().as_secs() <= 10, "{:?}", begun.elapsed());
+    });
+}

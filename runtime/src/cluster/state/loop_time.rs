@@ -53,7 +53,7 @@ impl LoopTime {
             return concerns.clear(Concern::NetworkLoop);
         }
         let text = format!(
-            "its one network loop is busy {:.0} % of the time, so more cores will not help; add nodes, or send fewer messages",
+            "its one network loop, which also runs short handlers, is busy {:.0} % of the time; add nodes, or send fewer messages",
             share * 100.0
         );
         concerns.raise(Concern::NetworkLoop, text);

@@ -77,6 +77,11 @@ impl Line {
         self.state.lock().await.session = None;
     }
 
+    /// Connects, unless it is connected.
+    pub(super) async fn connect(&self) -> Result<(), Trouble> {
+        self.session().await.map(drop)
+    }
+
     async fn session(&self) -> Result<Arc<Session>, Trouble> {
         let mut state = self.state.lock().await;
         let silences = *self.database.silences.borrow();
@@ -98,32 +103,5 @@ impl Line {
     }
 }
 
-/// Lines for statements that wait for the disk, which on one line would follow each other.
-pub(super) struct Lines(Vec<Arc<Line>>);
-
-impl Lines {
-    pub(super) fn new(database: &Arc<Database>, settings: Settings, count: usize) -> Self {
-        Self((0..count).map(|_| Arc::new(Line::new(database, settings))).collect())
-    }
-
-    /// Uses the first of the lines with the fewest queries. So a line connects only once those before it are busy.
-    pub(super) async fn query(
-        &self,
-        query: Query,
-        values: &[&(dyn ToSql + Sync)],
-    ) -> Result<Vec<Row>, Trouble> {
-        // Each query holds a clone.
-        let line = self.0.iter().min_by_key(|line| Arc::strong_count(line)).expect("there is a line").clone();
-        line.query(query, values).await
-    }
-
-    /// Makes the next query of each line connect again.
-    pub(super) async fn reset(&self) {
-        for line in &self.0 {
-            line.reset().await;
-        }
-    }
-}
-
-const PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
 const DIAL_PAUSE: Duration = Duration::from_millis(200);

@@ -4,8 +4,9 @@
 
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep_until};
 
-use super::line::Line;
+use super::line::{Line, PATIENCE};
 use super::outbox::column;
 use super::sql::Query;
 use super::value;
@@ -13,8 +14,8 @@ use crate::store::{Epoch, StoreError};
 
 /// With a second turn, a load rarely waits for another unless the node is busy.
 const TURNS: usize = 2;
-/// Bounds the reply, in which each record may be as large as a state can be.
-const BATCH_MAX: usize = 64;
+/// Bounds the reply, which must arrive within the patience of a line although each record may be as large as a state can be.
+const BATCH_MAX: usize = 16;
 
 pub(super) struct Loads {
     waiting: Mutex<Vec<Wanted>>,
@@ -46,21 +47,31 @@ impl Loads {
         shard: u32,
         key: &str,
     ) -> Result<Loaded, StoreError> {
+        let deadline = Instant::now() + PATIENCE;
         loop {
             let (answer, answered) = oneshot::channel();
             self.waiting.lock().push(Wanted { kind, shard, key: key.into(), answer });
             // Without an answer, the load that was to read for this one has been dropped.
-            if let Some(loaded) = self.read_until(answered, line).await {
+            if let Some(loaded) = self.read_until(answered, deadline, line).await {
                 return loaded;
             }
         }
     }
 
-    async fn read_until<T>(&self, mut answered: oneshot::Receiver<T>, line: &Line) -> Option<T> {
+    /// The deadline ends only the wait for a turn. A query runs on, so that the line notices a silent server.
+    async fn read_until(
+        &self,
+        mut answered: oneshot::Receiver<Result<Loaded, StoreError>>,
+        deadline: Instant,
+        line: &Line,
+    ) -> Option<Result<Loaded, StoreError>> {
         loop {
             let _turn = tokio::select! {
                 biased;
                 answer = &mut answered => return answer.ok(),
+                () = sleep_until(deadline) => {
+                    return Some(Err(StoreError::new("the server has not answered earlier loads within 5 s")));
+                }
                 turn = self.turns.acquire() => turn,
             };
             let batch = self.take_batch();
@@ -75,6 +86,7 @@ impl Loads {
 
     fn take_batch(&self) -> Vec<Wanted> {
         let mut waiting = self.waiting.lock();
+        waiting.retain(|wanted| !wanted.answer.is_closed());
         let count = waiting.len().min(BATCH_MAX);
         waiting.drain(..count).collect()
     }

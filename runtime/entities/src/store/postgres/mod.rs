@@ -4,7 +4,7 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `line`, `session` | a connection that is made again after a failure; one that was made, with or without a pooler |
+//! | `line`, `line_pair`, `session` | a connection that is made again after a failure; two of them for commits; one that was made, with or without a pooler |
 //! | `database`, `hosts` | how connections are made, and where they lead |
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
@@ -29,6 +29,7 @@ mod keywords;
 #[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
+mod line_pair;
 mod loads;
 mod locks;
 mod outbox;
@@ -59,7 +60,8 @@ use tokio_postgres::{Config, NoTls, Row, Socket};
 use self::database::Database;
 use self::history::{History, Mark};
 use self::horizon::Horizon;
-use self::line::{Line, Lines};
+use self::line::Line;
+use self::line_pair::LinePair;
 use self::loads::Loads;
 use self::locks::Locked;
 use self::roster::RosterQuery;
@@ -88,7 +90,7 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 pub struct Postgres {
     /// Claims can wait for a lock, and commits for the disk. Reads wait for neither.
     claims: Arc<Line>,
-    commits: Arc<Lines>,
+    commits: Arc<LinePair>,
     reads: Arc<Line>,
     /// Readers of the feed, and the count of the backlog, hold up nothing else.
     feeds: Arc<Line>,
@@ -130,7 +132,7 @@ impl Postgres {
         let database = Arc::new(Database::new(config, tls));
         let line = |lock_timeout| Arc::new(Line::new(&database, Settings { lock_timeout }));
         let claims = line("1s");
-        let commits = Arc::new(Lines::new(&database, Settings { lock_timeout: "100ms" }, COMMIT_LINES));
+        let commits = Arc::new(LinePair::new(&database, Settings { lock_timeout: "100ms" }));
         let reads = line("1s");
         let feeds = line("1s");
         let counts = line("1s");
@@ -398,5 +400,3 @@ const LAX: &str =
     "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
 /// How often a commit waits for a lock.
 const LOCK_WAITS: u32 = 10;
-/// The commits of so many kinds overlap, and share their syncs of the disk. Each is a further connection of every node.
-const COMMIT_LINES: usize = 2;

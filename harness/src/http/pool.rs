@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -55,17 +55,20 @@ pub struct Answer {
 struct Server {
     address: SocketAddr,
     idle: Mutex<Vec<TcpStream>>,
+    /// At its last turn.
+    was_passed_over: AtomicBool,
 }
 
 impl Pool {
     /// A pool without connections yet.
     pub fn new(servers: impl IntoIterator<Item = SocketAddr>) -> Self {
-        let servers = servers.into_iter().map(|address| Server { address, idle: Mutex::default() });
+        let server = |address| Server { address, idle: Mutex::default(), was_passed_over: false.into() };
+        let servers = servers.into_iter().map(server);
         Self { servers: servers.collect(), turn: Arc::default() }
     }
 
     /// Sends a request once, to the server whose turn it is. A server that refuses a new connection, or takes none within 250 ms, is
-    /// passed over. If this future is dropped, its connection is closed.
+    /// passed over, with a warning in the log. If this future is dropped, its connection is closed.
     ///
     /// # Errors
     /// Like [`Request::send`] and [`Response::bytes`](super::Response::bytes). The text has no address, so it can be the kind of
@@ -89,7 +92,11 @@ impl Pool {
         let last = servers.next_back().ok_or(io::ErrorKind::AddrNotAvailable)?;
         for server in servers {
             if let Ok(Ok(stream)) = timeout(PASS_OVER_AFTER, server.connect()).await {
+                server.was_passed_over.store(false, Relaxed);
                 return Ok((server, stream));
+            }
+            if !server.was_passed_over.swap(true, Relaxed) {
+                tracing::warn!(server = %server.address, "a server takes no connection, so its requests go to the next");
             }
         }
         Ok((last, last.connect().await?))

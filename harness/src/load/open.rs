@@ -140,6 +140,9 @@ pub(super) struct Sent {
     pub(super) answers: Answers,
     /// How late the generator was with each request.
     pub(super) late: Histogram<u64>,
+    /// The same with the wait for the executor, if each request is a task. The service may share that executor, so this
+    /// makes no load invalid.
+    pub(super) delays: Option<Histogram<u64>>,
 }
 
 /// Runs the offer; [`punctual`] checks the generator. `before_each` runs before each request on the pacing thread, where a test
@@ -174,7 +177,7 @@ pub(super) async fn run(
     let empty = Answers { trial, service: histogram() };
 
     let reading = Reading::now(from);
-    let Sent { answers: Answers { mut trial, service }, late } = match to {
+    let Sent { answers: Answers { mut trial, service }, late, delays } = match to {
         Target::Process(to) => {
             let sizes = Sizes::of(load, offer.seed);
             open_messages::send(from, *to, load.senders, sizes, &schedule, &empty, before_each).await?
@@ -192,7 +195,7 @@ pub(super) async fn run(
 
     let on_time = late.count_between(0, LATE.as_nanos() as u64);
     trial.late_share = (late.len() - on_time) as f64 / late.len().max(1) as f64;
-    let late = Percentiles::from(&late);
+    let late = Percentiles::from(&delays.unwrap_or(late));
     let figures = &mut trial.figures;
     figures.requests = requests;
     figures.errors = requests.saturating_sub(figures.replies);

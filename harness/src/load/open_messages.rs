@@ -56,7 +56,7 @@ pub(super) async fn send(
     for collector in collectors {
         answers.add(&collector.await?);
     }
-    Ok(Sent { answers, late })
+    Ok(Sent { answers, late, delays: None })
 }
 
 /// Receives the replies to one sender's requests.

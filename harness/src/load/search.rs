@@ -23,6 +23,11 @@ const TRIAL_SLOW_MAX: Duration = Duration::from_secs(1);
 const REQUESTS_MIN: f64 = 30.0;
 /// The longest warm-up of a trial.
 const WARMUP_MAX: Duration = Duration::from_millis(50);
+/// A trial through a client lasts at least so many median response times, and warms up for a fifth of that. In a shorter one,
+/// a slow service would take a rate that it cannot keep.
+const RESPONSE_TIMES_MIN: u32 = 10;
+/// The longest trial of a slow service.
+const TRIAL_OF_CLIENT_MAX: Duration = Duration::from_secs(5);
 /// What must hold if the file sets no goal.
 const GOAL: Goal = Goal { loss: Some(0.0), response_p99: Some(Duration::from_millis(20)) };
 /// A backlog is stable when it grows by less than this share of a trial.
@@ -40,6 +45,8 @@ pub(super) async fn run(
     let (begun, mut staircase, mut steps) = (Instant::now(), Staircase::new(enough), Vec::new());
     let mut nearest: Option<(f64, Trial)> = None;
     let mut failures = Failures::default();
+    // The least median response time so far.
+    let mut quickest: Option<Duration> = None;
     // The speed of the machine means nothing to a simulation.
     let is_real = from.virtual_clock.is_none();
     loop {
@@ -65,10 +72,18 @@ pub(super) async fn run(
         };
         let machine = if is_real { reference::read().await.map_err(LoadError::Reference)? } else { 1.0 };
         let mut offer = offer(load, rate);
+        if let Some(quickest) = quickest.filter(|_| matches!(to, Target::Client(_))) {
+            let least = (quickest * RESPONSE_TIMES_MIN).min(TRIAL_OF_CLIENT_MAX);
+            (offer.length, offer.warmup) = (offer.length.max(least), offer.warmup.max(least / 5));
+        }
         // Each trial has its own times.
         offer.seed = offer.seed.wrapping_add(steps.len() as u64 + 1);
         let trial = open::run(load, from, to, offer, |_| {}).await?;
         let held = holds(&trial, offer.length, goal);
+        if trial.figures.replies > 0 {
+            let median = Duration::from_nanos(trial.whole.value_at_quantile(0.5));
+            quickest = Some(quickest.map_or(median, |before| before.min(median)));
+        }
         steps.push(trial.figures.clone());
         failures.add_all(&trial.failures);
         staircase.tried(held, machine);
@@ -94,9 +109,9 @@ fn offer(load: &Load, rate: f64) -> Offer {
 /// Response times count from when a request was due, so a generator that is late only makes them worse: system and
 /// generator together hold the rate that is found.
 fn holds(trial: &Trial, length: Duration, goal: &Goal) -> bool {
-    // What every response takes is no backlog.
-    let least = Duration::from_nanos(trial.whole.min());
-    let backlog = trial.elapsed.saturating_sub(length).saturating_sub(least);
+    // What every response takes is no backlog, and neither is the variation that a service has from the start.
+    let usual = Duration::from_nanos(trial.whole.min()).max(trial.early_max);
+    let backlog = trial.elapsed.saturating_sub(length).saturating_sub(usual);
     backlog <= length.mul_f64(BACKLOG_MAX) && trial.holds(Some(goal))
 }
 

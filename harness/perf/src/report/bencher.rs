@@ -42,6 +42,8 @@ impl Measures {
     }
 
     fn add(&mut self, benchmark: &str, figure: &str, Spread { median, min, max }: Spread) {
+        // A loss in a single round must show.
+        let median = if figure == "errors" { max } else { median };
         let [value, lower, upper] =
             [median, min, max].map(|value| if value == LOST { LOST_US } else { value });
         let metric = json!({ "value": value, "lower_value": lower, "upper_value": upper });
@@ -102,5 +104,12 @@ mod tests {
         let p99 = json!({ "p99-us": { "value": 7.0, "lower_value": 5.0, "upper_value": 60e6 } });
         assert_eq!(read(Version::V0), json!({ "paired add": p99 }));
         assert_eq!(read(Version::V1), json!({ "paired add": [{ "measures": p99 }] }));
+    }
+
+    #[test]
+    fn errors_are_those_of_the_worst_round() {
+        let mut measures = Measures::default();
+        measures.add_metric("paired", "add.errors", &[0.0, 4.0, 0.0]);
+        assert_eq!(measures.0["paired add"]["errors"]["value"], 4.0);
     }
 }

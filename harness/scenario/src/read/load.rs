@@ -140,6 +140,9 @@ fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
 
     if load.model.is_open() {
         f.ignores("work", "requests leave at given times");
+        if load.round.requests().is_some() {
+            f.ignores("senders", "each request through a client is a task of its own");
+        }
     } else {
         f.ignores("arrivals", "with `in_flight`, a request leaves when a reply arrives");
     }

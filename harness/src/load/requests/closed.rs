@@ -37,17 +37,20 @@ pub(in crate::load) async fn run(
         warm,
         work: load.work,
         meter: from.meter.clone(),
-        state: Mutex::new(State { trial: Trial::new(load, in_flight), until }),
+        state: Mutex::new(State { trial: Trial::new(load, in_flight), until, before_warm: 0 }),
     });
 
     let reading = Reading::now(from);
     let places: JoinSet<()> = (0..senders * in_flight).map(|_| shared.clone().repeat()).collect();
     places.join_all().await;
 
-    let mut trial = std::mem::replace(&mut shared.state.lock().trial, Trial::new(load, in_flight));
+    let State { trial, before_warm, .. } = &mut *shared.state.lock();
+    let mut trial = std::mem::replace(trial, Trial::new(load, in_flight));
     reading.since(from, 2 * trial.handled, &mut trial.figures);
     trial.figures.requests = trial.figures.replies + trial.figures.errors;
-    trial.elapsed = trial.elapsed.max(load.amount.length());
+    // Without the time that measured requests have spent in the warm-up, a slow service would get too high a rate.
+    let lead = Duration::from_nanos(*before_warm / (senders * in_flight).max(1));
+    trial.elapsed = trial.elapsed.max(load.amount.length()) + lead;
     trial.finish()
 }
 
@@ -65,11 +68,13 @@ struct Shared {
 struct State {
     trial: Trial,
     until: Until,
+    /// The time that the measured requests together have spent in the warm-up.
+    before_warm: u64,
 }
 
 enum Until {
     Time(u64),
-    /// So many requests are still to begin after the warm-up.
+    /// So many measured requests are still to begin.
     Requests(u64),
 }
 
@@ -103,17 +108,23 @@ impl Shared {
     }
 
     fn record(&self, begun: u64, ended: u64, result: &Result<(), String>) {
-        let State { trial, until } = &mut *self.state.lock();
+        let State { trial, until, before_warm } = &mut *self.state.lock();
         if result.is_ok() {
             trial.handled += 1;
             self.meter.iter().for_each(|meter| meter.record(ended - begun));
         }
 
-        // With a time, a request counts if it ends after the warm-up. So a stall that begins in the warm-up shows.
-        let decisive = if matches!(until, Until::Time(_)) { ended } else { begun };
-        if decisive < self.warm {
+        // A request counts if it ends after the warm-up. So a stall that begins in the warm-up shows.
+        if ended < self.warm {
             return;
         }
+        if begun < self.warm {
+            *before_warm += self.warm - begun;
+            if let Until::Requests(left) = until {
+                *left = left.saturating_sub(1);
+            }
+        }
+
         let measured = |at: u64| Duration::from_nanos(at.saturating_sub(self.warm));
         trial.elapsed = trial.elapsed.max(measured(ended));
         match result {

@@ -1,6 +1,6 @@
 //! Plain HTTP requests to the nodes of a scenario.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use regatta_scenario::model::{HttpRequests, KEY_PLACEHOLDER, Load, NUMBER_PLACEHOLDER};
 use tokio::sync::Semaphore;
@@ -19,6 +19,7 @@ pub(super) fn client(load: &Load, given: &HttpRequests, setup: &Setup) -> MakeRe
         given: given.clone(),
         pool: Pool::new(hosts.map(|host| host.port(given.port))),
         in_use: Semaphore::new(connections.map_or(Semaphore::MAX_PERMITS, |most| most as usize)),
+        warning: Once::new(),
     });
     Box::new(move |request| Box::pin(client.clone().send(request)))
 }
@@ -28,10 +29,19 @@ struct Client {
     pool: Pool,
     /// A permit for each connection that may carry a request.
     in_use: Semaphore,
+    warning: Once,
 }
 
 impl Client {
     async fn send(self: Arc<Self>, request: LoadRequest) -> Result<(), String> {
+        if self.in_use.available_permits() == 0 && self.given.connections.is_none() {
+            self.warning.call_once(|| {
+                tracing::warn!(
+                    "all {CONNECTIONS_DEFAULT} connections of a load are in use, and the wait for one counts as response time; \
+                     raise `http.connections`"
+                );
+            });
+        }
         let _permit = self.in_use.acquire().await;
         let status = match self.pool.send(&self.fill_in(request)).await {
             Ok(answer) => answer.status,

@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
+use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::requester::Requester;
 use crate::load::error::LoadError;
+use crate::load::intervals::histogram;
 use crate::load::open::{Answers, Schedule, Sent};
 use crate::load::pacing::{Clock, pace};
 use crate::load::source::Source;
@@ -23,8 +26,13 @@ pub(in crate::load) async fn send(
     empty: &Answers,
     mut before_each: impl FnMut(usize) + Send + 'static,
 ) -> Result<Sent, LoadError> {
-    let answers = Mutex::new(empty.clone());
-    let shared = Arc::new(Shared { requester: requester.clone(), schedule: schedule.clone(), answers });
+    let shared = Arc::new(Shared {
+        requester: requester.clone(),
+        schedule: schedule.clone(),
+        early_before: schedule.due.len() - (schedule.measured() * 3 / 4) as usize,
+        answers: Mutex::new(empty.clone()),
+        delays: Mutex::new(histogram()),
+    });
     let room = Arc::new(Semaphore::new(UNDER_WAY_MAX as usize));
 
     let begin = {
@@ -50,26 +58,39 @@ pub(in crate::load) async fn send(
     let trial = &mut answers.trial;
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
-    Ok(Sent { answers, late })
+    let delays = Some(shared.delays.lock().clone());
+    Ok(Sent { answers, late, delays })
 }
 
 /// What the tasks of a trial share.
 struct Shared {
     requester: Arc<Requester>,
     schedule: Arc<Schedule>,
+    /// The first request after the first quarter of those that are measured.
+    early_before: usize,
     answers: Mutex<Answers>,
+    /// How long after it was due each request's task began.
+    delays: Mutex<Histogram<u64>>,
 }
 
 impl Shared {
     async fn request(&self, index: usize) {
-        let Self { requester, schedule, answers } = self;
-        schedule.sent_at[index].store(schedule.time.now(), Relaxed);
+        let Self { requester, schedule, early_before, answers, delays } = self;
+        let (due, begun) = (schedule.due[index], schedule.time.now());
+        schedule.sent_at[index].store(begun, Relaxed);
+        delays.lock().saturating_record(begun.saturating_sub(due).max(1));
         let result = requester.request().await;
         let now = schedule.time.now();
 
+        let mut answers = answers.lock();
+        let is_measured = schedule.is_measured(index);
+        if is_measured && index < *early_before {
+            answers.trial.early_max =
+                answers.trial.early_max.max(Duration::from_nanos(now.saturating_sub(due)));
+        }
         match result {
-            Ok(()) => answers.lock().record(schedule, index, now),
-            Err(kind) if schedule.is_measured(index) => answers.lock().trial.failures.add(&kind, 1),
+            Ok(()) => answers.record(schedule, index, now),
+            Err(kind) if is_measured => answers.trial.failures.add(&kind, 1),
             Err(_) => {}
         }
     }

@@ -24,12 +24,18 @@ struct Server {
     flaw: String,
     begun: Instant,
     workers: Semaphore,
+    slow_workers: Semaphore,
 }
 
 impl Server {
     fn new(setup: &Setup) -> Arc<Self> {
         let flaw = setup.text("flaw").unwrap_or_default().to_owned();
-        Arc::new(Self { flaw, begun: Instant::now(), workers: Semaphore::new(8) })
+        Arc::new(Self {
+            flaw,
+            begun: Instant::now(),
+            workers: Semaphore::new(8),
+            slow_workers: Semaphore::new(100),
+        })
     }
 
     async fn answer(self: Arc<Self>, request: LoadRequest) -> Result<(), &'static str> {
@@ -40,6 +46,12 @@ impl Server {
             "panics" if request.number == 50 => panic!("a bug in the client"),
             "hangs" if request.number == 50 => std::future::pending().await,
             "stalls" if stall.contains(&Instant::now()) => sleep_until(stall.end).await,
+            "is slow" => sleep(Duration::from_millis(490)).await,
+            "has a slow pool" => {
+                let _worker = self.slow_workers.acquire().await;
+                sleep(Duration::from_millis(490)).await;
+            }
+            "varies" => sleep(Duration::from_millis(request.key % 60)).await,
             "is down" => return Err("refused"),
             _ => {}
         }
@@ -128,6 +140,29 @@ fn a_server_that_sheds_stalls_or_hangs_looks_worse_in_both_models() {
         let hung = run_with_later_flaw(model, "hangs");
         assert_eq!((hung.max_us, hung.failures().to_string().as_str()), (LOST, "1 × timeout"), "{model}");
         assert_eq!(run_with_later_flaw(model, "panics").failures().to_string(), "1 × panic", "{model}");
+    }
+}
+
+#[test]
+fn requests_that_begin_in_the_warm_up_neither_raise_the_rate_nor_hide_a_hang() {
+    let slow =
+        ask_server(World::Sim, "model = 'closed', warmup = '450ms', duration = '1s', args.flaw = 'is slow'");
+    assert!((1.95..=2.0).contains(&figures(&slow).rate), "{:?}", figures(&slow));
+
+    let keys = "model = 'closed', in_flight = 8, warmup = '200ms', messages = 40, args.flaw = 'hangs'";
+    assert_eq!(figures(&ask_server(World::Sim, keys)).failures().to_string(), "1 × timeout");
+}
+
+#[test]
+fn a_search_finds_the_limit_of_a_service_whose_times_vary_or_are_long() {
+    for (flaw, p99, rates) in
+        [("varies", "150ms", 650.0..=900.0), ("has a slow pool", "700ms", 180.0..=220.0)]
+    {
+        let keys = format!(
+            "model = 'search', arrivals = 'constant', goal.response_p99 = '{p99}', args.flaw = '{flaw}'"
+        );
+        let rate = figures(&ask_server(World::Sim, &keys)).rate;
+        assert!(rates.contains(&rate), "{flaw}: {rate} a second");
     }
 }
 

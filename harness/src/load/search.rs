@@ -47,10 +47,12 @@ pub(super) async fn run(
     let mut failures = Failures::default();
     // The least median response time so far.
     let mut quickest: Option<Duration> = None;
+    // What longer trials have added, which must not leave too few of them.
+    let mut added = Duration::ZERO;
     // The speed of the machine means nothing to a simulation.
     let is_real = from.virtual_clock.is_none();
     loop {
-        let rate = match staircase.next(begun.elapsed()) {
+        let rate = match staircase.next(begun.elapsed().saturating_sub(added)) {
             Next::Try(rate) => rate,
             Next::Found { rate, multiple } => {
                 let (_, nearest) = nearest.ok_or(LoadError::Nothing)?;
@@ -72,6 +74,7 @@ pub(super) async fn run(
         };
         let machine = if is_real { reference::read().await.map_err(LoadError::Reference)? } else { 1.0 };
         let mut offer = offer(load, rate);
+        let (usual, trial_begun) = (offer.length, Instant::now());
         if let Some(quickest) = quickest.filter(|_| matches!(to, Target::Client(_))) {
             let least = (quickest * RESPONSE_TIMES_MIN).min(TRIAL_OF_CLIENT_MAX);
             (offer.length, offer.warmup) = (offer.length.max(least), offer.warmup.max(least / 5));
@@ -79,6 +82,7 @@ pub(super) async fn run(
         // Each trial has its own times.
         offer.seed = offer.seed.wrapping_add(steps.len() as u64 + 1);
         let trial = open::run(load, from, to, offer, |_| {}).await?;
+        added += trial_begun.elapsed().mul_f64(1.0 - usual.div_duration_f64(offer.length));
         let held = holds(&trial, offer.length, goal);
         if trial.figures.replies > 0 {
             let median = Duration::from_nanos(trial.whole.value_at_quantile(0.5));
@@ -109,9 +113,10 @@ fn offer(load: &Load, rate: f64) -> Offer {
 /// Response times count from when a request was due, so a generator that is late only makes them worse: system and
 /// generator together hold the rate that is found.
 fn holds(trial: &Trial, length: Duration, goal: &Goal) -> bool {
-    // What every response takes is no backlog, and neither is the variation that a service has from the start.
-    let usual = Duration::from_nanos(trial.whole.min()).max(trial.early_max);
-    let backlog = trial.elapsed.saturating_sub(length).saturating_sub(usual);
+    // What every response takes is no backlog.
+    let least = Duration::from_nanos(trial.whole.min());
+    // The times of a service vary so much that its last answer says little.
+    let backlog = trial.growth.unwrap_or_else(|| trial.elapsed.saturating_sub(length).saturating_sub(least));
     backlog <= length.mul_f64(BACKLOG_MAX) && trial.holds(Some(goal))
 }
 

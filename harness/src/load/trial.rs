@@ -29,8 +29,8 @@ pub(super) struct Trial {
     pub(super) handled: u64,
     /// Of an open load: the share of requests that the generator sent late.
     pub(super) late_share: f64,
-    /// Of an open load through a client: the longest response time in its first quarter, when a backlog is still short.
-    pub(super) early_max: Duration,
+    /// Of an open load through a client: by how much its response times would grow in its whole length, at the pace that they had.
+    pub(super) growth: Option<Duration>,
 }
 
 impl Trial {
@@ -49,7 +49,7 @@ impl Trial {
             failures: Failures::default(),
             handled: 0,
             late_share: 0.0,
-            early_max: Duration::ZERO,
+            growth: None,
         }
     }
 

@@ -29,7 +29,7 @@ pub(in crate::load) async fn send(
     let shared = Arc::new(Shared {
         requester: requester.clone(),
         schedule: schedule.clone(),
-        early_before: schedule.due.len() - (schedule.measured() * 3 / 4) as usize,
+        halves: Mutex::default(),
         answers: Mutex::new(empty.clone()),
         delays: Mutex::new(histogram()),
     });
@@ -58,6 +58,7 @@ pub(in crate::load) async fn send(
     let trial = &mut answers.trial;
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
+    trial.growth = growth(*shared.halves.lock());
     let delays = Some(shared.delays.lock().clone());
     Ok(Sent { answers, late, delays })
 }
@@ -66,8 +67,8 @@ pub(in crate::load) async fn send(
 struct Shared {
     requester: Arc<Requester>,
     schedule: Arc<Schedule>,
-    /// The first request after the first quarter of those that are measured.
-    early_before: usize,
+    /// The answers to the earlier and to the later half of the measured requests.
+    halves: Mutex<[Times; 2]>,
     answers: Mutex<Answers>,
     /// How long after it was due each request's task began.
     delays: Mutex<Histogram<u64>>,
@@ -75,23 +76,35 @@ struct Shared {
 
 impl Shared {
     async fn request(&self, index: usize) {
-        let Self { requester, schedule, early_before, answers, delays } = self;
+        let Self { requester, schedule, halves, answers, delays } = self;
         let (due, begun) = (schedule.due[index], schedule.time.now());
         schedule.sent_at[index].store(begun, Relaxed);
         delays.lock().saturating_record(begun.saturating_sub(due).max(1));
         let result = requester.request().await;
         let now = schedule.time.now();
 
-        let mut answers = answers.lock();
-        let is_measured = schedule.is_measured(index);
-        if is_measured && index < *early_before {
-            answers.trial.early_max =
-                answers.trial.early_max.max(Duration::from_nanos(now.saturating_sub(due)));
-        }
         match result {
-            Ok(()) => answers.record(schedule, index, now),
-            Err(kind) if is_measured => answers.trial.failures.add(&kind, 1),
+            Ok(()) => answers.lock().record(schedule, index, now),
+            Err(kind) if schedule.is_measured(index) => return answers.lock().trial.failures.add(&kind, 1),
             Err(_) => {}
         }
+        if schedule.is_measured(index) {
+            let is_later = (schedule.due.len() - index) as u64 <= schedule.measured() / 2;
+            let half = &mut halves.lock()[usize::from(is_later)];
+            half.sum += Duration::from_nanos(now.saturating_sub(due));
+            half.count += 1;
+        }
     }
+}
+
+#[derive(Default, Clone, Copy)]
+struct Times {
+    sum: Duration,
+    count: u32,
+}
+
+/// The middles of the halves are half a trial apart.
+fn growth(halves: [Times; 2]) -> Option<Duration> {
+    let [earlier, later] = halves.map(|half| half.sum.checked_div(half.count));
+    Some(later?.saturating_sub(earlier?) * 2)
 }

@@ -34,7 +34,7 @@ impl Server {
             flaw,
             begun: Instant::now(),
             workers: Semaphore::new(8),
-            slow_workers: Semaphore::new(100),
+            slow_workers: Semaphore::new(50),
         })
     }
 
@@ -71,7 +71,7 @@ fn run_file(text: &str, world: World, behaviours: Behaviours) -> RunReport {
 fn run_load(world: World, keys: &str, behaviours: Behaviours) -> RunReport {
     let text = format!(
         r#"about = "x"
-        timeout = "3min"
+        timeout = "20min"
         node = [{{ name = "n", count = 2, cluster = false }}]
         step = [{{ load = "it" }}]
         load = [{{ id = "it", request = "ask", {keys} }}]"#
@@ -147,7 +147,7 @@ fn a_server_that_sheds_stalls_or_hangs_looks_worse_in_both_models() {
 fn requests_that_begin_in_the_warm_up_neither_raise_the_rate_nor_hide_a_hang() {
     let slow =
         ask_server(World::Sim, "model = 'closed', warmup = '450ms', duration = '1s', args.flaw = 'is slow'");
-    assert!((1.95..=2.0).contains(&figures(&slow).rate), "{:?}", figures(&slow));
+    assert!((1.99..=2.01).contains(&figures(&slow).rate), "{:?}", figures(&slow));
 
     let keys = "model = 'closed', in_flight = 8, warmup = '200ms', messages = 40, args.flaw = 'hangs'";
     assert_eq!(figures(&ask_server(World::Sim, keys)).failures().to_string(), "1 × timeout");
@@ -155,8 +155,7 @@ fn requests_that_begin_in_the_warm_up_neither_raise_the_rate_nor_hide_a_hang() {
 
 #[test]
 fn a_search_finds_the_limit_of_a_service_whose_times_vary_or_are_long() {
-    for (flaw, p99, rates) in
-        [("varies", "150ms", 650.0..=900.0), ("has a slow pool", "700ms", 180.0..=220.0)]
+    for (flaw, p99, rates) in [("varies", "150ms", 750.0..=850.0), ("has a slow pool", "700ms", 90.0..=110.0)]
     {
         let keys = format!(
             "model = 'search', arrivals = 'constant', goal.response_p99 = '{p99}', args.flaw = '{flaw}'"

@@ -69,13 +69,12 @@ pub fn run(options: &Options, postgres: &Postgres, shop: Shop, delay_ms: u64) ->
 fn orders(options: &Options, postgres: &Postgres, nodes: &Nodes, id: &str, items: u64) -> Result<Orders> {
     let Options { in_flight, seconds, .. } = options;
     let used = || [nodes.pids().map(time_us).sum(), time_us(postgres.pid())];
-    let list = postgres.ask(DATABASE, "SELECT tablename FROM pg_tables WHERE tablename LIKE '%orders%'")?;
     let (before, receipts_before) = (used(), nodes.receipts.count());
 
     let keys =
         format!("in_flight = {in_flight}, warmup = '2s', duration = '{seconds}s', keys.count = {items}");
     let figures = load(nodes, id, "order", &keys)?;
-    let list_lag_s = wait_for_list(postgres, &list, nodes.receipts.count())?.as_secs_f64();
+    let list_lag_s = wait_for_list(postgres, nodes.receipts.count())?.as_secs_f64();
 
     let after = used();
     let orders = (nodes.receipts.count() - receipts_before) as f64;
@@ -86,7 +85,10 @@ fn orders(options: &Options, postgres: &Postgres, nodes: &Nodes, id: &str, items
 }
 
 /// The time until the first look that finds the list complete.
-fn wait_for_list(postgres: &Postgres, list: &str, receipts: u64) -> Result<Duration> {
+fn wait_for_list(postgres: &Postgres, receipts: u64) -> Result<Duration> {
+    // The template's projection has a new table each time that it is built.
+    let newest = "SELECT relname FROM pg_class WHERE relkind = 'r' AND relname LIKE '%orders%' ORDER BY oid DESC LIMIT 1";
+    let list = postgres.ask(DATABASE, newest)?;
     let count = format!("SELECT count(*) FROM {list} WHERE details->>'status' = 'paid'");
     let begun = Instant::now();
     loop {

@@ -99,6 +99,11 @@ impl Measure {
 fn ratio(ours: &[f64], theirs: &[f64]) -> String {
     let known = |figures: &[f64]| figures.iter().copied().map(Some).collect::<Vec<_>>();
     let ratio = Ratio::of(&known(ours), &known(theirs)).expect("there are rounds");
-    let [low, high] = ratio.interval.expect("there are several rounds").map(short);
-    format!("**{}** ({low} to {high})", short(ratio.mean))
+    let [low, high] = ratio.interval.expect("there are several rounds");
+    let (mean, interval) = (short(ratio.mean), format!("({} to {})", short(low), short(high)));
+    if (low..=high).contains(&1.0) {
+        format!("{mean} {interval}, undecided")
+    } else {
+        format!("**{mean}** {interval}")
+    }
 }

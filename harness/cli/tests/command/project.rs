@@ -447,7 +447,7 @@ fn a_gate_names_the_inlined_function_whose_call_path_has_grown() {
     );
     assert_eq!(lines[4], "called by service::handle", "{report}");
     // Four more for each request, which counts as two messages.
-    assert!(lines[6].ends_with("allocations_per_message") && lines[8].contains(" +2.0 "), "{report}");
+    assert!(lines[6].ends_with("allocations_per_message") && lines[8].contains(" +2.00 "), "{report}");
 
     let read =
         |name: &str| fs::read_to_string(project.path("repo/service").join(name)).expect("it is written");

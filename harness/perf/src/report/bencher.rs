@@ -26,7 +26,7 @@ pub enum Version {
     V1,
 }
 
-/// The figures of a benchmark or a gate. Each is a measure of its own, such as `p99-us`.
+/// The figures of a benchmark or a gate. Each is a separate measure, such as `p99-us`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Measures(BTreeMap<String, Map<String, Value>>);
 

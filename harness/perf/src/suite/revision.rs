@@ -76,7 +76,7 @@ impl Target {
         }
         let mut base = self.in_gate_folder("build");
         (base.package, base.workspace) = (package, workspace);
-        // Cargo builds whatever could not be copied.
+        // Cargo builds what could not be copied.
         let _only_saves_time = compiled.copy_to(&base.build_folder, &root);
         let built = base.build(profile, stop).map_err(|error| match error {
             Error::Trial(TrialError::Interrupted) => error,

@@ -141,7 +141,7 @@ fn warn_of_ignored(f: &Fields<'_>, load: &Load) {
     if load.model.is_open() {
         f.ignores("work", "requests leave at given times");
         if load.round.requests().is_some() {
-            f.ignores("senders", "each request through a client is a task of its own");
+            f.ignores("senders", "each request through a client is a separate task");
         }
     } else {
         f.ignores("arrivals", "with `in_flight`, a request leaves when a reply arrives");

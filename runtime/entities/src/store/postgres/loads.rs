@@ -1,6 +1,6 @@
 //! Reads the records that several entities want at the same time, in one statement.
 //!
-//! A load that finds a turn free is sent at once. The others gather meanwhile, and the first of them to get a turn reads for all.
+//! A load that finds a turn free is sent at once. The others wait, and the first of them to get a turn reads for all.
 
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};

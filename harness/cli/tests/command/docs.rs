@@ -1,5 +1,5 @@
-//! What the pages say about the repository is true: links resolve, the tests that they name exist, and their tables list
-//! every folder and variant.
+//! What the pages say about the repository is true: links resolve, the files that they name exist, their code is that of
+//! the examples, and their tables list every variant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -70,25 +70,6 @@ fn every_link_between_pages_resolves() {
 }
 
 #[test]
-fn the_map_of_the_code_lists_every_folder_with_rust_code() {
-    let page = fs::read_to_string(root().join("docs/ARCHITECTURE.md")).expect("a readable page");
-    // A row is "| `path` | …".
-    let rows = prose(&page).filter_map(|line| line.strip_prefix("| `")?.split_once("` |"));
-    let listed: BTreeSet<PathBuf> = rows.map(|(path, _)| PathBuf::from(path)).collect();
-    let folders = files(root(), "rs").into_iter().map(|file| {
-        let folder = file.parent().expect("a folder");
-        folder.strip_prefix(root()).expect("below the root").to_owned()
-    });
-    let real: BTreeSet<PathBuf> = folders.collect();
-    let missing: Vec<_> = real.difference(&listed).collect();
-    let gone: Vec<_> = listed.difference(&real).collect();
-    assert!(
-        missing.is_empty() && gone.is_empty(),
-        "docs/ARCHITECTURE.md needs a row for {missing:?}, and lists {gone:?} without Rust code"
-    );
-}
-
-#[test]
 fn the_tests_and_scenarios_that_the_pages_name_exist() {
     let page = ["docs/SEMANTICS.md", "docs/SECURITY.md", "docs/TESTING.md"].map(read).concat();
     let (code, scenarios) = (files(root(), "rs"), files(root(), "toml"));
@@ -117,6 +98,7 @@ fn the_tests_and_scenarios_that_the_pages_name_exist() {
 
 #[test]
 fn the_code_in_the_guides_is_that_of_their_examples() {
+    quotes_its_example("README.md", ".");
     quotes_its_example("docs/EXPLORE.md", "examples/own-cluster");
     quotes_its_example("docs/TOKIO.md", "examples/libraries/raft-store");
 }

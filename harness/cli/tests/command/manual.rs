@@ -76,15 +76,13 @@ fn the_examples_of_values_are_read() {
 #[test]
 fn the_commands_of_the_readme_run() {
     let folder = Folder::new();
-    folder
-        .write("scenarios/smoke/two-nodes.toml", include_str!("../../../../scenarios/smoke/two-nodes.toml"));
     folder.write("examples/leader.toml", include_str!("../../../../examples/leader.toml"));
 
     let lines = README.lines().filter_map(|line| line.strip_prefix("$ regatta ")?.split('#').next());
     let codes: Vec<_> = lines.map(|line| folder.regatta(line.split_whitespace()).code).collect();
 
-    // A pass; a failure and its replay; the failure reduced.
-    assert_eq!(codes, [0, 1, 1, 0].map(Some));
+    // A failure, and its replay.
+    assert_eq!(codes, [1, 1].map(Some));
 }
 
 #[test]

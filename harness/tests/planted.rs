@@ -1,7 +1,4 @@
-//! A runtime with a bug in it is caught: each planted bug by the scenario that the table names, within the seeds that it
-//! names.
-//!
-//! The table is that of `docs/PLANTED.md`; this test keeps it true. Runs take place in the world `sim`:
+//! A runtime with a bug in it is caught: by a scenario, and by the model of `explore`. Runs take place in the world `sim`:
 //!
 //! ```text
 //! cargo nextest run -p regatta-harness --features planted --test planted
@@ -18,17 +15,58 @@ use regatta_harness::scenario::document::Outcome;
 use regatta_harness::scenario::{self, Scenario, Vocabulary, World};
 use regatta_harness::shrink;
 
-const TABLE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/PLANTED.md"));
-
-/// The rows that name a scenario: the bug, the scenario, and the seed that finds it first.
-fn rows() -> Vec<(String, String, u64)> {
-    let row = |line: &str| {
-        let cells: Vec<_> = line.split('|').map(|cell| cell.trim().replace('`', "")).collect();
-        let [_, bug, .., scenario, seed, _] = &cells[..] else { panic!("too few columns: {line}") };
-        (scenario != "none").then(|| (bug.clone(), scenario.clone(), seed.parse().expect("a seed")))
-    };
-    TABLE.lines().filter(|line| line.starts_with("| `")).filter_map(row).collect()
-}
+/// A scenario that detects each bug, and the first seed with which it does, counting from 1.
+const DETECTED_BY: &[(Bug, &str, u64)] = &[
+    (Bug::ForeignClaim, "partition/heal", 1),
+    (Bug::ConnectionRemovedByName, "connections/one-connection", 1),
+    (Bug::LastHeardWins, "partition/heal", 4),
+    (Bug::LostWithdraw, "names/withdrawn", 1),
+    (Bug::NothingResent, "partition/told-later", 1),
+    (Bug::NamesOfTheDead, "partition/heal", 1),
+    (Bug::OrderBreak, "order/eight-senders", 1),
+    (Bug::Unfenced, "order/near-and-far", 2),
+    (Bug::Truncated, "order/large-beside-small", 1),
+    (Bug::CallForgotten, "spawn/peer-lost", 1),
+    (Bug::DownTwice, "monitors/once", 1),
+    (Bug::DownLost, "monitors/once", 1),
+    (Bug::UnlinkRace, "nemesis/five-nodes", 1),
+    (Bug::NoKeepAlive, "connections/idle", 1),
+    (Bug::NoRedial, "partition/heal", 1),
+    (Bug::ReconnectIsRestart, "connections/every-address", 1),
+    (Bug::StaleRoute, "connections/every-address", 1),
+    (Bug::ClockUnit, "names/slow-clock", 1),
+    (Bug::DamagedIsAlive, "partition/corrupted", 1),
+    (Bug::WaitingForgotten, "partition/full-queue", 1),
+    (Bug::SecondBodyLate, "order/small-windows", 1),
+    (Bug::LateChild, "spawn/late-child", 1),
+    (Bug::LeaseFromAnswer, "names/late-votes", 1),
+    (Bug::DownAfterDemonitor, "monitors/removed", 1),
+    (Bug::DownEvicted, "mailboxes/full", 1),
+    (Bug::GroupOvertakes, "order/mixed", 1),
+    (Bug::EndlessDial, "connections/dial-on-first-send", 1),
+    (Bug::LeftIsDialled, "crash/leave", 1),
+    (Bug::DroppedBytesStay, "connections/datagrams", 1),
+    (Bug::OldPidRouted, "restarts/old-pids", 1),
+    (Bug::GroupsNotResent, "groups/across-nodes", 1),
+    (Bug::ClockSetBack, "names/slow-clock", 1),
+    (Bug::DamagedIsReported, "detect/statuses", 1),
+    (Bug::OneSenderWoken, "partition/every-wait", 1),
+    (Bug::SuspectStays, "detect/statuses", 1),
+    (Bug::WrongDownRemoved, "monitors/removed", 1),
+    (Bug::LaneOfTheServer, "order/hasty-calls", 1),
+    (Bug::AckedPastDeadline, "partition/every-wait", 1),
+    (Bug::LeaveNotTold, "crash/left-for-good", 1),
+    (Bug::UnorderedBytesStay, "order/small-windows", 1),
+    (Bug::OrphanedChild, "spawn/peer-lost", 1),
+    (Bug::UnfairStreams, "busy/narrowed", 1),
+    (Bug::BacklogInLanes, "busy/slow-peer", 1),
+    (Bug::OneWatermark, "busy/slow-peer", 1),
+    (Bug::PathQueueFilled, "busy/slow-peer", 1),
+];
+/// Only `explore` finds these.
+const WITHOUT_SCENARIO: [Bug; 2] = [Bug::AckOfAnother, Bug::OldestKept];
+/// Only a scenario finds these.
+const MISSED_BY_EXPLORE: [&str; 2] = ["clock-set-back", "damaged-is-reported"];
 
 /// The first cell of a scenario.
 fn load(file: &str) -> Scenario {
@@ -45,22 +83,20 @@ fn outcome(file: &str, seed: u64, planted: Option<Bug>) -> Outcome {
 
 #[test]
 fn every_planted_bug_is_in_the_table() {
-    let rows = TABLE.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    let planted = Bug::ALL.iter().map(|(name, ..)| *name);
-    assert_eq!(rows.collect::<Vec<_>>(), planted.collect::<Vec<_>>(), "all tables, in order");
+    let listed = DETECTED_BY.iter().map(|(bug, ..)| *bug);
+    let planted = Bug::ALL.iter().map(|(_, bug, _)| *bug).filter(|bug| !WITHOUT_SCENARIO.contains(bug));
+    assert_eq!(listed.collect::<Vec<_>>(), planted.collect::<Vec<_>>());
 }
 
 #[test]
 fn each_planted_bug_is_found_within_the_seeds_of_the_table_and_nothing_is_found_without_it() {
     let (mut wrong, mut passing) = (Vec::new(), BTreeSet::new());
-    for (name, file, seeds) in rows() {
-        let bug =
-            Bug::ALL.iter().find(|(of, ..)| *of == name).map(|(_, bug, _)| *bug).expect("a bug of the table");
-        let found = (1..=seeds).find(|seed| outcome(&file, *seed, Some(bug)) == Outcome::Fail);
+    for &(bug, file, seeds) in DETECTED_BY {
+        let found = (1..=seeds).find(|seed| outcome(file, *seed, Some(bug)) == Outcome::Fail);
         if found != Some(seeds) {
-            wrong.push(format!("{name}: {file} finds it with seed {found:?}, not {seeds}"));
+            wrong.push(format!("{bug:?}: {file} finds it with seed {found:?}, not {seeds}"));
         }
-        if passing.insert((file.clone(), seeds)) && outcome(&file, seeds, None) != Outcome::Pass {
+        if passing.insert((file, seeds)) && outcome(file, seeds, None) != Outcome::Pass {
             wrong.push(format!("{file} fails with seed {seeds} without a bug"));
         }
     }
@@ -94,8 +130,7 @@ fn the_model_sees_each_bug_in_the_file_that_explore_made_of_it() {
         assert_eq!([outcome(Some(*bug)), outcome(None)], [Outcome::Fail, Outcome::Pass], "{name}");
     }
 
-    let found = Bug::ALL.len() - missed.len();
-    assert!(TABLE.contains(&format!("finds {found} of")), "there is no file for {missed:?}");
+    assert_eq!(missed, MISSED_BY_EXPLORE, "the bugs without a file");
 }
 
 /// Runs that making a failure small may take here.

@@ -1,4 +1,4 @@
-//! Process groups within one runtime.
+//! Process groups within one runtime. The cases follow the local ones of OTP's `pg_SUITE`, except those for scopes.
 
 use regatta_proto::id::{Incarnation, Name, Pid, Reference};
 

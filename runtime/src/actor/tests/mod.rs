@@ -1,4 +1,5 @@
-//! Tests of the processes of one runtime, one file for each topic.
+//! Tests of the processes of one runtime, one file for each topic. They follow the chapter *Processes* of Erlang's
+//! reference manual.
 //!
 //! All but `scheduler` run on a single thread, where processes run only while the test awaits something. So
 //! everything between two awaits happens at the same time.

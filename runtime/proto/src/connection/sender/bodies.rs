@@ -2,6 +2,9 @@
 //!
 //! The peer holds a body from its first byte until it is complete, so the bodies in flight are limited by what the peer
 //! can hold. Those that are still being written take less than that, and each leaves room for a smaller one.
+//!
+//! A body that has to wait adds its turns to the bodies that are being written, so large bodies together keep their
+//! share of the path.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quinn_proto::{Connection, Dir, StreamId};

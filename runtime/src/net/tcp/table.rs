@@ -1,4 +1,7 @@
 //! The streams of a socket by route, and which of them are ready. Nothing here waits.
+//!
+//! Strangers cannot crowd out members: between two reads of the members' streams, the table accepts at most one stream,
+//! and reads at most 16 KiB from one stranger.
 
 use std::collections::VecDeque;
 use std::io;

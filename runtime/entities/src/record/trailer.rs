@@ -3,6 +3,9 @@
 //! They have versions apart from the value's format, because every release ignores bytes behind a value. So an earlier release
 //! still handles the message, the effect or the timer, in a rolling upgrade and after a rollback. It drops the notes of a value
 //! that it writes again, so the default of all notes must be safe.
+//!
+//! The trace contexts of a message or an effect are a single context. Those of a record are a map from the names of its
+//! timers to contexts.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

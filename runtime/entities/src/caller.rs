@@ -72,7 +72,8 @@ impl<E: Entity> Entities<E> {
     /// [outbox](crate::EntitiesBuilder::outbox).
     ///
     /// The id has 1 to 512 bytes, and is remembered for 24 to 48 hours. A call that has had no effect because it failed does
-    /// not use it up. Each such call also reads from the store, and waits for the entity's previous commit.
+    /// not use it up. A repeat, and any such call to an entity with many ids, waits for the entity's previous
+    /// commit and then reads from the store.
     ///
     /// # Errors
     /// [`EntityError`]. Its cause is [`Cause::IdReused`] if the request differs from the first. The owner compares them as its

@@ -81,7 +81,8 @@ fn a_wrong_name_or_source_writes_nothing_and_an_existing_folder_stays() {
 fn the_guide_shows_the_code_and_the_commands_of_the_crate() {
     let guide = include_str!("../../../../docs/FIRST-SERVICE.md");
     let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("template");
-    let blocks = guide.split("```").skip(1).step_by(2);
+    let pages = [guide, include_str!("../../../../docs/PROJECTIONS.md")].concat();
+    let blocks = pages.split("```").skip(1).step_by(2);
     let quotes: Vec<_> =
         blocks.filter_map(|block| block.strip_prefix("rust,ignore\n// ")?.split_once('\n')).collect();
     assert!(!quotes.is_empty());

@@ -4,6 +4,12 @@
 //! comparison whose result is fixed, is found before anything runs. It is then evaluated for each observation, and a
 //! failing one is explained part by part. The result depends on the observation alone. `docs/CONDITIONS.md` states the
 //! language.
+//!
+//! The language has been compared with CEL's conformance suite, as cel-python 0.5.0 ships it. The files `basic`,
+//! `comparisons`, `conversions`, `fields`, `fp_math`, `integer_math`, `lists`, `logic`, `macros`, `parse`, `plumbing`
+//! and `string` have 791 cases without variables, messages, timestamps and durations. Conditions give the expected
+//! value or an expected error in 781. The check refuses the other 10 for an unknown name or for mixed types, as in
+//! `false && 32`.
 
 // | Files | Job |
 // |---|---|

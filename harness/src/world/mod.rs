@@ -10,6 +10,17 @@
 //! | `sim` | all in one thread | virtual | virtual |
 //!
 //! On each node, an `agent` carries out the commands of the harness.
+//!
+//! # Adding a world
+//!
+//! If the nodes of the new world are programs with a stdin and a stdout, implement `Launcher`, which starts such a
+//! program, and `Enclosure`, which signals it. Both are in `process/launcher.rs`, and `process/local.rs` is an example.
+//! For any other kind of node, implement `Backend`, which starts a node, and `NodeControl`, which acts on it. Both are
+//! in `backend.rs`, and `inproc.rs` is an example.
+//!
+//! Then add the world's name to `World` in `regatta-scenario`, start the world in `run/single.rs`, and state in
+//! `support.rs` what it cannot do. Steps, faults, conditions and reports need no change, because the same agent runs on
+//! every node. The world is correct when the files in `scenarios/` pass in it with their snapshots.
 
 mod agent;
 mod backend;

@@ -4,6 +4,15 @@
 //! first. A figure that it did not record is 0. Fields that follow from others are left for the reader to ignore.
 //!
 //! Up to version 2, the response times of a benchmark left lost requests out. They are converted too.
+//! The times of each interval stay as they were measured.
+//!
+//! What the first shape lacks:
+//!
+//! - `bench`: a scenario is named only by its folder and name, so it matches the one scenario of another run whose path
+//!   ends that way. The mean, p90 and p99.9 of each interval are 0.
+//! - `gate`: the values of each block come from `blocks.jsonl` beside the manifest. Without that file, the medians
+//!   stand for them. The fields `history`, `calibration` and `scenario` are left out.
+//! - `self-test`: the decisions of all self-tests come from `<machine>.jsonl`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,12 @@
 //! Builds a suite as it was at another revision, in a second working tree of the repository.
+//!
+//! In a build folder that several working trees share, Cargo takes the build of one tree for that of another. So the
+//! base has build folders of its own, whatever `build.build-dir` says. The user's working tree is built below
+//! `target/gate` too if `build.build-dir` is set, if the target folder is outside the workspace, or if both programs
+//! are identical although their sources differ.
+//!
+//! Without a suite, the running `regatta` is the head only if it is in the target folder and newer than every source
+//! that differs from the base. Otherwise the gate builds the working tree.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};

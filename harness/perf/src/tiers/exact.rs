@@ -3,6 +3,9 @@
 //! Each scenario is measured twice, in fresh processes: work that a process does only once cannot make the two differ.
 //! Values that differ between them are not exact and prove nothing. The `errors` of each load that loses requests are
 //! among the values, whether or not a gate names them.
+//!
+//! Accepted values are in `results/exact/<path>.json`. A scenario without that file uses the place of earlier releases,
+//! `results/exact/<folder>/<name>.json`, unless that is the place of another scenario. Accepting writes to the first.
 
 use std::collections::BTreeMap;
 use std::fmt;

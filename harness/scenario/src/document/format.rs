@@ -2,6 +2,8 @@
 //!
 //! A document names its format in the field `schema`, as `regatta.run/2`; without that field it is of version 1. A changed
 //! shape gets the next number, and a step in its format's [`Upgrade`]. A later version is neither read nor replaced.
+//!
+//! When you change a format, also add what the last release wrote to `harness/cli/tests/data/released`.
 
 use std::io;
 use std::path::Path;

@@ -4,6 +4,10 @@
 //! and every message waits in that queue. A second limit therefore follows the round trip. It holds back backlogs only:
 //! control messages never see it, and senders with little queued may exceed it.
 //!
+//! quinn-proto's BBR is no substitute for the two, because it keeps more in flight. In `scenarios/busy/matrix.toml` at
+//! 10 Mbit/s, with one sender of 1 KiB and an idle round trip of 10 ms, the longest round trip was 134 ms with BBR and
+//! 25 ms with this limit, at the same rate.
+//!
 //! | File | Job |
 //! |---|---|
 //! | `delay` | the limit that follows the round trip, as a pure function of acknowledgements |

@@ -1,14 +1,13 @@
-//! The rules by name. `docs/MODEL.md` lists them beside the promises that have none.
+//! The rules by name. The text of a rule is both its doc comment and the title of its findings.
+//!
+//! The drills have their own texts, in `drills::rule`. `docs/MODEL.md` lists the promises that have no rule.
 
 macro_rules! rules {
     ($($name:ident = $text:literal,)+) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub(super) enum Rule { $($name),+ }
+        pub(super) enum Rule { $(#[doc = $text] $name),+ }
 
         impl Rule {
-            #[cfg(test)]
-            const ALL: &[Self] = &[$(Self::$name),+];
-
             pub(super) const fn text(self) -> &'static str {
                 match self { $(Self::$name => $text),+ }
             }
@@ -90,22 +89,4 @@ rules! {
     Placed = "a supervisor keeps one child on the nodes that it reaches",
     Listed = "`remote_pids` lists each process once",
     Supervisor = "a supervisor stops and restarts children as its strategy says",
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_manual_lists_every_rule() {
-        let page = include_str!("../../../../docs/MODEL.md");
-        let of_drills = crate::trace::Drill::ALL.iter().map(|drill| crate::drills::rule(*drill));
-        let missing: Vec<_> = Rule::ALL
-            .iter()
-            .map(|rule| rule.text())
-            .chain(of_drills)
-            .filter(|text| !page.contains(text))
-            .collect();
-        assert_eq!(missing, [""; 0]);
-    }
 }

@@ -70,30 +70,20 @@ fn every_link_between_pages_resolves() {
 }
 
 #[test]
-fn the_tests_and_scenarios_that_the_pages_name_exist() {
-    let page = ["docs/SEMANTICS.md", "docs/SECURITY.md", "docs/TESTING.md"].map(read).concat();
-    let (code, scenarios) = (files(root(), "rs"), files(root(), "toml"));
-    let sources: Vec<_> = code.iter().map(|file| fs::read_to_string(file).expect("readable code")).collect();
-    let functions: BTreeSet<&str> = sources
-        .iter()
-        .flat_map(|source| source.split("fn ").skip(1))
-        .filter_map(|rest| rest.split(['(', '<']).next())
-        .collect();
-    let exists = |name: &str| {
-        if name.ends_with(".rs") || name.ends_with(".toml") {
-            code.iter().chain(&scenarios).any(|file| file.ends_with(name))
-        } else {
-            functions.contains(name)
-        }
-    };
-    // The names of tests are in the last column of the tables, so other words in code style are not taken for them.
-    let last_columns = prose(&page).filter_map(|line| line.strip_suffix('|')?.rsplit_once('|'));
-    let tests = last_columns.flat_map(|(_, column)| column.split('`').skip(1).step_by(2));
-    let tests = tests.filter(|name| name.matches('_').count() > 2);
-    assert!(tests.clone().next().is_some(), "no table names a test in its last column");
-    let named_files = page.split('`').filter(|name| name.ends_with(".rs") || name.ends_with(".toml"));
-    let missing: BTreeSet<&str> = tests.chain(named_files).filter(|name| !exists(name)).collect();
-    assert!(missing.is_empty(), "SEMANTICS, SECURITY or TESTING names what does not exist: {missing:#?}");
+fn the_paths_that_the_pages_for_contributors_name_exist() {
+    let pages = ["ARCHITECTURE", "TESTING", "MODEL", "RELEASING", "SECURITY"];
+    let text = pages.map(|page| read(&format!("docs/{page}.md"))).join("\n");
+
+    let code = prose(&text).flat_map(|line| line.split('`').skip(1).step_by(2));
+    // A command begins with its path.
+    let words = code.filter_map(|code| code.split(' ').next());
+    let folders = ["runtime/", "harness/", "scenarios/", "benches/", "scripts/", ".ci/"];
+    let paths: Vec<_> = words.filter(|word| folders.iter().any(|folder| word.starts_with(folder))).collect();
+    assert!(!paths.is_empty(), "the pages name no path");
+
+    let exists = |path: &str| root().join(path.trim_end_matches('*')).exists();
+    let missing: BTreeSet<_> = paths.into_iter().filter(|path| !exists(path)).collect();
+    assert!(missing.is_empty(), "the pages name what does not exist: {missing:#?}");
 }
 
 #[test]

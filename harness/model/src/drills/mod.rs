@@ -1,7 +1,7 @@
 //! Promises that are checked without the trace.
 //!
-//! A drill draws operations from a seed, does them with processes of its own, and compares each result with a sequential
-//! reference. So it needs no bounds, and it does not show in the other acts. It runs on a node of the file, among its other
+//! A drill draws operations from a seed, does them with processes of its own, and compares each result with the one that it
+//! expects. So it needs no bounds, and it does not show in the other acts. It runs on a node of the file, among its other
 //! acts and under its faults. A check that needs calm is a test beside the code instead.
 
 mod groups;

@@ -122,7 +122,7 @@ impl NodeLimits {
 /// The nodes that a node dials when it starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Connect {
-    /// The first node that was started before it, if any.
+    /// The nodes that were started before it, in turn until one accepts.
     First,
     /// These, in this order.
     To(Vec<String>),

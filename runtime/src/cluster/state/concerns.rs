@@ -35,7 +35,7 @@ pub(crate) enum Concern {
 }
 
 impl Concern {
-    /// One word for the first column of `check`.
+    /// The word with which `check` begins its evidence.
     pub(crate) const fn word(self) -> &'static str {
         match self {
             Self::ConfirmedAlone | Self::Minority => "quorum",

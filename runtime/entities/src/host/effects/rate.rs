@@ -53,7 +53,7 @@ pub(crate) async fn wait_for_slot(
 
 fn report_no_pacer(host: &Host, name: &'static str, error: &CallError) {
     let text = format!(
-        "it has a `RATE`, and `{}` does not answer: {error}; that needs a majority of the nodes",
+        "it has a `RATE`, and `{}` does not answer: {error}; that needs the roster, or else a majority of the nodes",
         rate_name(name)
     );
     host.occurred(Concern::Effect(name), text);

@@ -14,18 +14,22 @@ use super::run::Supervisor;
 use crate::actor::{Context, IntoExitReason, ProcessHandle, SpawnOptions};
 use crate::server::{Server, ServerOptions, StartError};
 
-/// Which other children are restarted with one.
+/// Which other children are restarted when a child is restarted. Any of them that are
+/// [temporary](Restart::Temporary) are stopped and removed instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Strategy {
-    /// None.
+    /// No other child.
     #[default]
     OneForOne,
-    /// All.
+    /// All other children.
     OneForAll,
-    /// Those that were started after it.
+    /// The children that were started after it.
     RestForOne,
-    /// None, for any number of similar children that come and go. They are identified by pid, their ids need
-    /// not be unique, they are removed when they end and are not restarted, and they are stopped all at once.
+    /// No other child. This strategy is for any number of similar children that come and go.
+    ///
+    /// A child that ends is restarted as its [`Restart`] setting says, or else removed. Children are
+    /// identified by pid, so their ids need not be unique. When the supervisor ends, it stops them all at
+    /// once.
     Dynamic,
 }
 

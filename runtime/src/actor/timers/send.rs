@@ -49,7 +49,8 @@ impl Runtime {
         })
     }
 
-    /// Sends a message after every `period`, until the timer is cancelled or `to` has ended.
+    /// Sends a message after every `period`, until the timer is cancelled or `to` has ended. The end of a
+    /// process on another node goes unnoticed, unless that node restarts.
     ///
     /// A message that is late does not delay the next one. If several are due at once, only one is sent.
     ///

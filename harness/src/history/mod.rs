@@ -5,7 +5,7 @@
 //! | `order` | messages from one sender to one receiver arrive in order |
 //! | `delivery` | each message was sent, and arrives at most once and unchanged |
 //! | `down-once` | each monitor fires at most once, and does fire when the process has ended |
-//! | `names` | at the end, connected nodes agree on one running owner of each global name |
+//! | `names` | at the end, connected nodes agree on the owner of each global name, and the owner's node runs |
 //! | `linearizable` | the operations on a register are linearizable |
 //! | `no-panic` | no process panics |
 

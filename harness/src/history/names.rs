@@ -1,4 +1,4 @@
-//! At the end, each global name has one owner that runs, and connected nodes agree on it.
+//! At the end, connected nodes agree on the owner of each global name, and the owner's node runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

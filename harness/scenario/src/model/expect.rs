@@ -42,7 +42,7 @@ pub enum Rule {
     Eventually {
         /// The condition.
         condition: Condition,
-        /// The time after `since` by which the first of them must come; the scenario's timeout if absent.
+        /// The time after `since` by which the first of them must come; no bound if absent.
         within: Option<Duration>,
     },
     /// In at least one observation: proof that what the scenario provokes took place.

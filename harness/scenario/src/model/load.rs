@@ -129,7 +129,7 @@ impl Round {
 pub enum Amount {
     /// After this time, warm-up not counted.
     Duration(Duration),
-    /// After this many messages of each sender, warm-up not counted.
+    /// After this many messages of each sender, or of all senders if they send at a given rate; warm-up not counted.
     Messages(u64),
 }
 

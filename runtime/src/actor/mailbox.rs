@@ -126,6 +126,14 @@ impl Envelope {
         }
     }
 
+    fn may_be_evicted(&self) -> bool {
+        match self {
+            Self::Message(_) => true,
+            Self::Other(Other::Typed(message)) => message.get().may_be_evicted(),
+            Self::Other(Other::Signal(_)) => planted!(DownEvicted),
+        }
+    }
+
     pub(crate) fn is_typed(&self) -> bool {
         matches!(self, Self::Other(Other::Typed(_)))
     }
@@ -235,7 +243,7 @@ impl Mailbox {
         let mut evicted = Vec::new();
         let mut at = 0;
         while !self.has_room(bytes) && at < self.inbox.len() {
-            if matches!(self.inbox[at], Envelope::Other(Other::Signal(_))) && !planted!(DownEvicted) {
+            if !self.inbox[at].may_be_evicted() {
                 at += 1;
                 continue;
             }

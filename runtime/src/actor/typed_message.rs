@@ -23,6 +23,11 @@ pub(crate) trait TypedMessage: Any + Send + Sync {
         Summary { kind: MessageKind::Cast, from: None, bytes: self.bytes(), payload: &[], is_cbor: false }
     }
 
+    /// Whether a full mailbox may drop it to make room for a newer message.
+    fn may_be_evicted(&self) -> bool {
+        true
+    }
+
     /// Tells the caller, if there is one, that there will be no reply.
     fn unanswered(&self, why: ReplyError);
 }

@@ -30,6 +30,11 @@ impl TypedMessage for Stop {
         0
     }
 
+    /// Its sender waits for the server's end, which would never come.
+    fn may_be_evicted(&self) -> bool {
+        false
+    }
+
     fn unanswered(&self, _: ReplyError) {}
 }
 

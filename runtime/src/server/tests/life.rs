@@ -4,11 +4,11 @@ use bytes::Bytes;
 use regatta_proto::reason::ExitReason;
 use tokio::sync::mpsc;
 
-use super::world::{Clerk, Desk, clerk, echo};
+use super::world::{Clerk, Desk, MS, clerk, echo};
 use crate::actor::cell::TAKES_NO_REQUESTS;
 use crate::actor::mailbox::{Envelope, Other};
 use crate::actor::typed_message::PendingMessage;
-use crate::actor::{Received, Runtime, SendError};
+use crate::actor::{MailboxLimits, OverflowPolicy, Received, Runtime, SendError};
 use crate::server::local_call::LocalCast;
 use crate::server::{ServerOptions, ServerRef, StartError};
 
@@ -73,6 +73,28 @@ async fn a_stopped_server_handles_earlier_entries_and_terminates() {
     assert_eq!(notes.recv().await.as_deref(), Some("terminate: shutdown"));
     assert_eq!(notes.recv().await, None);
     assert_eq!(rt.stop(&server, ExitReason::Shutdown).await, Err(SendError::NoProc));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_mailbox_does_not_drop_the_request_to_stop() {
+    let rt = Runtime::new();
+    let mailbox =
+        MailboxLimits { messages_max: 2, policy: OverflowPolicy::DropOldest, ..MailboxLimits::default() };
+    let options = ServerOptions { mailbox: Some(mailbox), ..ServerOptions::default() };
+    let desk = Desk { notes: mpsc::unbounded_channel().0, traps: false, fails: None, panics: false };
+    let server = rt.start_with::<Clerk>(options, desk).await.expect("it starts");
+
+    // The server does not run until both futures wait, so the casts overflow its mailbox behind the request.
+    let stop = tokio::time::timeout(MS, rt.stop(&server, ExitReason::Shutdown));
+    let flood = async {
+        for _ in 0..4 {
+            rt.cast(&server, "later".to_owned()).await.expect("it lives");
+        }
+    };
+    let (stopped, ()) = tokio::join!(biased; stop, flood);
+
+    assert_eq!(stopped, Ok(Ok(ExitReason::Shutdown)));
+    assert_eq!(rt.stats().dropped_overflow, 3);
 }
 
 #[tokio::test]

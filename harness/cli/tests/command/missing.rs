@@ -318,6 +318,14 @@ fn a_checker_says_if_it_had_nothing_to_judge_and_is_invalid_if_it_could_not() {
 }
 
 #[test]
+fn a_share_of_answers_is_not_ignored_by_a_checker_without_clients() {
+    for checker in ["order", "no-panic", "answers-again"] {
+        let scenario = format!("{IDLE}{}", expect(&format!("history = '{checker}', answered = 0.9")));
+        runs(&scenario, 2, &[&format!("`{checker}` has no clients")]);
+    }
+}
+
+#[test]
 fn a_run_names_the_act_that_did_nothing_and_the_expectation_that_it_skipped() {
     let scenario = format!(
         "{IDLE}tolerate = ['failed-steps']

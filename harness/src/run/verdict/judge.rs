@@ -46,7 +46,11 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
         {
             let history = history.get_or_insert_with(|| collect_history(session, until));
             let found = match (session.options.behaviours.rules.get(checker), &history) {
-                (Some(rules), Some(history)) => check_rules(session, rules, history, until),
+                (Some(rules), Some(history)) => {
+                    let mut found = check_rules(session, rules, history, until);
+                    found.extend(expectation.answered.map(|_| without_clients(checker)));
+                    found
+                }
                 _ if !complete => Vec::new(),
                 _ => Vec::from_iter(check_history(session, checker, history.as_ref(), expectation.answered)),
             };
@@ -122,11 +126,7 @@ fn check_history(
         return linear::check(session, name, &**checker, history, answered);
     }
     if answered.is_some() {
-        return Some(finding(
-            Outcome::Invalid,
-            "",
-            format!("`{name}` has no clients, so `answered` cannot be judged"),
-        ));
+        return Some(without_clients(name));
     }
     let Some(checker) = session.options.behaviours.checker(name) else {
         return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
@@ -147,6 +147,11 @@ fn check_history(
     let wrong = checker(history).err()?;
     let message = format!("the history violates `{name}`");
     Some(Finding { values: Some(wrong), ..finding(Outcome::Fail, "", message) })
+}
+
+/// `answered` is a share of the operations of clients, which only a check of linearizability has.
+fn without_clients(checker: &str) -> Finding {
+    finding(Outcome::Invalid, "", format!("`{checker}` has no clients, so `answered` cannot be judged"))
 }
 
 /// Adds the violations of `always!` that are not findings yet. They come first: what else went wrong is likely their

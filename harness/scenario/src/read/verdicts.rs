@@ -31,6 +31,8 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
         }
     }
 
+    check_times_of_floods(f, scenario);
+
     // A user's own behaviour may record operations too.
     let records = |behaviour: &str| behaviour == "client" || vocabulary.behaviours.contains(behaviour);
     if scenario.started().any(|(behaviour, _)| records(behaviour))
@@ -43,6 +45,27 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
             let message =
                 "this expectation cannot fail: `linearizable` judges what `client`s do, and there is none";
             f.nth("expect", index).flaw("history", message, "add a process with `behaviour = \"client\"`");
+        }
+    }
+}
+
+/// The response times of a flood are 0, so every upper bound on them holds.
+fn check_times_of_floods(f: &Fields<'_>, scenario: &Scenario) {
+    let floods: Vec<_> = scenario.loads.iter().filter(|load| load.model == LoadModel::Flood).collect();
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        let Some(condition) = expectation.rule.condition() else { continue };
+        // Conditions take both kinds of quotes.
+        let source = condition.source().replace('"', "'");
+
+        for Load { id, .. } in &floods {
+            let is_read = |figure: &&str| {
+                source.contains(&format!("loads.{id}.{figure}"))
+                    || source.contains(&format!("loads['{id}'].{figure}"))
+            };
+            if let Some(figure) = RESPONSE_TIMES.into_iter().find(is_read) {
+                let message = format!("`{figure}` of the load `{id}` is always 0");
+                f.nth("expect", index).warn(expectation.kind, message, FLOOD_HAS_NO_REPLIES);
+            }
         }
     }
 }
@@ -68,9 +91,7 @@ pub(super) fn check_upgrades(f: &Fields<'_>, scenario: &Scenario) {
 fn lacks(model: &LoadModel, figure: &str) -> Option<&'static str> {
     let searches_rates = matches!(model, LoadModel::Search { .. }) && model.is_open();
     match figure {
-        "mean_us" | "p50_us" | "p90_us" | "p99_us" | "p999_us" | "max_us" if *model == LoadModel::Flood => {
-            Some("a `flood` gets no replies; bound its `rate`, or use a `closed` load")
-        }
+        _ if *model == LoadModel::Flood && RESPONSE_TIMES.contains(&figure) => Some(FLOOD_HAS_NO_REPLIES),
         "rate_margin" | "normalized_rate" | "normalized_rate_margin" if !searches_rates => {
             Some("only a `search` without `in_flight` has this figure")
         }
@@ -79,3 +100,5 @@ fn lacks(model: &LoadModel, figure: &str) -> Option<&'static str> {
 }
 
 const LINEARIZABLE: &str = "linearizable";
+const RESPONSE_TIMES: [&str; 6] = ["mean_us", "p50_us", "p90_us", "p99_us", "p999_us", "max_us"];
+const FLOOD_HAS_NO_REPLIES: &str = "a `flood` gets no replies; bound its `rate`, or use a `closed` load";

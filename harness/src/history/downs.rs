@@ -1,4 +1,4 @@
-//! Each monitor fires at most once, and each monitor of a process that has ended has fired.
+//! Each monitor fires at most once, and each monitor of a process that has ended has fired, unless its watcher has ended too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,13 +34,19 @@ pub(super) fn check(history: &History) -> Result<(), String> {
             });
         }
     }
+    let exits = history.select(|event| match event {
+        EventKind::Exited { process, .. } => Some(*process),
+        _ => None,
+    });
+    let exited: BTreeSet<Pid> = exits.map(|(_, process)| process).collect();
     let monitors = history.select(|event| match event {
         EventKind::Monitored { watcher, process, monitor } => Some((watcher, process, monitor)),
         _ => None,
     });
     for (at_ns, (watcher, process, monitor)) in monitors {
         let over = ended.contains(process) || !history.node_runs(*process);
-        if over && history.node_runs(*watcher) && !fired.contains_key(&(*watcher, *monitor)) {
+        let is_watching = history.node_runs(*watcher) && !exited.contains(watcher);
+        if over && is_watching && !fired.contains_key(&(*watcher, *monitor)) {
             problems.add(|| {
                 format!(
                     "`{}` monitors `{}` since {} and was never told of its end",
@@ -81,5 +87,14 @@ mod tests {
         let mut gone = with(&[]);
         gone.running.pop();
         assert!(check(&gone).unwrap_err().contains("never told"), "its node has ended");
+    }
+
+    #[test]
+    fn a_watcher_that_was_killed_misses_nothing() {
+        let (a, b, dead) = (pid(1, 1), pid(1, 2), pid(2, 1));
+        let killed =
+            EventKind::Exited { node: "n1".into(), process: b, label: "b".into(), reason: "killed".into() };
+        let events = vec![watched(a, dead, 1), watched(b, dead, 2), killed, told(a, dead, 1)];
+        assert_eq!(check(&history(events)), Ok(()));
     }
 }

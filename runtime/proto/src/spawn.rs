@@ -37,7 +37,7 @@ pub enum SpawnRefusal {
     /// The caller's node has no right to use the factory, or to register the name. The factory may not exist.
     #[error("access denied")]
     Denied,
-    /// The caller's node has exceeded its rate of spawns, or its quota of processes.
+    /// The caller's node has exceeded its rate of spawns or its quota of processes, or the node is leaving.
     #[error("the rate limit or the quota of processes is exceeded; try again later")]
     Limited,
     /// The factory rejected its arguments.
@@ -46,7 +46,7 @@ pub enum SpawnRefusal {
     /// The factory panicked.
     #[error("the factory panicked: {0}")]
     Panicked(String),
-    /// The global name is taken.
+    /// The global name is taken, or the node cannot register more names.
     #[error("the global name for the process is taken")]
     NameTaken,
 }

@@ -151,7 +151,7 @@ pub enum SpawnError {
     /// [`Limits::calls_max`](crate::Limits::calls_max) calls are pending. The request was not sent.
     #[error("too many calls to other nodes are pending")]
     TooManyCalls,
-    /// The node refused. It left no process behind.
+    /// The node refused, and the process does not run. Further processes that the factory has spawned may.
     #[error("the node refused: {0}")]
     Refused(#[from] SpawnRefusal),
     /// The node lacks a feature that the options need. The request was not sent.

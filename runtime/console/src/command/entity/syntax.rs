@@ -45,7 +45,7 @@ pub enum EntityCommand {
     Call {
         #[command(flatten)]
         on: OnEntity,
-        /// The request as JSON, such as '{"Add": {"item": "pear"}}'.
+        /// The request as JSON, such as '{"add": {"item": "pear"}}'.
         #[arg(value_name = "JSON", allow_negative_numbers = true, value_parser = Json::parse)]
         request: Json,
     },
@@ -66,7 +66,7 @@ pub enum EntityCommand {
     },
     /// Have parked messages handled again, or failed work tried now.
     Retry(Retry),
-    /// Delete the parked messages of one sender for good. It gets no reply.
+    /// Delete the parked messages of one sender for good. An `ask` among them is answered as cancelled.
     #[command(mut_arg("from", |from| from.required(true)))]
     Drop {
         #[command(flatten)]

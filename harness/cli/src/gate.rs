@@ -54,8 +54,8 @@ impl GateArgs {
             suite = suite.in_containers(self.docker.arguments(), machine);
         }
         if (self.self_test || compares_builds) && !suite.info.machine.optimised {
-            let why =
-                "the figures of a build without optimisation mean nothing; use --release, or --tiers exact";
+            let why = "the figures of a build without optimisation mean nothing; measure a program that was built \
+                       with `cargo build --release`, or pass `--tiers exact`";
             return Err(why.to_owned().into());
         }
         if self.self_test {

@@ -131,7 +131,8 @@ impl Plan {
 
         if files.is_empty() {
             let filter = self.filter.as_ref().map(|text| format!(" matches --filter {text:?}"));
-            return Err(format!("no scenario with a load to run{}", filter.unwrap_or_default()).into());
+            let help = if self.long { "" } else { "; one that is tagged `long` needs --long" };
+            return Err(format!("no scenario with a load to run{}{help}", filter.unwrap_or_default()).into());
         }
         Ok(files)
     }

@@ -8,7 +8,7 @@ impl Origin {
     pub(super) fn warnings(&self, disturbances: &[String]) -> Vec<Note> {
         let mut warnings = Vec::new();
         if !self.machine.optimised {
-            let text = "this build is not optimised; its figures mean nothing (use --release)";
+            let text = "this build is not optimised; its figures mean nothing (build it with `--release`)";
             warnings.push(Note::new(Status::Bad, text));
         }
         if self.machine.kernel.starts_with("macos") {

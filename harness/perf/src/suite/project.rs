@@ -143,7 +143,9 @@ impl Metadata {
         }
         let mut cargo = super::build::cargo(here);
         let output = cargo.args(["metadata", "--no-deps", "--format-version", "1"]).output();
-        let output = output.map_err(|error| Error::Usage(format!("cannot start `cargo`: {error}")))?;
+        let output = output.map_err(|error| {
+            Error::Usage(format!("cannot start `cargo`, which looks for this project's suite: {error}"))
+        })?;
         if !output.status.success() {
             let why = String::from_utf8_lossy(&output.stderr);
             return Err(format!("Cargo does not accept this project: {}", why.trim()).into());

@@ -94,7 +94,11 @@ impl fmt::Display for Machine {
         if let Some(hosts) = self.hosts() {
             write!(f, ", nodes on {hosts}")?;
         }
-        if self.optimised { Ok(()) } else { f.write_str(", NOT OPTIMISED: use --release for figures") }
+        if self.optimised {
+            Ok(())
+        } else {
+            f.write_str(", NOT OPTIMISED: build with `--release` for figures")
+        }
     }
 }
 

@@ -22,8 +22,8 @@ pub enum DiscoverError {
 }
 
 /// The scenario files behind `paths`: a file stands for itself, a folder for every `*.toml` in it and below, in the
-/// order of their names. A file is listed once. Hidden entries and the copies in `results/runs` are passed
-/// over, and links to folders are not followed.
+/// order of their names. A file is listed once. Hidden entries, `Cargo.toml` and the copies in `results/runs` are
+/// passed over, and links to folders are not followed.
 ///
 /// # Errors
 /// [`DiscoverError`] for the first path that is not there, cannot be read, or holds nothing.
@@ -56,7 +56,7 @@ fn walk(folder: &Path, found: &mut Vec<PathBuf>) -> Result<(), DiscoverError> {
     let entries = std::fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let mut entries = entries.map_err(unreadable)?;
     entries.retain(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
-    entries.retain(|entry| !entry.path().ends_with("results/runs"));
+    entries.retain(|entry| entry.file_name() != "Cargo.toml" && !entry.path().ends_with("results/runs"));
     entries.sort_by_key(DirEntry::path);
     for entry in entries {
         let path = entry.path();
@@ -78,7 +78,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let at = |name: &str| folder.path().join(name);
         std::fs::create_dir_all(at("b/.hidden")).expect("folders");
-        for name in ["z.toml", "a.toml", "b/c.toml", "b/notes.md", "b/.hidden/d.toml"] {
+        for name in ["z.toml", "a.toml", "b/c.toml", "b/notes.md", "b/Cargo.toml", "b/.hidden/d.toml"] {
             std::fs::write(at(name), "").expect("a file");
         }
         let found = discover([folder.path().to_owned(), at("z.toml")]).expect("found");

@@ -308,7 +308,9 @@ pub(crate) fn failure(node: &str, error: &AttachError, kind: QueryKind, payloads
             format!("{error}; this needs the rights `{right}` and `attach:payload`")
         }
         AttachError::Denied => format!("{error}; this needs the right `{right}`"),
-        AttachError::NoConnection => format!("{error}; through a relay, this needs `attach:observe` there"),
+        AttachError::NoConnection => format!(
+            "{error}; `nodes` shows whether it runs. Through a relay, this needs `attach:observe` there"
+        ),
         AttachError::Timeout | AttachError::ConnectionLost | AttachError::BadReply
             if kind == QueryKind::Operate =>
         {

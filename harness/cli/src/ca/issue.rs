@@ -73,7 +73,11 @@ fn issue(
         return Ok(());
     }
     report("Issued", &ca, &issued, out);
-    writeln!(out, "\nNext:\n  Give each {role} its folder, to load with `Identity::watch`.");
+    let setting = match role {
+        Role::Node => "the setting `identity`",
+        Role::Operator => "the option `--identity`",
+    };
+    writeln!(out, "\nNext:\n  Give each {role} its folder, and name the folder in {setting}.");
     let renewal = match role {
         Role::Node => {
             "Keep `regatta ca renew --watch --copy COMMAND` running: an expired node is disconnected."

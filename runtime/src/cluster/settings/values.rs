@@ -30,7 +30,6 @@ use crate::net::TcpMode;
 /// async fn main() -> Result<(), Box<dyn std::error::Error>> {
 ///     let settings = NodeSettings::load()?;
 ///     let node = settings.start(Runtime::new()).await?;
-///     node.ready().await;
 ///     // Start your processes here.
 ///     node.leave_on_signal(settings.leave_within()).await;
 ///     Ok(())

@@ -17,7 +17,7 @@
 //!
 //! # For contributors
 //!
-//! Each row uses only rows below it.
+//! No row uses a row above it, except that `operation::client` builds on `caller` and `host`, and `placement` names `StoreId`.
 //!
 //! | File or folder | Its one job |
 //! |---|---|

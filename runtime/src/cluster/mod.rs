@@ -24,7 +24,7 @@
 //! | decide who may connect, and what peers may do | [`Identity`], [`Acl`] |
 //! | use a cluster without being a member | [`ClusterClient`] |
 
-// Each row uses only rows below it.
+// No row uses a row above it, except that `core::blocked` adds a hook for simulations to `ClusterNode`.
 //
 // | File or folder | Its one job |
 // |---|---|

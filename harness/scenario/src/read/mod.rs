@@ -5,7 +5,7 @@
 //! is also what the messages about unknown keys and the JSON schema know. Where a table says one of several things, each
 //! of them is one [`Choice`](choice::Choice): to add a verb, a fault or a load model, add one.
 //!
-//! Imports go one way. Each line uses only the lines above it:
+//! Imports go one way. No row uses a row below it:
 //!
 //! | Files | Job |
 //! |---|---|
@@ -13,10 +13,11 @@
 //! | `declared`, `matrix`, `size` | the names that a file declares; its cells; how large they are, written out |
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names` | plain values, alternatives, references to declared names |
-//! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `step` | one kind of table each |
+//! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `requests`, `step` | one kind of table each |
 //! | `points`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
 //! | `file` | the whole file |
 //! | `text`, `format` | from text to scenarios; the JSON schema |
+//! | `discover`, `portable` | which files a command line means; a fault as data for another process |
 
 mod behaviour;
 mod choice;

@@ -7,7 +7,7 @@
 //!                                                                 store
 //! ```
 //!
-//! Each folder uses only those below it, except that it may name a server of any folder to send to it.
+//! No row uses a row above it, except to send to that row's servers, and except that `upkeep` uses the `Editor` of `operator`.
 //!
 //! | Folder | Its one job |
 //! |---|---|

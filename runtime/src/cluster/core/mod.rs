@@ -3,7 +3,7 @@
 //! Two rules prevent deadlocks:
 //! - Only the network loop and the node's own methods lock the engine. A process that ends or sends does not:
 //!   it queues, and wakes the loop.
-//! - No user code runs while the engine is locked. Whatever calls user code is noted as
+//! - No user code runs while the engine is locked, except wakers and the destructors of messages. Any other call is noted as
 //!   [`Work`](super::state::work::Work) and done after the lock has been released.
 //!
 //! | File | Its one job |

@@ -381,7 +381,7 @@ impl ServerCertVerifier for PeerVerifier {
 }
 
 impl ClientCertVerifier for PeerVerifier {
-    /// No hints: a node has only one certificate, and strangers need not learn the name of the CA.
+    /// No hints: they help a peer to choose among its certificates, and a node has only one.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }

@@ -41,7 +41,7 @@ pub struct Cancel {
     target: Key,
     #[command(flatten)]
     selector: Selector,
-    /// Cancel all messages, effects and timers. Without a name or an id, replies and results stay unless they have failed.
+    /// Cancel all messages, effects and timers. Without --id, replies and results stay unless they have failed.
     #[arg(long, conflicts_with_all = SELECTORS)]
     all: bool,
     /// Act on at most N entities.

@@ -70,6 +70,12 @@ pub enum CaDirectoryError {
         /// The serial number in lower-case hexadecimal.
         serial: String,
     },
+    /// The record has lost a revocation, which may be that of this holder. Nothing was changed.
+    #[error(
+        "issued.txt has lost a revocation, and {0} has no folder, so it was probably revoked too; nothing was changed; \
+         revoke it in the same command, and issue it a new certificate afterwards if it should have one"
+    )]
+    MayBeRevoked(NodeName),
     /// A key or a certificate could not be created, read or written.
     #[error(transparent)]
     Identity(#[from] IdentityError),

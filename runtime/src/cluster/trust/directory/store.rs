@@ -157,12 +157,14 @@ impl CaDirectory {
     /// Revokes all certificates of these names, removes their folders, and updates `crl.pem` in all others.
     ///
     /// # Errors
-    /// A name is unknown, or a file cannot be written.
+    /// A name is unknown, a record from a backup lacks the revocation of another name, or a file cannot be written.
     pub fn revoke(&mut self, names: &[NodeName]) -> Result<(), CaDirectoryError> {
         names.iter().try_for_each(|name| self.holder(name).map(drop))?;
         for name in names {
             self.ledger.revoke(name, self.now);
         }
+
+        self.check_none_is_left_out()?;
 
         // A ledger from a backup lacks the certificates that were issued since. A list does not say whose a revoked one
         // was, so it is recorded for the holder that is revoked again.
@@ -275,6 +277,20 @@ impl CaDirectory {
             }
         }
         Ok(())
+    }
+
+    /// Checks that a lost revocation is not that of a holder which would now get a new certificate. Revoking removes a
+    /// holder's folder, and nothing else tells whose the revoked certificate was.
+    fn check_none_is_left_out(&self) -> Result<(), CaDirectoryError> {
+        if self.check_revocations().is_ok() {
+            return Ok(());
+        }
+
+        let mut holders = self.holders().into_iter();
+        match holders.find(|holder| holder.revoked_at.is_none() && !self.folder(holder).exists()) {
+            Some(holder) => Err(CaDirectoryError::MayBeRevoked(holder.name)),
+            None => Ok(()),
+        }
     }
 
     /// The identities of the trusted CAs in the holders' folders, whatever the ledger says. `publish` replaces a folder

@@ -180,6 +180,28 @@ fn a_record_that_has_lost_lines_undoes_no_revocation_and_hides_no_holder() {
 }
 
 #[test]
+fn revoking_one_name_again_gives_no_other_revoked_name_a_certificate() {
+    let dir = directory();
+    open(&dir).issue(Role::Node, &names("c"), NODE_VALID_FOR).expect("issued");
+    let path = dir.path().join("issued.txt");
+    let backup = fs::read_to_string(&path).expect("a file");
+    open(&dir).renew(&names("b c")).expect("renewed");
+    open(&dir).revoke(&names("b c")).expect("revoked");
+    fs::write(&path, &backup).expect("written");
+
+    let refused = open(&dir).revoke(&names("b"));
+    assert!(
+        matches!(&refused, Err(CaDirectoryError::MayBeRevoked(name)) if name.as_str() == "c"),
+        "{refused:?}"
+    );
+    assert_eq!(fs::read_to_string(&path).expect("a file"), backup);
+
+    open(&dir).revoke(&names("b c")).expect("the remedy works");
+    open(&dir).renew(&[]).expect("renewed");
+    assert!(!dir.path().join("nodes/c").exists());
+}
+
+#[test]
 fn revoking_again_mends_a_record_that_lacks_a_renewal_and_its_revocation() {
     let dir = directory();
     let path = dir.path().join("issued.txt");

@@ -180,8 +180,8 @@ fn list(run: &Run, verdict: Verdict) -> String {
     let udp = Run::headline();
     let tcp = Run::over_tcp();
     let settings = [
-        (&udp, ETHERNET, " at MTU 1,500, beside UDP", &PEERS[..], &HEADLINE[..]),
-        (&tcp, ETHERNET, " at MTU 1,500, beside TCP", &PEERS, &HEADLINE),
+        (&udp, ETHERNET, " at MTU 1,500, with Regatta over UDP", &PEERS[..], &HEADLINE[..]),
+        (&tcp, ETHERNET, " at MTU 1,500, with Regatta over TCP", &PEERS, &HEADLINE),
         (run, LOOPBACK, "", &distributed, &ALL),
         (run, LOOPBACK, " under load", &PEERS, &BUSY),
         (run, SHAPED, " under load at 100 Mbit/s", &PEERS, &BUSY),

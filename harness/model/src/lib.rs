@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The model knows the runtime only by the trace, and the faults only by the harness. A file never says what must come out,
-//! so any step can be removed from it, and what is left is judged as strictly.
+//! so a step can be removed from it without adjusting the others.
 //!
 //! ```
 //! let mut behaviours = regatta_harness::behaviour::Behaviours::default();

@@ -1,6 +1,6 @@
 //! The model: the promises of `docs/SEMANTICS.md` as rules over the facts of a run, one file for each part of that page.
 //!
-//! Most promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
+//! Many promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
 
 mod addresses;
 mod busy;

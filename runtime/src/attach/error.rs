@@ -16,7 +16,7 @@ pub enum AttachError {
     /// This certificate lacks the right that the request needs.
     #[error("access denied")]
     Denied,
-    /// This certificate has exceeded its rate of queries, or has 64 of them pending on the node.
+    /// This peer has exceeded its rate of queries, or has 64 of them pending on the node.
     #[error("the node's limit for queries is exceeded; try again later")]
     Limited,
     /// The node could not carry out the request, for this reason.

@@ -19,7 +19,7 @@ use crate::cluster::access::{Operation, Right, Verb};
 use crate::cluster::core::Core;
 use crate::cluster::state::attach::Asker;
 
-/// Queries of one certificate that wait for their answer.
+/// Queries of one principal that wait for their answer.
 const PENDING_MAX: usize = 64;
 
 /// The body of an answer.

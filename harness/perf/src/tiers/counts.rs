@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use regatta_scenario::model::Level;
+use regatta_scenario::model::{INSTRUCTIONS, SYSCALLS};
 use serde::{Deserialize, Serialize};
 
 use super::counters::{Counter, PerMessage, TwoLengths, parse};
@@ -84,6 +85,11 @@ pub(crate) fn compare(
     let lengths = TwoLengths::write(parse(&scenario.source)?, folder.path(), "counts")?;
     let mut counts = Counts::default();
     for metric in &metrics {
+        if let Some(result) = uncountable(metric) {
+            counts.metrics.push(result);
+            continue;
+        }
+
         progress(&format!("counting {}", metric.name));
         let counter = Counter::of(&metric.name);
         match counter.check().and_then(|()| decide(metric, base, &head.program, &lengths, &lengths)) {
@@ -101,6 +107,17 @@ pub(crate) fn compare(
         }
     }
     Ok(counts)
+}
+
+/// The result for a gate that this tier cannot judge.
+fn uncountable(metric: &Metric) -> Option<CountResult> {
+    let is_count = metric.name.ends_with(INSTRUCTIONS) || metric.name.ends_with(SYSCALLS);
+    if is_count && !metric.higher_is_better {
+        return None;
+    }
+
+    let why = format!("this tier judges only a `max_increase` of `{INSTRUCTIONS}` or `{SYSCALLS}`");
+    Some(CountResult { notes: vec![format!("not counted: {why}")], ..judge(metric, [0.0; 2], [0.0; 2]) })
 }
 
 /// Counts one metric of both builds, twice each, and decides. Base and head may run different scenarios. If a build
@@ -221,6 +238,19 @@ mod tests {
         assert_eq!(verdict(0.0, 0.0), None);
         assert_eq!(verdict(0.0, 2.0), Some(Verdict::Regression));
         assert_eq!(verdict(2.0, 2.0), Some(Verdict::Inconclusive));
+    }
+
+    #[test]
+    fn a_gate_on_another_figure_is_not_judged_by_instructions() {
+        let verdict = |name: &str, higher_is_better| {
+            let metric =
+                Metric { name: name.to_owned(), higher_is_better, threshold: 0.02, level: Level::Block };
+            uncountable(&metric).map(|result| result.verdict)
+        };
+        assert_eq!(verdict("busy.p99_us", false), Some(Verdict::Inconclusive));
+        assert_eq!(verdict("busy.instructions_per_message", true), Some(Verdict::Inconclusive));
+        assert_eq!(verdict("busy.instructions_per_message", false), None);
+        assert_eq!(verdict("busy.syscalls_per_message", false), None);
     }
 
     #[test]

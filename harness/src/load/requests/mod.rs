@@ -7,7 +7,7 @@
 //! | `http` | the client for plain HTTP |
 //! | `closed`, `open` | when requests begin, and which of them are measured |
 //!
-//! A request that fails counts as lost, however quickly it has failed. So a server that sheds load never looks faster.
+//! A request that fails counts as lost, however quickly it has failed.
 
 pub(super) mod closed;
 mod http;

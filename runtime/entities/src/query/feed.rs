@@ -92,7 +92,7 @@ impl<E: Emits> Entities<E> {
     /// Starts to read the events of all these entities.
     ///
     /// # Errors
-    /// [`QueryError`]: the cursor has expired or is of another feed, or no host has answered.
+    /// [`QueryError`]: the cursor has expired or is of another feed, or no host could serve the query in time.
     pub async fn feed(&self, start: Start) -> Result<Feed<E>, QueryError> {
         Feed::open(QueryClient::of(self), None, start).await
     }
@@ -121,7 +121,7 @@ impl<E: Emits> Entities<E> {
     /// ```
     ///
     /// # Errors
-    /// [`QueryError`]: the key is not valid, no host has answered, or this build cannot read the state.
+    /// [`QueryError`]: the key is not valid, no host could serve the query in time, or this build cannot read the state.
     pub async fn watch(&self, key: &str) -> Result<(E, Feed<E>), QueryError> {
         if !is_key(key) {
             return Err(QueryError::BadKey(key.len()));

@@ -40,7 +40,7 @@ impl<E: Entity> Entities<E> {
     /// ```
     ///
     /// # Errors
-    /// [`QueryError`]: no host with a store has answered, or `after` is too long for a key.
+    /// [`QueryError`]: no host with a store could serve the scan in time, or `after` is too long for a key.
     pub async fn scan(&self, after: &str, max: u32) -> Result<ScanPage<E>, QueryError> {
         let read = |(key, state): (String, Result<State, String>)| {
             let state =

@@ -130,13 +130,14 @@ async fn run(due: &Due, effect: &AnyEffect, stored: StoredEffect, needs_care: bo
     let term = &due.term;
     let host = &term.host;
     let may_begin = || is_current(due) && !host.outbox().is_paused(effect.name);
-    if let Some(limit) = effect.rate {
-        if !Box::pin(wait_for_slot(host, effect.name, limit, may_begin)).await {
-            return false;
-        }
-        if let Some(next) = without_attempt(host, effect, &stored) {
-            return commit_unless_edited(due, &next).await;
-        }
+    if let Some(limit) = effect.rate
+        && !Box::pin(wait_for_slot(host, effect.name, limit, may_begin)).await
+    {
+        return false;
+    }
+    // The deadline may have passed during the wait for a turn or for a slot.
+    if let Some(next) = without_attempt(host, effect, &stored) {
+        return commit_unless_edited(due, &next).await;
     }
 
     let no_edit = term.edits.read().await;

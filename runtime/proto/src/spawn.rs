@@ -41,12 +41,25 @@ pub enum SpawnRefusal {
     #[error("the rate limit or the quota of processes is exceeded; try again later")]
     Limited,
     /// The factory rejected its arguments.
-    #[error("the factory rejected its arguments: {0}")]
+    #[error("the factory rejected its arguments: {}", .0.escape_debug())]
     BadArgs(String),
     /// The factory panicked.
-    #[error("the factory panicked: {0}")]
+    #[error("the factory panicked: {}", .0.escape_debug())]
     Panicked(String),
     /// The global name is taken, or the node cannot register more names.
     #[error("the global name for the process is taken")]
     NameTaken,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_text_of_a_peer_starts_no_line_of_a_log() {
+        for refusal in [SpawnRefusal::BadArgs, SpawnRefusal::Panicked] {
+            let shown = refusal("a\n\u{1b}b".to_owned()).to_string();
+            assert!(shown.ends_with(r": a\n\u{1b}b"), "{shown}");
+        }
+    }
 }

@@ -115,6 +115,9 @@ impl<E: Entity> EntitiesBuilder<E> {
 
     /// When every worker of the node has been blocked for this long, it gives its shards to other hosts, and they refuse the keys
     /// whose handlers block it. Default 10 s.
+    ///
+    /// A key that blocks a node again within an hour is refused for ten more minutes. A node that recovers takes shards
+    /// again after a pause of 4 s, which doubles up to 64 s if the problem keeps returning.
     pub const fn blocked_timeout(mut self, timeout: Duration) -> Self {
         self.settings.blocked_timeout = timeout;
         self
@@ -129,6 +132,9 @@ impl<E: Entity> EntitiesBuilder<E> {
 
     /// The bytes of requests, replies and uncommitted records from which further calls wait. Calls that are already running can
     /// raise the total to twice this. Calls to one entity wait from a sixteenth of it. Default 64 MiB, at least 64 KiB.
+    ///
+    /// Stored messages in memory may take a quarter of this limit, and further messages wait in the store. An entity
+    /// whose handler hangs can fill about 1/64 of that quarter, so set `handler_timeout`.
     pub fn queued_bytes_max(mut self, max: u64) -> Self {
         self.settings.queued_bytes_max = max.max(64 << 10);
         self
@@ -188,6 +194,8 @@ impl<E: Entity> EntitiesBuilder<E> {
 
     /// How many messages and effects of all kinds may wait in the store. From then on, calls and timers that would add one
     /// wait. Stored messages are always handled. Default 1,000,000, at least 1.
+    ///
+    /// A host can take about 14 s to notice what other hosts have added.
     pub fn backlog_max(mut self, max: u64) -> Self {
         self.settings.outbox.backlog_max = max.max(1);
         self
@@ -209,6 +217,8 @@ impl<E: Entity> EntitiesBuilder<E> {
     }
 
     /// `check` reports a message or an effect that has waited this long, and a projection that lags this much. Default 1 minute.
+    ///
+    /// With a large backlog, it can take several more minutes until overdue work is reported.
     pub const fn overdue_after(mut self, time: Duration) -> Self {
         self.settings.outbox.overdue_after = time;
         self

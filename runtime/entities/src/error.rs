@@ -77,12 +77,18 @@ pub enum Cause {
     #[error("the store has failed: {0}")]
     Store(String),
     /// An attempt may have taken effect, and the entity no longer remembers whether it has.
+    ///
+    /// An entity remembers its last 32 requests and their replies, or fewer if they exceed 16 KiB. Reads do not count.
     #[error("the entity has handled too many other requests to remember this one")]
     Forgotten,
     /// The entity cannot handle the request: it has panicked, grown too large, or cannot read the request or its state.
     #[error("{0}")]
     Failed(String),
     /// The call was made by a handler, and would have waited for that handler. The text names the entities in between.
+    ///
+    /// A cycle is usually detected after 20 ms. It is not detected if it passes through a `Server` process, a spawned
+    /// task, a `call_once` or a node of release 0.1.2. A cycle of three or more entities can also be missed while many
+    /// other entities wait for them, because the search visits at most 64 entities.
     #[error("the calls form a cycle: {0}")]
     Cycle(String),
     /// The call to the shard has failed.
@@ -123,6 +129,9 @@ impl Cause {
 #[non_exhaustive]
 pub enum QueryError {
     /// Events after the cursor are past their retention, or the store was replaced or has another number of shards.
+    ///
+    /// A cursor also expires if it points beyond the end of the feed, or if the store now has a different event in
+    /// place of the last one that was read. This detects most restores from a backup, but not all of them.
     #[error("the cursor has expired, so events would be missed; read the state again, and start a new feed")]
     Expired,
     /// The text is no cursor, or the cursor is that of another kind or key.
@@ -185,6 +194,8 @@ pub enum HostError {
         given: u32,
     },
     /// Other nodes host this kind with another store, or another number of shards. The text names both.
+    ///
+    /// If hosts that disagree meet only later, the smaller group gives up its shards and logs the reason.
     #[error("{0}")]
     Disagreement(String),
     /// The node hosts a kind of this name already.

@@ -37,6 +37,14 @@ pub use reply::StoredReply;
 ///
 /// This is the level below [`typed`](crate::typed), in which the compiler checks more. Use it for an entity without a store.
 ///
+/// Without a store:
+///
+/// - The entity loses its state when it is unloaded, moves or panics.
+/// - A failed call is not undone, and `handler_timeout` has no effect.
+/// - A call whose outcome is unknown is not retried.
+/// - There are no timers, and the size of the state has no limit.
+/// - When `entities_max` is reached, a call to a new entity waits, and no idle entity is unloaded to make room.
+///
 /// ```
 /// use regatta::{ClusterNode, Identity, Runtime};
 /// use regatta_entities::{Entities, Entity, EntityContext};

@@ -70,6 +70,8 @@ pub trait Projection: 'static {
     /// Each version and each rebuild then gets its own set of tables, and readers change to a set only when it is built. So the
     /// projection changes without an outage.
     ///
+    /// For example, `{orders}` becomes `regatta_orders_v2_1` in the first build of version 2.
+    ///
     /// Without any, the statements name the tables themselves, and a rebuild empties them in place. It waits until all hosts have
     /// the same version, and a build with a lower version leaves the tables alone.
     const TABLES: &'static [&'static str] = &[];

@@ -14,6 +14,8 @@ use crate::store::{OutboxStore, StoreError};
 /// A place in the [feed](crate::Feed) of a kind or of one key. It is valid on every node, until an event after it expires.
 ///
 /// As text it has only letters, digits, `-` and `_`: about 35 for one key, and one to five more for each shard of a kind.
+///
+/// With more than 1,024 shards, the cursor of a kind may be too long for an HTTP header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
     /// The hash of the kind and the key.

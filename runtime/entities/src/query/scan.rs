@@ -25,6 +25,8 @@ impl<E: Entity> Entities<E> {
     /// although more follow. The order is by shard, and then by key. A scan is no snapshot, but has each entity once that
     /// exists from its beginning to its end.
     ///
+    /// On a node that does not host the kind, each state must fit into a message between nodes.
+    ///
     /// ```
     /// # use regatta_entities::{Entities, Entity, QueryError};
     /// async fn count<E: Entity>(entities: &Entities<E>) -> Result<usize, QueryError> {

@@ -46,6 +46,8 @@ impl Sql {
     }
 
     /// Adds the next parameter. [`SqlValue`] lists the types, which need no cast.
+    ///
+    /// It accepts `bool`, `i32`, `u32`, `i64`, `f64`, strings, bytes and `SystemTime`, and an `Option` of any of them.
     pub fn bind(mut self, value: impl Into<SqlValue>) -> Self {
         self.values.push(value.into());
         self

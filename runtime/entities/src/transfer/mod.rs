@@ -116,6 +116,8 @@ pub fn kind_of(mut lines: impl BufRead) -> Result<String, TransferError> {
 ///
 /// It first checks the whole file, and that the store has no entities of the kind but those of the file. This blocks while it reads.
 ///
+/// It refuses a store that has the kind with another number of shards, and a line whose `state` was edited.
+///
 /// # Errors
 /// [`TransferError`].
 pub async fn import(

@@ -111,6 +111,9 @@ pub trait OnEffect<F: Effect>: Durable {
 }
 
 /// Handles a timer that is due. [`Context::set_timer`] has an example.
+///
+/// A timer fires only after the handler that set it has been committed. This handler may run more than once, even on a
+/// node that has just lost the shard, but its changes are committed once.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` lists the timer `{T}`, but has no handler for it",
     note = "write `impl OnTimer<{T}> for {Self}`"

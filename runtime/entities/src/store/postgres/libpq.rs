@@ -19,6 +19,11 @@ impl Postgres {
     /// taken as `prefer`, which uses plain text only if the server offers no TLS. `docs/ENTITIES.md` lists the other settings, and
     /// the few that are refused.
     ///
+    /// The server needs TLS 1.2 or 1.3. Its key must be RSA with at least 2,048 bits, P-256, P-384 or Ed25519, so a
+    /// P-521 key is refused. When the store verifies the server, it refuses an X.509 version 1 certificate that an
+    /// intermediate CA has signed. It also refuses a CA certificate as the server's certificate, unless that
+    /// certificate is itself the trusted root.
+    ///
     /// ```
     /// let store = regatta_entities::store::Postgres::configure("postgres://shop@db/shop?sslmode=require")?;
     /// # Ok::<(), regatta_entities::store::StoreError>(())

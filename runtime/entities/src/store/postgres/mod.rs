@@ -80,6 +80,21 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 /// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
 /// `connect_timeout` of up to 4 s.
 ///
+/// Behind a pooler, the server has to plan a statement each time it runs.
+///
+/// If one connection does not answer for 5 s, the store replaces all of them. While a server waits for its synchronous
+/// replica, the replaced sessions stay open there, so they can pile up.
+///
+/// If the server loses commits, a running node reloads its entities and reports the loss for 15 minutes. The node may
+/// not notice the loss if the lost commits include a move of one of its shards.
+///
+/// If a suspended node holds a lock that the next owner needs, the next owner ends that node's session after a second,
+/// provided that both have the same role.
+///
+/// If another session has locked the row of an entity, calls that change that entity wait, and other entities are
+/// delayed once, by 0.1 s. A locked message or effect fails only the work of the entity that owns it. However, a row
+/// that another session has inserted and not yet committed fails every batch that writes the same key.
+///
 /// ```
 /// use regatta_entities::store::Postgres;
 ///

@@ -12,6 +12,9 @@
 //!
 //! The spans have the level `INFO` and the target [`TARGET`]. They hold no request, reply or error text. Requests outside of
 //! a trace get none. In the repository, `docs/TRACING.md` lists their fields.
+//!
+//! A handler's span covers only the handler's future. If a handler is a plain `fn` that returns a future, the code
+//! before the future runs outside of the span. A delayed cast to a server without spans starts no trace.
 
 pub use regatta_proto::wire::trace_context::TraceContext;
 

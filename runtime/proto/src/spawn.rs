@@ -41,6 +41,8 @@ pub enum SpawnRefusal {
     #[error("the rate limit or the quota of processes is exceeded; try again later")]
     Limited,
     /// The factory rejected its arguments.
+    ///
+    /// A factory can refuse a spawn only by panicking, so Regatta never sends this.
     #[error("the factory rejected its arguments: {}", .0.escape_debug())]
     BadArgs(String),
     /// The factory panicked.

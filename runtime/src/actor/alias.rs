@@ -97,6 +97,8 @@ impl Context {
     /// Creates another pid for this process, for messages only. It is valid until this process removes it or
     /// ends.
     ///
+    /// After that, the alias behaves like the pid of a process that does not exist.
+    ///
     /// ```
     /// use std::time::Duration;
     /// use regatta::{ExitReason, Runtime, SendError};

@@ -296,6 +296,8 @@ impl Context {
     /// Linking twice has no further effect. If `other` has ended, this process gets an exit with [`ExitReason::NoProc`];
     /// if its node cannot be reached, one with [`ExitReason::NoConnection`].
     ///
+    /// A process cannot link to itself.
+    ///
     /// ```
     /// # use regatta::prelude::*;
     /// # #[tokio::main] async fn main() {

@@ -48,6 +48,8 @@ impl Runtime {
     /// A process may join a group many times, and is a member until it has left as many times. Its memberships end with
     /// it.
     ///
+    /// Other nodes list a process at most 1,024 times in one group.
+    ///
     /// ```
     /// use regatta::Runtime;
     ///

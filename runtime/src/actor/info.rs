@@ -92,6 +92,8 @@ impl Runtime {
 
     /// Snapshots of up to `max` live processes with a serial above `after_serial`, in order. To list all
     /// processes, start with 0, continue with the serial of the last one, and stop at an empty page.
+    ///
+    /// Processes are read one at a time, so the result is not a consistent snapshot of the runtime.
     #[must_use]
     pub fn process_infos(&self, after_serial: u64, max: usize) -> Vec<ProcessInfo> {
         let mut after = after_serial;

@@ -47,6 +47,10 @@ impl Runtime {
     ///
     /// Plain messages and the events of topics carry none. Put this into one, and give it to
     /// [`continue_trace`](Self::continue_trace) at the receiver.
+    ///
+    /// A context adds 28 bytes to a request, and up to 512 more for `tracestate`. They count towards the mailbox's
+    /// limit. The context that an entity stores with a durable message, effect or timer does not count towards
+    /// `state_bytes_max`, and releases without tracing ignore it.
     #[inline(always)]
     #[must_use]
     pub fn trace_context(&self) -> Option<TraceContext> {

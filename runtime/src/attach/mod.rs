@@ -2,6 +2,9 @@
 //!
 //! An [`Attach`] sends a [`Request`] to a node and gets an [`Answer`]. The node sorts and filters, and sends one page.
 //!
+//! `ClusterNode::remote_pids` and `remote_processes` fetch their lists in pages, each with a deadline of
+//! `Limits::call_timeout`. A process that exists during the whole listing appears exactly once.
+//!
 //! ```
 //! use regatta::attach::{ListProcesses, ProcessOrder};
 //! use regatta::{ClusterClient, ClusterNode, Identity, Runtime};

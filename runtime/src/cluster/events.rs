@@ -14,6 +14,9 @@ pub use crate::compat::cluster_events::*;
 const EVENTS_MAX: usize = 1_024;
 
 /// A change to another node, as this node sees it.
+///
+/// A node that is down counts as up again only when this node has reconnected to it. If other members report that it
+/// has left, `members` shows that, but there is no further event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeEvent {

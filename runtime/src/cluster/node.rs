@@ -124,6 +124,9 @@ impl ClusterNode {
     /// Connects to the node at `addr`. If the two are already connected, or the other node dials at the same
     /// time, both calls succeed and one connection remains.
     ///
+    /// Dialling again never replaces a connection that is alive at both ends. A node cannot connect to itself. The call
+    /// fails at once for an address that the socket cannot reach.
+    ///
     /// Returns once this node sees the global names and groups of that node, and of the members that it tells
     /// of. Members that cannot be reached are not waited for, and the whole call takes at most
     /// [`Limits::handshake_timeout`](crate::Limits::handshake_timeout), 3 s by default. Names that have not
@@ -217,6 +220,8 @@ impl ClusterNode {
 
     /// The cluster as this node sees it: its members, and which pairs of them are cut off from each other.
     /// Nodes that hear each other converge on the same view. A hidden node sees the view of the others.
+    ///
+    /// Hidden nodes appear in no view, and nodes with `connect_all(false)` appear in no cut.
     #[must_use]
     pub fn view(&self) -> ClusterView {
         self.core().read_engine(regatta_proto::engine::Engine::view)

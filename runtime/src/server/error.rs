@@ -43,6 +43,8 @@ pub enum CallError {
     Down(ExitReason),
     /// The connection to the server's node was lost before the reply arrived. The server may have acted on the request,
     /// and may still be alive.
+    ///
+    /// A server on another node that ends with the reason `NoConnection`, for example through a link, causes this too.
     #[error("the connection to the server's node was lost")]
     ConnectionLost,
     /// No reply arrived in time. The server may have acted on the request, or may still do so. A late reply is dropped.

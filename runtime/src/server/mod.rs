@@ -156,6 +156,9 @@ pub trait Server: Sized + Send + 'static {
 
     /// Handles a call. Reply with [`ReplyTo::reply`], now or later: `caller` can be kept, and moved to other
     /// processes and tasks.
+    ///
+    /// A handler that calls `recv` or `recv_match` itself does not see waiting calls and casts. The server handles them
+    /// after the handler returns.
     fn call(
         &mut self,
         request: Self::Call,

@@ -225,6 +225,8 @@ impl SupervisorSpec {
 
     /// Allows `restarts_max` restarts `within` a time. One more makes the supervisor stop all children and
     /// end with `Shutdown`.
+    ///
+    /// A failed restart is retried, and each attempt counts. A panic while a child starts is a failed start.
     #[must_use]
     pub fn intensity(self, restarts_max: u32, within: Duration) -> Self {
         Self { restarts_max: Some(restarts_max), within: Some(within), ..self }

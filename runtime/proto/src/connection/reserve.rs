@@ -3,6 +3,10 @@
 //! A flow may hold at most half of what is free. So however many senders flood, each leaves as much as it takes, and a
 //! message that is smaller than their holdings always fits. Switches share their buffers in the same way (Choudhury and
 //! Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+//!
+//! With the default limits, the reserve has room for a message of 4 KiB even while 500 other senders flood the
+//! connection. If it cannot hold four messages, and at least 16 KiB, for each sender, senders of large messages get
+//! less bandwidth than senders of small messages.
 
 use rustc_hash::FxHashMap;
 

@@ -10,6 +10,8 @@ use crate::cluster::state::reporters::Blocked;
 
 impl Core {
     /// Notes for how long every worker has been blocked. `None` when one is free again.
+    ///
+    /// If every worker is blocked for 2 s, the `check` command of `regatta attach` names the processes responsible.
     pub(super) fn note_blocked(&self, blocked: Option<Blocked>) {
         let seconds = blocked.as_ref().map_or(0, |blocked| blocked.time.as_secs());
         let before = self.life.blocked_seconds.swap(seconds, Ordering::Relaxed);

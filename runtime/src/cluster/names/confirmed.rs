@@ -130,6 +130,10 @@ impl ClusterNode {
     /// suspended may still believe that it holds the name; services that it writes to can reject it by its
     /// old token.
     ///
+    /// While a holder's node is only unreachable, other nodes still list the name, because they cannot tell whether the
+    /// lease has expired. An attempt to register the name asks the voters, and fails with `Taken` by its deadline if
+    /// the lease is still running.
+    ///
     /// Cancel safe: if the future is dropped, the registration is undone.
     ///
     /// ```

@@ -26,12 +26,16 @@ pub enum OnConflict {
     #[default]
     NotifyLoser,
     /// The process receives [`Received::NameConflict`] whether it loses the name or keeps it.
+    ///
+    /// The winner's notification can be lost if the connection is lost.
     NotifyBoth,
     /// A resolver decides which process keeps the name, if both registrations have one: the resolver of the
     /// earlier registration is called. Otherwise, or if it panics, the earlier registration wins. The loser
     /// is notified as with `NotifyLoser`.
     ///
     /// The resolver runs on the network loop, once per conflicting registration. It must return quickly.
+    ///
+    /// The earlier registration owns the name until the resolver has decided.
     Resolve(Resolver),
 }
 

@@ -7,6 +7,8 @@ use super::rows::{Member, MemberId};
 /// The members that stand aside, each with the number of serving members that it is cut off from.
 ///
 /// No two of the others are cut off from each other, and no member stands aside without need.
+///
+/// The member that has lost the most connections stands aside first. Of a single pair, the newer member does.
 pub(super) fn aside(members: &BTreeMap<MemberId, Member>) -> BTreeMap<MemberId, usize> {
     // Both must list each other. Otherwise a member that has crashed could win against one that runs.
     let misses =

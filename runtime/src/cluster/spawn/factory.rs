@@ -94,6 +94,14 @@ impl ClusterNode {
     /// [`spawn_remote`](Self::spawn_remote) that can also link, monitor and register the child before it
     /// runs.
     ///
+    /// If the name is taken, the child is killed before it runs, and any other processes that the factory spawned keep
+    /// running. If the factory panics, every process that it spawned is killed.
+    ///
+    /// A child can still start after the caller has stopped waiting. If the deadline has passed, the monitor is
+    /// removed, and a child that was to be linked gets an exit signal with `NoConnection`, unless the caller has linked
+    /// to it in the meantime. If the caller has ended, that signal has `NoProc`. A caller that has only dropped the
+    /// future still gets its link and its monitor.
+    ///
     /// # Errors
     /// As [`spawn_remote`](Self::spawn_remote), with the deadline from `options`.
     pub async fn spawn_remote_with(

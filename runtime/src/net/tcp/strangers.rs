@@ -1,4 +1,6 @@
 //! The limits on accepted streams whose peers have not completed a handshake: in number, time and bytes.
+//!
+//! A node sends nothing until it has received a datagram, so a scanner that only connects learns nothing about it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -4,6 +4,9 @@
 //! frames are sorted into one queue per [`Flow`], and stay there until QUIC can send them. So neither a lane nor QUIC
 //! ever holds a backlog.
 //!
+//! Each connection, and each direction of it, is independent of the others. A flood that fills its lane's flow control
+//! window (1 MiB by default) delays the other senders on that lane by up to one round trip.
+//!
 //! A large body leaves a stub in its sender's lane and is sent on a separate stream. The peer holds that sender's later
 //! signals until the body is complete.
 //!

@@ -3,6 +3,9 @@
 //! The client has an ordinary connection to each member, with its own handshake and rights. Only the way differs: a *circuit* through
 //! two *carriers*, which are the relay's live connections to the client and to the member. [`Relayed`] shows the exchange.
 //!
+//! The client tries the relay after UDP and TCP, or first if only the relay has a loopback address. On each carrier,
+//! all relayed traffic together has the bandwidth share of one sender, and a queue of 48 KiB.
+//!
 //! # Invariants
 //! - The relay never sends to an address: only into an authenticated connection, to a member that the client has named.
 //! - It checks the client's right for each datagram, so a new ACL applies at once.

@@ -1,4 +1,13 @@
 //! The gate: decides whether this build may replace another one.
+//!
+//! The command exits with 64 if there is nothing to compare or a suite does not build, and with 69 if `counts` or
+//! `paired` cannot measure, for example because the head fails the scenario in every run. A load without figures counts
+//! as a failed run, even if its scenario tolerates that.
+//!
+//! The result is inconclusive if the base cannot run the scenario of `counts`, if valgrind or strace is missing, or if
+//! no metric could be compared with the base. A metric with `level = "warn"` that cannot be counted for the base does
+//! not fail the gate by itself. Neither does a missing tool if the tier `paired` runs, and neither `--tiers` nor
+//! `--counts` was given.
 
 use std::path::{Path, PathBuf};
 

@@ -13,6 +13,10 @@
 //! - `gate`: the values of each block come from `blocks.jsonl` beside the manifest. Without that file, the medians
 //!   stand for them. The fields `history`, `calibration` and `scenario` are left out.
 //! - `self-test`: the decisions of all self-tests come from `<machine>.jsonl`.
+//!
+//! In a `run`, `failure` or `bench` document before version 3, the times that are not lost are computed again if the
+//! document itself contains an interval log. The values in an old `gate` document or in `regatta.exact/1` stay as they
+//! were measured, and accepted values of version 1 accept no loss.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,6 @@
 //! The curve of latency over rate, below saturation.
+//!
+//! It stops early if the generator cannot keep up.
 
 use regatta_scenario::document::Figures;
 use regatta_scenario::document::lost::LOST;

@@ -1,4 +1,6 @@
 //! Messages in one direction, as fast as the connection takes them. The receiver counts.
+//!
+//! The flood gives up after 10 s in which no message has arrived.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -3,6 +3,11 @@
 //! A rate holds when half of the trials at it hold, in the spirit of MLRsearch and RFC 9411: one bad trial does not decide.
 //! The [`staircase`](super::staircase) chooses the rates and decides when enough is known. The machine's own speed is
 //! measured beside each trial ([`reference`](super::reference)), so that the result is also known as a multiple of it.
+//!
+//! A trial lasts for the load's `duration`, within the bounds below. Where a slow service gets longer trials, the whole
+//! search can take longer by the same factor.
+//!
+//! A trial whose p99 is lost misses the goal's `response_p99`, whatever `loss` the goal allows.
 
 use std::time::{Duration, Instant};
 

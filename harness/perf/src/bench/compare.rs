@@ -1,5 +1,11 @@
 //! The changes since a stored run. Its figures are from another time, when the machine may have been faster or slower, so
 //! times and rates only inform; `regatta gate --base` lets both builds take turns instead. More loss is a regression.
+//!
+//! That is the case if a round loses requests and the baseline lost none, or if every round loses more, in number and
+//! in share, than every round of the baseline.
+//!
+//! The command warns of loads and figures that only the baseline has, and refuses a baseline from another kind of
+//! machine.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,7 @@
 //! Figures in the Bencher Metric Format (BMF), so that Bencher can keep their history.
+//!
+//! For `bench`, each rate, percentile and cost is a measure whose value is the median of the rounds. `errors` is taken
+//! from the worst round, and a lost time is written as 60 s. `gate` writes the gated figures of the head.
 
 use std::collections::BTreeMap;
 

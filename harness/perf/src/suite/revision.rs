@@ -7,6 +7,10 @@
 //!
 //! Without a suite, the running `regatta` is the head only if it is in the target folder and newer than every source
 //! that differs from the base. Otherwise the gate builds the working tree.
+//!
+//! A relative path dependency within the repository leads to the base's own version of the package. A path that leaves
+//! the repository leads to the same package for both builds. A base that reaches a changed package of the user's
+//! working tree, for example through an absolute path, is refused.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};

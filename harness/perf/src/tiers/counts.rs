@@ -2,6 +2,9 @@
 //!
 //! Counts hardly vary, so there are no blocks and no statistics. Base and head are each counted twice: the two counts of
 //! the base show how much they vary, and the head is worse if both of its counts exceed the threshold.
+//!
+//! Lost requests are a regression if the head loses more in both of its counts than the base in either count. Any other
+//! loss makes the metric inconclusive.
 
 use std::path::Path;
 

@@ -6,6 +6,10 @@
 //!
 //! Accepted values are in `results/exact/<path>.json`. A scenario without that file uses the place of earlier releases,
 //! `results/exact/<folder>/<name>.json`, unless that is the place of another scenario. Accepting writes to the first.
+//!
+//! Figures are compared with the accepted ones to six decimal places.
+//!
+//! Accepting replaces a file that is damaged, for example by a merge conflict.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,6 +2,9 @@
 //!
 //! A round consists of blocks. In each block the base, a second copy of it and the head run one trial each. A regression
 //! must show in two rounds.
+//!
+//! A metric is inconclusive if more than a fifth of the blocks are invalid, if an expectation of the scenario fails in
+//! some blocks, or if too few blocks can be compared, for example because a time is lost in both builds.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! Whether the machine was quiet: processor time taken by the host or a quota, and datagrams that the kernel dropped.
+//!
+//! Only Linux reports these disturbances. They make the tier `paired` inconclusive, and `bench` warns of them.
 
 use std::path::Path;
 use std::time::Instant;

@@ -2,6 +2,9 @@
 //!
 //! `cargo run --release -p regatta-benches --example attach`. The node has one worker. With `taskset -c 0`, the thread
 //! that answers and the client share its core, and all their work counts.
+//!
+//! The `cost` line of a command shows how long the nodes worked on their answers. It leaves out the work of the
+//! processes that the command waited for.
 
 #![expect(clippy::print_stdout, reason = "the figures are its result")]
 

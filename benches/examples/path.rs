@@ -6,6 +6,29 @@
 //! the difference excludes start and end. These tools make round trips up to fifty times as long, so `--near-ms` raises the
 //! limit below which a connection counts as near. With `--grants`, all nodes have an ACL of that many grants, of which
 //! the last one matches. With `--calls`, the messages are typed calls to one server for each node, and their replies.
+//!
+//! With 64 messages in flight, a message takes about 2,600 instructions on both ends together:
+//!
+//! | Part | Instructions, roughly |
+//! |---|---:|
+//! | processes: mailbox, registry, scheduler | 520 |
+//! | protocol engine, including the inlined delivery | 460 |
+//! | node: send, I/O loop, socket | 240 |
+//! | encryption (ring, rustls) | 390 |
+//! | QUIC (quinn-proto, quinn-udp) | 250 |
+//! | copying and comparing bytes, and the allocator | 190 |
+//! | the benchmark's own processes, closures and tokio | 490 |
+//!
+//! To count a variant, run this program under callgrind yourself. A long path costs more because the connection spreads
+//! its senders over sixteen QUIC streams instead of four.
+//!
+//! | Variant | Option | Instructions per message |
+//! |---|---|---:|
+//! | to a pid | `--by-pid 1` | 2,720 |
+//! | to a name, with an ACL of 100 grants | `--grants 100` | 2,710 |
+//! | to a pid, with that ACL | both options | 2,790 |
+//! | on a long path | `--near-ms 0` | 3,370 |
+//! | a typed call or its reply | `--calls 1` | 3,950 |
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -2,6 +2,9 @@
 //!
 //! The speed of a shared machine changes by a tenth within tenths of a second. If whole trials followed each other, their
 //! ratio would show that; turns of a few milliseconds in random order expose every arm to the same changes.
+//!
+//! On two shared cores of an AMD EPYC, identical builds that take turns differ by 5 % from one block to the next. They
+//! differ by 15 to 20 % if each trial runs to its end before the next starts, and threads are not pinned to cores.
 
 use std::process::Stdio;
 

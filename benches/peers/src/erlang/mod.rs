@@ -3,6 +3,9 @@
 //! `workload.erl` is a translation of `workload.rs`. Each node is an `erl` process with as many schedulers as the other systems
 //! have workers, so Erlang supports only the layouts with two processes, and one connection. Both nodes end with the trial,
 //! and no daemon (`epmd`) is started.
+//!
+//! A large message is a pair of its number and a binary that all messages share, so that the number does not cause a
+//! copy.
 
 mod tls;
 

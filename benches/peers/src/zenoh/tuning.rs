@@ -1,4 +1,8 @@
-//! The set-up that suits zenoh best in each trial. `benches/BIAS.md` describes it.
+//! The set-up that suits zenoh best in each trial. `benches/BIAS.md` says how it affects the comparison.
+//!
+//! `ZENOH_RUNTIME` makes zenoh receive and send on one thread, except in the measure `flood` and, over QUIC, in latency
+//! under load. With more threads, its link over TLS breaks during round trips because of a known data race (issue 2557
+//! of eclipse-zenoh/zenoh). A flood has the default priority.
 
 use ::zenoh::qos::Priority;
 use serde_json::{Value, json};

@@ -3,6 +3,9 @@
 //!
 //! Each node has a thread of its own, and every reply is checked. The file uses only what the last release has, so that a
 //! copy of it measures that too.
+//!
+//! In `ping`, one caller sends a number. The other workloads have 64 callers, which send a number (`get`), send a
+//! struct (`put`), receive 20 structs (`rows`) or transfer 1 KiB of bytes (`blob`).
 
 use std::error::Error;
 use std::process::ExitCode;

@@ -1,4 +1,6 @@
 //! Micro-benchmarks of the codec of a lane, and of messages between local processes.
+//!
+//! `cargo bench -p regatta-benches --bench micro` runs them with criterion.
 
 use std::hint::black_box;
 

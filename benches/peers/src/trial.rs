@@ -1,6 +1,10 @@
 //! One trial: one system in one layout, started and measured once.
 //!
 //! Latency and throughput are measured by separate trials. A trial warms up with the load that it then measures.
+//!
+//! The fastest systems have similar idle round trips, because each has to wake a sleeping core at both ends.
+//!
+//! With several connections, `rtt` uses them in turn, and `saturation` spreads its pairs over them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};

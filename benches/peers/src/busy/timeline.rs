@@ -1,4 +1,7 @@
 //! When the small requests are due, and the figures that follow from when they were sent and answered.
+//!
+//! `…_unanswered` is the share of the requests that had no reply when the trial stopped waiting, and
+//! `…_send_delay_p99_us` shows how late the requests were sent.
 
 use std::time::Duration;
 

@@ -2,6 +2,9 @@
 //!
 //! `rustls` would verify a list only during a handshake, where a bad one locks all peers out. Here it is an
 //! error when it is loaded.
+//!
+//! A list that may be incomplete is an error too: a delta list, an indirect list, or a list with an issuing
+//! distribution point or an unknown critical extension.
 
 use std::collections::BTreeMap;
 

@@ -48,6 +48,7 @@ impl ClusterNode {
     }
 
     /// The pids of all processes on a peer, in the order in which they were spawned.
+    /// This needs the right `attach:observe` there.
     ///
     /// # Errors
     /// [`AttachError`].
@@ -57,6 +58,7 @@ impl ClusterNode {
 
     /// All processes on a peer, with their labels, names and mailbox sizes. Those that start or end during the call may
     /// be missing.
+    /// This needs the right `attach:observe` there.
     ///
     /// # Errors
     /// [`AttachError`]; `BadReply` for more than 2,000,000 processes or 8,192 pages. Read those with
@@ -84,6 +86,7 @@ impl ClusterNode {
 
     /// The identity that a peer uses now. Compare it with [`Identity::summary`](crate::Identity::summary) to
     /// see whether the peer has loaded new files.
+    /// This needs the right `attach:observe` there.
     ///
     /// # Errors
     /// [`AttachError`].

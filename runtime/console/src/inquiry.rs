@@ -226,6 +226,8 @@ impl Inquiry {
     }
 
     /// Finds the node of `NODE#SERIAL`, `<PID>`, `NAME@NODE`, a name of the current node, or a global name.
+    /// An operator who lacks `attach:observe` cannot look names up, and must write a process on another node as
+    /// `NAME@NODE`.
     pub(crate) async fn resolve(&self, text: &str) -> Result<(&str, Target)> {
         if let Ok(pid) = text.parse::<Pid>() {
             return Ok((self.node_of(pid.into()).unwrap_or(&self.node), pid.into()));

@@ -1,4 +1,6 @@
 //! `deadlocks`: cycles of processes that wait in calls.
+//!
+//! Only one call of each process is considered.
 
 use std::time::Duration;
 

@@ -23,6 +23,7 @@ pub(super) struct Difference {
     pub(super) kind: &'static str,
     pub(super) name: String,
     /// The time since the last known change that has led to it.
+    /// If a node has removed a name, this is an upper bound.
     pub(super) since_ns: u64,
     /// By digest and text of an opinion, the nodes that hold it.
     opinions: BTreeMap<(u64, String), Vec<String>>,

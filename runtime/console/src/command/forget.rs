@@ -3,6 +3,9 @@
 //! Nothing is changed until no node sees a sign of life of any of them. Then each node that knows one is asked, so that
 //! each checks the right and writes its own audit line. Nodes also tell each other, which reaches those that refuse the
 //! request, such as nodes of an earlier release.
+//!
+//! The result has a row for each lost node, with the keys `node`, `forgotten_on` and `remembered_on`. The exit code is
+//! 2 if a node did not answer, or still remembers a lost node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -156,6 +156,8 @@ pub(super) fn callee(inquiry: &Inquiry, call: &PendingCall) -> String {
     }
 }
 
+/// The list can have gaps, because a process takes messages from its mailbox in batches. While a batch waits to be
+/// handled, only its sampled messages are listed. Calls, exit signals and `Down` messages always show their sender.
 pub(crate) async fn mailbox(inquiry: &Inquiry, process: &str, mailbox_max: u32, payloads: bool) -> Result {
     let (node, target) = inquiry.resolve(process).await?;
     let Inspection { process, mailbox, .. } =

@@ -1,4 +1,7 @@
 //! Joins the events of all nodes into messages.
+//!
+//! Without `--follow`, a message to a name or group on another node is drawn as going to that node, because only that
+//! node knows which process receives it.
 
 use std::collections::BTreeMap;
 

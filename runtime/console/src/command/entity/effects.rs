@@ -1,4 +1,6 @@
 //! `entity pause` and `entity resume`: hold back an effect type of a kind on all of its hosts.
+//!
+//! All hosts obey within about a second, but attempts that are already running continue.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;

@@ -1,4 +1,7 @@
 //! `entity show`: one entity, and what waits for it.
+//!
+//! The field `trouble` names an item that is parked, has failed or is paused. In JSON, the items are in
+//! `summary.waiting`.
 
 use regatta::attach::{EntityView, WaitingWork, WorkState, WorkType};
 

@@ -116,6 +116,7 @@ pub(super) fn table(kind: &str, items: &[WaitingWork], payloads: bool) -> Table 
 }
 
 /// The payload, or its size if the host has left it out.
+/// In JSON, the payload is a string that contains JSON, and the size is a number.
 fn payload(item: &WaitingWork) -> Value {
     if !item.payload.is_empty() {
         as_json(&item.payload).0.into()

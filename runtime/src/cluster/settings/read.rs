@@ -147,5 +147,6 @@ fn forget_after(text: &str) -> Result<Duration, String> {
 }
 
 /// Above the two leases, 6.4 s by default, for which a node that has left must stay a voter.
+/// If the setting is shorter than three times `Limits::lease`, the node uses that time instead.
 const FORGET_AFTER_MIN: Duration = Duration::from_secs(10);
 const FORMAT: TomlFormat = TomlFormat::new("node file", 1);

@@ -1,4 +1,6 @@
 //! Other nodes, by address, host name or local name. Each name is a discovery of its own, so that none waits for another.
+//!
+//! A lookup that fails or takes more than 2 s is logged.
 
 use std::io;
 use std::str::FromStr;

@@ -4,6 +4,9 @@
 //!
 //! A line goes to the file that has the log's name at that moment, so other programs may rename, empty or delete it. The
 //! chain continues in the next file.
+//!
+//! When the node rotates the log, the new file gets the mode, owner and group of the previous file, as far as the
+//! node's user may set them.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};

@@ -6,6 +6,9 @@
 //! | `children` | the processes that peers have spawned on this node |
 //! | `audit` | [`AuditLog`]: what was refused and what operators did, as JSON lines |
 //! | `chain` | the file of an audit log, in which each line has the hash of the previous one |
+//!
+//! Apart from the audit log, refused peers cause at most 10 log lines per second, and the next line says how many were
+//! left out. The metric `regatta_handshakes_refused_total` counts every refusal.
 
 mod acl_file;
 mod audit;

@@ -16,6 +16,7 @@ use crate::cluster::state::attach::Window;
 /// Names, links, monitors and groups that are shown of one process.
 pub(super) const RELATIONS_MAX: usize = 16;
 const MAILBOX_ENTRIES_MAX: u32 = 200;
+/// The sampling windows of `ps` that a node keeps. A further one replaces the oldest.
 const WINDOWS_MAX: usize = 4;
 pub(super) const NO_PROCESS: &str = "no such process";
 

@@ -22,6 +22,9 @@
 //! | `renewal` | proves the key of a new certificate on an established connection |
 //! | `tls` | TLS settings, and the verifier of peers |
 //! | `quic` | the settings of QUIC that follow from an identity |
+//!
+//! Each node checks validity against its own clock. If that clock jumps past the expiry of its peers' certificates, the
+//! node disconnects those peers. Setting a clock back closes no connection.
 
 #[cfg(feature = "generate")]
 mod authority;

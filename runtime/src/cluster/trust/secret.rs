@@ -19,6 +19,8 @@ use thiserror::Error;
 /// Its text is 64 hexadecimal digits. During a rotation there are two, separated by a comma or by blanks: certificates are issued
 /// from the first, and those of both are accepted.
 ///
+/// A node that uses a secret needs the Cargo feature `generate`, because it creates its own key.
+///
 /// ```
 /// use regatta::cluster::ClusterSecret;
 ///

@@ -16,6 +16,10 @@
 //! | `certificate_expired` | has a certificate that is not valid yet, or no longer |
 //! | `certificate_unknown` | has a certificate outside the profile |
 //! | `no_application_protocol` | speaks another protocol |
+//!
+//! With the feature `aws-lc-rs`, a dial begins with two datagrams instead of one. They count as one half-open
+//! handshake, but a node that is at its limit may count two refusals. Simulated runs always use X25519, with keys
+//! derived from the seed, so that they repeat.
 
 use std::fmt;
 use std::sync::Arc;

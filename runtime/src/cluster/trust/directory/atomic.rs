@@ -13,6 +13,8 @@ use crate::cluster::trust::files::SECRET;
 /// Gives a file this text, unless it has it. Returns whether the file has changed.
 ///
 /// A new file gets `mode`. An existing one keeps its mode, owner and group, and a link to it stays a link.
+/// Its extended attributes are lost. Only root can keep another user as the owner. If the file's group would lose
+/// access, this fails instead.
 pub(super) fn replace(path: &Path, text: &str, mode: u32) -> Result<bool, IdentityError> {
     replace_all([(path.to_owned(), text, mode)])
 }

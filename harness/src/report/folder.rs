@@ -1,4 +1,7 @@
 //! The folder of a run that did not pass: everything that explains it, and what is needed to run it again.
+//!
+//! If a folder cannot be written, `regatta run` prints a warning, and its exit code stays the same. Paths from the
+//! command line are checked before anything runs.
 
 use std::fs::{self, Permissions};
 use std::io;

@@ -1,5 +1,9 @@
 //! The report on a terminal: a line for each run as it ends, a line for each load, and what went wrong. A verbose report
 //! adds tables of all that was measured.
+//!
+//! Where they apply, the report of a failure also lists the global names on which nodes disagree, the processes that
+//! waited a long time for a reply (with deadlocks marked), the processes that ended abnormally, and the last lines that
+//! the service logged, each with the step that was running.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

@@ -246,6 +246,10 @@ fn has_missed_sockets(event: &Event) -> bool {
 }
 
 /// Adds what the run reports to the digest. Datagrams need not show it.
+///
+/// In all, the digest covers packets, delivered messages, recorded events, abnormal exits, the report's findings and
+/// notes, and the log lines of the default levels. It does not depend on `RUST_LOG`, on measured costs, or on the
+/// temporary names of data folders.
 fn mix_results(context: &RunContext, report: &RunReport) {
     let recorder = &context.shared.recorder;
     recorder.mix_text(&format!("{:?} {:?}", report.exits, report.notes));

@@ -3,6 +3,10 @@
 //! The timeout of a run is a timer on the run's own thread and clock. It cannot fire while code blocks that thread, nor in
 //! a simulation while processes keep each other busy, because virtual time passes only when none is ready. So a run gets
 //! its own thread, and the calling thread watches its [`Pulse`]. Watching only reads, and leaves a simulation as it is.
+//!
+//! A thread cannot be ended from outside. If the simulation has an OS process of its own, the stuck thread ends with
+//! that process. In `inproc`, and in `sim` with only built-in behaviours, code that never yields keeps its thread until
+//! the program ends.
 
 use std::io;
 use std::panic::resume_unwind;

@@ -7,6 +7,9 @@
 //! A scenario may fail only because a part is missing: a node that does not exist is never a member. If the finding could
 //! come from that, a candidate must pass without its faults. If even the whole file does not, only faults and values are
 //! reduced.
+//!
+//! If the finding may be about recovery from a fault, the last `heal` step and the `sleep` steps right after it stay.
+//! Without those steps, a correct cluster would fail too.
 
 mod ddmin;
 mod reduce;

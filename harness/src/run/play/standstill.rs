@@ -1,4 +1,10 @@
 //! A run that stands still: how long it may, and the finding that says where it stood and which process was busy.
+//!
+//! A simulation whose virtual time advances has no limit in real time. In the other worlds, the nodes get the
+//! scenario's `timeout` to answer after the last step, within `ANSWER_WITHIN_MIN` and `ANSWER_WITHIN_MAX`.
+//!
+//! If a simulated node is stuck while it holds a lock of its runtime, the harness cannot list its processes, so the
+//! finding names no process.
 
 use std::io::{self, Write};
 use std::num::NonZeroU32;

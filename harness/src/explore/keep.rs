@@ -1,4 +1,6 @@
 //! Writes each finding as a scenario file, shrunk, with the folder that explains its run.
+//!
+//! The file has the values that were drawn for `vary` in `args`. The finding `digest` is not shrunk.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

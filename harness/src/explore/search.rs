@@ -1,6 +1,8 @@
 //! Runs seeds on all cores, until the time or the seeds are used up.
 //!
 //! Sources share the time equally, so that a slow one does not keep the others from their seeds. Nothing of a run is kept but what the [`Tally`] takes.
+//!
+//! If a generator writes a scenario with mistakes, the search ends at once.
 
 use std::io;
 use std::ops::Range;

@@ -1,4 +1,9 @@
 //! From a seed to a scenario: by a generator, or by adding faults to a file.
+//!
+//! Some strikes start at a random time. Others start just after a step has begun, or just after another strike has
+//! begun or ended, because bugs tend to hide at those moments. The module `swarm` of `regatta-scenario` draws them.
+//!
+//! With `explore-answers-again`, the calm phase waits for the answers that the checker `answers-again` requires.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};

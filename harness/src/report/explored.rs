@@ -1,4 +1,7 @@
 //! An exploration on a terminal: its progress, and its result.
+//!
+//! The progress goes to the standard error. If that is not a terminal, there is one line every 10 s. With new seeds,
+//! the first line of the output names the first seed, so that the search can be repeated with `--seeds`.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,10 @@
 //! The entries of a history as Jepsen has them, whatever their model: read from its three layouts, and written as EDN.
+//!
+//! A `:process` that is neither an integer nor `:nemesis` is an error in an `:invoke` entry, and in a map with `:ok` or
+//! `:fail`. Its remaining entries are ignored.
+//!
+//! The EDN that is written has the fields `:index`, `:process`, `:type`, `:f`, `:key`, `:value`, `:time`, `:error` and
+//! `:mismatch`.
 
 use std::fmt;
 use std::ops::Range;

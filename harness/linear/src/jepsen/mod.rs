@@ -13,6 +13,9 @@
 //! let verdict = log.and_then(|log| log.check(&Options::default()));
 //! assert!(matches!(verdict, Ok(Verdict::Violation(_))));
 //! ```
+//!
+//! The checker is tested against the published verdicts for 56 histories from the test data of Porcupine: 52 that
+//! Jepsen recorded with etcd, and 4 of a key-value store.
 
 mod check;
 mod edn;

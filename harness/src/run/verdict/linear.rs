@@ -1,4 +1,6 @@
 //! What a checker of linearizability adds to a run: a finding, and files for its folder.
+//!
+//! The built-in behaviour `client` and its checker `linearizable` write the same files as a client from `add_client`.
 
 use regatta_linear::Verdict;
 use regatta_scenario::document::{Finding, Outcome};

@@ -1,4 +1,7 @@
 //! The attached cluster. Nodes are asked only while a page shows them, and all pages share the answers.
+//!
+//! Each part of the page is refreshed once a second, and `check` every 3 s. If a part would take more than 1 % of a
+//! core at that rate, it is refreshed less often, down to once a minute.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

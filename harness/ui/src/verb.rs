@@ -1,4 +1,7 @@
 //! The command line of `regatta ui`.
+//!
+//! If port 7342 is taken, the command chooses another port. It serves the page until Ctrl-C, and the page loads nothing
+//! from other hosts.
 
 use std::error::Error;
 use std::io::{self, Write};

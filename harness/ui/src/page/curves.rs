@@ -1,4 +1,8 @@
 //! Latency and throughput over time, with a band for each fault.
+//!
+//! The charts show the answered requests of the scenario's load. Without a load, the latency chart shows the round-trip
+//! time of the slowest connection, for up to 16 nodes, and the throughput chart shows the messages that processes
+//! receive.
 
 use maud::{Markup, html};
 use regatta_perf::report::{Chart, Line, LineStyle, Marker, Scale, Span};

@@ -1,4 +1,7 @@
 //! An exploration: what to explore, how far it has come, and what it has found.
+//!
+//! The page counts the runs, and shows which situations they have reached. A failure appears as soon as it is found.
+//! Its shrunk scenario file and its sequence diagram follow when the search has ended.
 
 use maud::{Markup, html};
 use regatta_scenario::World;

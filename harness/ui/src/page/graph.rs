@@ -1,4 +1,7 @@
 //! A cluster as a graph. Nodes stand in a circle, and during a partition in one circle for each side.
+//!
+//! The graph shows the active faults, round-trip times, and the packets lost in the last 3 to 6 s. Jitter can show as a
+//! small loss, because a packet that is overtaken can count as lost.
 
 use std::f64::consts::TAU;
 

@@ -5,6 +5,7 @@ use regatta_scenario::document::live::{Frame, RunState, Stage};
 
 use super::events;
 
+/// The most moments of a run, which are the positions of the slider. From 90 nodes on, `BELIEFS_MAX` allows fewer.
 const MOMENTS_MAX: usize = 1_000;
 /// Beliefs of one node about another in all moments. Each takes up to two bytes.
 const BELIEFS_MAX: usize = 8_000_000;

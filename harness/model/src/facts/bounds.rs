@@ -1,4 +1,28 @@
 //! What follows from the paths: by when a signal has arrived, and when a node knows what another one does.
+//!
+//! If a connection stays up, a signal arrives within 100 ms and eight round trips, plus the time to carry the messages
+//! that may be ahead of it. Beside floods, the bound assumes an equal share of the path. After a fault that can hold
+//! the signal back, this time begins only 5 s after the fault has ended. A process has read its mailbox once it has
+//! been idle for 100 µs.
+//!
+//! On a path without faults, loss or jitter, `rules::busy` checks the delays of small messages closely.
+//!
+//! # What relaxes the rules
+//! A file's `[network]` can lose packets at random, without any fault, and the simulator tells the model which packets
+//! it lost.
+//!
+//! - After a lost packet, the model accepts 3 s of delay, and a slow redial. A shutdown notice, datagram or vote may be
+//!   lost within the next second.
+//! - After three lost packets within 4 s, one node may suspect the other or lose its connection, or a lease may not be
+//!   renewed.
+//! - With jitter, or after any earlier loss, a flood may be slow and delay other messages, because the congestion
+//!   window is small.
+//! - With more than 1,500 bytes in transit, a datagram may be lost, or `leave` may not deliver everything.
+//! - A paused node may detect failures late, until one of its connections has lasted for 8 s after the pause.
+//!
+//! A full connection keeps a reserve for senders that have little queued. The model assumes that the reserve takes
+//! messages of up to 1/64 of `queue_bytes_high`. Beside a flood of larger messages, any other message or call above
+//! that size may wait for about one message from each flooding sender.
 
 use super::index::Facts;
 use super::node::Node;

@@ -1,6 +1,9 @@
 //! The model: the promises of `docs/SEMANTICS.md` as rules over the facts of a run, one file for each part of that page.
 //!
 //! Many promises have two sides, and a rule for each: what happened had a cause, and a cause had its effect in time.
+//!
+//! The rules overlap with the scenarios that use the behaviours `linker`, `watcher`, `mixer`, `asker` and `unique`.
+//! Those scenarios are still needed, because some of them also run in real time, and some check promises in figures.
 
 mod addresses;
 mod busy;

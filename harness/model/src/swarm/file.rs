@@ -1,4 +1,11 @@
 //! Puts a file together: a cluster, and bursts of acts and faults with calm phases between them.
+//!
+//! The steps come in one to three bursts of up to about 90 acts. After each burst, the file waits until its faults have
+//! ended, and rests for up to 6 s. The file ends with a calm phase of at least 5 s, so that promises have time to come
+//! true.
+//!
+//! Some bursts consist of one long fault instead, a *siege*. Files about global names and groups have more sieges and
+//! more nodes.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,7 @@
 //! The name of a drill in a file. Files that a345edf7 wrote also name drills that are tests now.
+//!
+//! Such a file still runs, and its other acts are checked. If they break no rule, the run is invalid, and the finding
+//! names the source file that now has the test.
 
 use serde::de::IntoDeserializer as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -43,6 +43,8 @@ pub(super) async fn sink(mut inbox: Inbox) {
 }
 
 /// Passes every message on to `args.to`. A request keeps its sender, so that the reply goes there.
+///
+/// To measure a pipeline, send a load to the first of a chain of relays that ends in an `echo`.
 pub(super) async fn relay(mut inbox: Inbox, setup: Setup) {
     let to = setup.to();
     while let Some(message) = inbox.next().await {

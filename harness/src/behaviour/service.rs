@@ -26,6 +26,8 @@ pub struct Host {
     /// Its place in that table, from 1.
     pub number: u64,
     /// Its address, which it keeps when it restarts. On macOS, all nodes outside of `sim` have 127.0.0.1.
+    ///
+    /// After the fault `disconnect`, the node has a new address, but this is still the old one.
     pub ip: IpAddr,
 }
 

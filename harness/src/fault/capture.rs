@@ -4,6 +4,9 @@
 //! connection ids. It also has to follow the packet numbers: a packet may carry only the last byte of its number, which is
 //! completed from the highest number so far (RFC 9000, section 17.1). So when datagrams become too old, a thin trail of them
 //! stays.
+//!
+//! The trail has up to 16 MiB, which lasts for at most about 1.5 GB of traffic. After that, a reader cannot decrypt the
+//! latest datagrams. The comment of the pcapng file says how many datagrams were left out.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;

@@ -8,6 +8,13 @@
 //! | `names` | at the end, connected nodes agree on the owner of each global name, and the owner's node runs |
 //! | `linearizable` | the operations on a register are linearizable |
 //! | `no-panic` | no process panics |
+//!
+//! A run is invalid if a checker cannot judge it: the history has more than 200,000 events, `order` or `delivery` meets
+//! a load, `answered` stands beside a checker of something other than linearizability, a fault is in force when
+//! `answers-again` is judged, or a check of linearizability reaches no verdict.
+//!
+//! `order`, `delivery`, `down-once`, `names` and `finished` pass if the history has none of their events. The report
+//! then has a note.
 
 mod answers;
 mod built_in;

@@ -3,6 +3,9 @@
 //! Every socket has a real descriptor. It becomes simulated when the tokio runtime of a node registers it, and the real socket then
 //! only holds its number and its options. Whether that will happen is not known before: hyper and `from_std` begin with a blocking
 //! socket. So a socket is [`Undecided`] at first, and one that is used in any other way stays real.
+//!
+//! So a blocking `bind` to a port that is in use on the real machine appears to succeed. The socket works if it is then
+//! handed to tokio. Otherwise its next use fails.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,9 @@
 //! What a socket is, and the options that change what it does.
+//!
+//! `SO_REUSEADDR`, `TCP_USER_TIMEOUT`, `IPV6_V6ONLY`, and `SO_KEEPALIVE` with its timing options take effect. So do
+//! `SO_LINGER` if it is zero, and `SO_RCVBUF` for UDP. `SO_REUSEPORT` allows a second `bind`, but one socket gets all
+//! the traffic. Tuning options such as `TCP_NODELAY`, `SO_SNDBUF` and `IP_TTL` are ignored. Any other option is ignored
+//! too, and the report names it.
 
 use std::time::Duration;
 

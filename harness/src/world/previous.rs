@@ -1,4 +1,8 @@
 //! The previous build of a suite: a second program that can be a node.
+//!
+//! It needs the behaviours of the processes that run on it, but no checkers, which run in the current build. It must
+//! speak the same version of the protocol between harness and node. Otherwise `regatta run` names both versions and
+//! exits with code 64. `regatta replay` uses the previous build of the stored run, and rebuilds it if necessary.
 
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};

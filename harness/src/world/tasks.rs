@@ -1,4 +1,6 @@
 //! Tasks of the harness, and the tasks that a node leaves.
+//!
+//! If a node runs a service or has listened on a port, its tokio tasks end with the node, and do not count as left.
 
 use std::time::Duration;
 

@@ -10,6 +10,10 @@
 //! and `string` have 791 cases without variables, messages, timestamps and durations. Conditions give the expected
 //! value or an expected error in 781. The check refuses the other 10 for an unknown name or for mixed types, as in
 //! `false && 32`.
+//!
+//! Conditions are more permissive than CEL. Kinds of numbers mix in arithmetic, where an `int` and a `uint` give an
+//! `int`. `max` and `min` are built in, and every function is also a method. `string` accepts any value, and
+//! `string(1.0)` is `'1.0'`. Every string literal may contain line breaks. `has(a.b)` is false if `a` is not a map.
 
 // | Files | Job |
 // |---|---|

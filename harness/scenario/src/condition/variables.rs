@@ -1,4 +1,13 @@
 //! The variables of conditions, with the shape of every field. A test compares them with `docs/CONDITIONS.md`.
+//!
+//! A node's `view` lists the reachable members, followed by `; cut:` and any pairs of them that should be connected but
+//! are not. A node that is not running is a side of its own in `sides`. A side can believe in an owner that it has
+//! lost, until it detects the failure: the owners that really are on the side `s` are
+//! `s.owners.filter(o, o in s.nodes)`.
+//!
+//! The `requests` of a flood are all messages since its start, and its `out_of_order` counts those that arrived after a
+//! later message of their sender. The response time of a lost request is infinite. Ordering, subtracting or dividing
+//! two infinite times has no value.
 
 use std::sync::{Arc, LazyLock};
 

@@ -47,10 +47,14 @@ pub struct Node {
     /// The nodes that it dials when it starts.
     pub connect: Connect,
     /// Whether its threads stay on one core, where time is real. The core is chosen by its place among the nodes.
+    ///
+    /// The kernel's placement of threads causes most of the difference between two identical runs.
     pub pin: bool,
     /// How long its I/O loop spins before it sleeps, where time is real; the runtime's default if absent.
     pub spin: Option<Duration>,
     /// Whether it connects to every member that it learns of.
+    ///
+    /// If not, it dials a member at the first message, call or spawn. A link or a monitor causes no dial.
     pub connect_all: bool,
     /// Whether it is a hidden node.
     pub hidden: bool,

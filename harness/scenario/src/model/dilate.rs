@@ -1,4 +1,7 @@
 //! More time for the same scenario, where time is real: a busy machine is late, and that is no failure.
+//!
+//! A run with a time factor also extends the wait for audits, and the time that a leaving node has to deliver its last
+//! messages. In `sim`, the factor extends only the wait for audits and the real time for which a run may stand still.
 
 use std::num::NonZeroU32;
 

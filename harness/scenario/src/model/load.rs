@@ -15,6 +15,8 @@ pub const AMOUNT_DEFAULT: Amount = Amount::Duration(Duration::from_secs(2));
 pub const PAYLOAD_BYTES_DEFAULT: u64 = 64;
 
 /// The most requests of a load that sends at given times, warm-up included. Their times take 320 MB.
+///
+/// A `curve` that finds a rate above this limit makes the run invalid.
 pub const SCHEDULED_REQUESTS_MAX: u64 = 20_000_000;
 
 /// The shortest interval for which a load keeps a histogram of response times.
@@ -39,6 +41,9 @@ pub struct Load {
     /// The node that sends.
     pub from: String,
     /// Further nodes that send the same at the same time. The figures are those of all together.
+    ///
+    /// Counts and rates add up, and response times are merged. Service times, delays and memory are those of the worst
+    /// node.
     pub also_from: Vec<String>,
     /// What one of its messages, or round trips, is.
     pub round: Round,
@@ -79,6 +84,8 @@ impl Load {
 }
 
 /// One measured operation.
+///
+/// Costs are per one-way message. A round trip, a spawn, a registration and a request each count as two messages.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Round {
     /// A message to one process; a round trip ends with its reply.
@@ -176,6 +183,8 @@ pub enum LoadModel {
         arrivals: Arrivals,
     },
     /// As [`Open`](Self::Open), at a rate that changes evenly during the measurement. The warm-up has the first rate.
+    ///
+    /// The run logs the response times of each interval, which shows how they change with the rate.
     Ramp {
         /// Messages a second at the start, over all senders.
         rate: f64,

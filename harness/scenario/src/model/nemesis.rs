@@ -1,4 +1,8 @@
 //! Faults between two points of a run.
+//!
+//! A strike has no effect if its target matches no node, or if the node is paused and the fault is `rebind`, `clock`,
+//! `cpu-hog`, `hostile` or `out-of-memory`. As a step, the same fault would fail. A strike that waits for a disk write
+//! begins anyway after 5 s, or earlier if the next listed strike is due.
 
 use std::time::Duration;
 

@@ -65,6 +65,8 @@ pub struct Scenario {
     /// Faults between two points.
     pub nemeses: Vec<Nemesis>,
     /// The chance that a `fault_point!` fires when it is reached, if the seed has switched it on; from 0 to 1.
+    ///
+    /// A seed enables the same points in every world, but they fire at the same moments again only in `sim`.
     pub fault_points: f64,
     /// What must hold.
     pub expectations: Vec<Expectation>,
@@ -241,6 +243,12 @@ words! {
         /// A fault has no effect.
         IdleFaults = "idle-faults",
         /// A step or a load fails, or the steps take longer than the `timeout`. The run goes on.
+        ///
+        /// Expectations that may depend on the failed step are skipped. These are still judged: every `history`
+        /// checker; `always` and `never` without `since` or `until`; and `finally` without `after`, if each step that
+        /// failed or never ran is an `await`, `barrier`, `sleep`, `snapshot`, `send`, `call`, `monitor`, `load`,
+        /// `fault`, `heal`, or an `attach` with `list`. A failed load has no figures, so a condition on them does not
+        /// hold.
         FailedSteps = "failed-steps",
         /// In a run with two builds, a node refuses a request or reply that it cannot read.
         RefusedMessages = "refused-messages",

@@ -8,6 +8,8 @@
 //! Nodes act through the *control process* that the harness keeps on each running node. It traps exits, and records
 //! every exit signal and `Down` that it receives: they are the `downs` of an observation, with the node's name as
 //! `watcher`. What a process of the scenario receives is recorded under its label.
+//!
+//! After an expected failure of a `call`, `spawn` or `register`, the text of the failure is in `steps.<id>.reply`.
 
 use std::time::Duration;
 
@@ -116,6 +118,8 @@ pub enum Action {
     },
     /// Sends a request and waits for its reply, which becomes `steps.<id>.reply`: the text of an `echo`, the number of a
     /// `counter`. The deadline of the call is the step's `within`, or half of it with `expect = "timeout"`.
+    ///
+    /// A temporary process makes the call, so `from` only chooses the node.
     Call {
         /// The caller.
         from: Actor,
@@ -328,6 +332,8 @@ pub enum AttachQuery {
     /// A list.
     List(AttachList),
     /// The output of a command at the operators' prompt.
+    ///
+    /// When it is compared with `expect`, consecutive white space counts as one space.
     Run(String),
 }
 

@@ -1,4 +1,6 @@
 //! The limits of a scenario file. A test compares them with the table in `docs/SCENARIOS.md`.
+//!
+//! They cannot tell whether the machine has room for the connections of a large cluster.
 
 /// The largest scenario file, in bytes.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -23,6 +25,9 @@ pub(super) const MAILBOX_MESSAGES_MAX: u64 = 1_000_000;
 /// The largest body of a message, in bytes.
 pub(super) const PAYLOAD_BYTES_MAX: u64 = 1 << 30;
 /// The most bytes of bodies that are held or in flight at once.
+///
+/// A `send` step has `senders` times `payload`. A load has the product of `senders`, `in_flight`, its receivers and
+/// `payload`. The processes together have the sum of their `args.body_bytes`, and 150 kB for each `mixer`.
 pub(super) const BYTES_IN_FLIGHT_MAX: u64 = 4 << 30;
 /// The most messages of one sender in a `send` step, or in one turn of a behaviour.
 pub(super) const MESSAGES_MAX: u64 = 1_000_000_000;
@@ -34,6 +39,9 @@ pub(super) const IN_FLIGHT_MAX: u64 = 1 << 20;
 /// The most requests in flight of loads that start together.
 pub(super) const IN_FLIGHT_TOTAL_MAX: u64 = 1 << 24;
 /// The most histograms of loads that start together. One reserves 220 kB, and uses the part in which it counts.
+///
+/// Each sender keeps one per 100 ms, up to 600, and as many again for each slice or `in_flight` number. With `spawn` or
+/// `register`, every operation in flight counts as a sender.
 pub(super) const HISTOGRAMS_MAX: u64 = 1_000_000;
 /// The most slices of a load.
 pub(super) const SLICES_MAX: u64 = 1_000;

@@ -2,6 +2,9 @@
 //!
 //! A few lines can stand for billions of processes, so this is estimated from the tree before anything is listed. All
 //! that the readers do later takes time and memory in proportion to the estimate.
+//!
+//! The estimate comes to about 750 bytes per process, 1 kB per step, and 70 bytes per node of a group wherever the
+//! group is named.
 
 use std::collections::BTreeMap;
 

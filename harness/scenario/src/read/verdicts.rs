@@ -1,4 +1,6 @@
 //! Gates and checkers that have nothing to judge, and would pass whatever happens; upgrades that have nothing to move.
+//!
+//! `regatta replay` only warns about most of these, so that it can open a run that an earlier release stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 

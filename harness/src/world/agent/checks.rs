@@ -1,4 +1,6 @@
 //! What must hold on every node at the end of every run.
+//!
+//! The checks run after the last step, on the nodes that are running and not paused.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

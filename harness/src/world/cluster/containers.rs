@@ -1,4 +1,6 @@
 //! What a [`Cluster`] can do only to nodes in containers.
+//!
+//! An engine may refuse a limit on memory that is below the current usage.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -126,6 +126,8 @@ impl Cluster {
 
     /// Lets nodes repeat the dials of their start that failed, as nodes with a list of seeds do. If a node has gone that was
     /// to introduce them, those that would dial any node dial the first one that runs.
+    ///
+    /// The calm phase begins with this, because a fault may have kept a node from joining.
     pub(crate) async fn repeat_missed_dials(&self) {
         let missed = {
             let state = &mut *self.state.lock();

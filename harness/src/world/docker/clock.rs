@@ -2,6 +2,8 @@
 //!
 //! The harness reads its clocks, asks a container for its own, and reads its clocks again. The answer was given between the two
 //! readings, so taking it for their middle is wrong by at most half of the round trip (Cristian's algorithm).
+//!
+//! Only the times of events are corrected. The nodes keep the wall clocks of their hosts.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! The container of one start of a node.
+//!
+//! The harness controls the node, and sends it its identity, through standard input and output.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,6 @@
 //! Whether the engines of a run are there, and can share a network.
+//!
+//! Results name the hosts in `machine.virtualisation`.
 
 use std::fmt;
 

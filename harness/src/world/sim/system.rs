@@ -1,4 +1,6 @@
 //! The operating system, as the code in a simulation sees it: virtual clocks, randomness from the seed, and sockets in memory.
+//!
+//! Checkers and cost measurements use the real clocks and the real randomness.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};

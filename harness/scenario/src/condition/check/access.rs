@@ -1,4 +1,6 @@
 //! Fields, indexes and `has`.
+//!
+//! `has` on a field that always exists is a flaw, except as a guard before `&&`, `||` or `?`.
 
 use std::ops::Range;
 use std::sync::Arc;

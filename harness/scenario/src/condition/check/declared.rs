@@ -1,4 +1,6 @@
 //! The names that a file declares, which its conditions may refer to.
+//!
+//! The names of nodes are not checked in a file with a matrix.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included, Unbounded};

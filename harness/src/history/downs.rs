@@ -1,4 +1,5 @@
-//! Each monitor fires at most once, and each monitor of a process that has ended has fired, unless its watcher has ended too.
+//! Each monitor fires at most once, and each monitor of a process that has ended has fired, unless its watcher has
+//! ended too.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -17,7 +17,8 @@
 //!
 //! # For contributors
 //!
-//! No row uses a row above it, except that `operation::client` builds on `caller` and `host`, and `placement` names `StoreId`.
+//! No row uses a row above it, except that `operation::client` builds on `caller` and `host`, and `placement` names
+//! `StoreId`.
 //!
 //! | File or folder | Its one job |
 //! |---|---|

@@ -7,7 +7,8 @@
 //!                                                                 store
 //! ```
 //!
-//! No row uses a row above it, except to send to that row's servers, and except that `upkeep` uses the `Editor` of `operator`.
+//! No row uses a row above it, except to send to that row's servers, and except that `upkeep` uses the `Editor` of
+//! `operator`.
 //!
 //! | Folder | Its one job |
 //! |---|---|

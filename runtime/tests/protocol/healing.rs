@@ -220,6 +220,9 @@ fn eighty_lost_nodes_cost_fewer_and_fewer_datagrams() {
     mesh.add(engine("a", 1, &issue(&ca, "a"), Limits::default()));
     lose(&mut mesh, &ca, 80);
 
+    // A post-quantum hello takes one more datagram, beside the probes that repeat it.
+    let factor = if cfg!(feature = "aws-lc-rs") { 1.2 } else { 1.0 };
+
     // The end of each span in minutes, and the most datagrams per second in it.
     for (until, rate_max) in [(1, 125.0), (10, 28.0), (60, 3.2), (90, 3.0)] {
         let span = until * MINUTE - mesh.elapsed();
@@ -228,7 +231,7 @@ fn eighty_lost_nodes_cost_fewer_and_fewer_datagrams() {
 
         let rate = (mesh.nodes[0].engine.stats().datagrams_sent - before) as f64 / span.as_secs_f64();
         println!("until minute {until}: {rate:.1} datagrams per second");
-        assert!(rate <= rate_max, "{rate:.1} datagrams per second until minute {until}");
+        assert!(rate <= factor * rate_max, "{rate:.1} datagrams per second until minute {until}");
     }
 
     // The node that was lost first is dialled most rarely. It returns, and dials no member.

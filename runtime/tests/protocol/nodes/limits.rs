@@ -188,7 +188,11 @@ fn clients_that_dial_at_the_same_time_are_admitted_up_to_the_limit() {
 
             let refused = dials.iter().filter(|dial| matches!(dial, Err(ConnectError::Refused(_)))).count();
             assert_eq!((node.connections().len(), refused), (max, 3 - max), "admitted and refused clients");
-            assert_eq!(node.stats().handshakes_refused, refused as u64, "the count of refusals");
+            // A refusal keeps no state, so it counts for each datagram of a hello. A post-quantum hello has two.
+            let refused = refused as u64;
+            let counted_max = if cfg!(feature = "aws-lc-rs") { 2 * refused } else { refused };
+            let counted = node.stats().handshakes_refused;
+            assert!((refused..=counted_max).contains(&counted), "{counted} refusals for {refused} clients");
 
             let other = world.identity(Role::Operator, "bob");
             connect(&world.client(&other), &node).await;

@@ -141,8 +141,8 @@ pub enum QueryError {
     #[error("the key has {0} bytes; use 1 to {KEY_BYTES_MAX}")]
     BadKey(usize),
     /// The query could not be served. The text gives the reason, such as no host in reach, a failed store, an
-    /// overloaded host,
-    /// a kind without an outbox, or that this node is leaving the cluster. Repeat the query once the cause is gone.
+    /// overloaded host, a kind without an outbox, or that this node is leaving the cluster. Repeat the query once the
+    /// cause is gone.
     #[error("{0}")]
     Unavailable(String),
     /// The state or an event of one entity cannot be read or migrated. The text names it.

@@ -67,10 +67,14 @@ impl Figures {
                 &self.abandoned,
             ),
             ("regatta_entities_cycles_total", "Calls that failed because they closed a cycle", &self.cycles),
-            ("regatta_entities_overloaded_total", "Attempts refused at a limit", &self.overloaded),
+            (
+                "regatta_entities_overloaded_total",
+                "Attempts and other work refused at a limit",
+                &self.overloaded,
+            ),
             (
                 "regatta_entities_failures_total",
-                "Calls and timers that an entity could not handle",
+                "Calls, messages and timers that an entity could not handle",
                 &self.failures,
             ),
             (

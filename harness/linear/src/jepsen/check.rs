@@ -54,6 +54,11 @@ impl ModelName {
         }
     }
 
+    /// The model that has the operation with this name.
+    pub(super) fn with_function(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|model| model.functions().contains(&name))
+    }
+
     const fn functions(self) -> &'static [&'static str] {
         match self {
             Self::Register => &["read", "write", "cas"],
@@ -143,9 +148,7 @@ fn quote_mixed_keys(entries: &mut [Entry]) {
 }
 
 fn model_of(entry: &Entry) -> Result<ModelName, Problem> {
-    let name = entry.f.name().unwrap_or_default();
-    let model = ModelName::ALL.iter().find(|model| model.functions().contains(&name));
-    model.copied().ok_or_else(|| {
+    entry.f.name().and_then(ModelName::with_function).ok_or_else(|| {
         let all: Vec<String> = ModelName::ALL.iter().map(|model| model.describe()).collect();
         entry.problem(format!("no built-in model has the operation `{}`", entry.f)).help(all.join("; "))
     })

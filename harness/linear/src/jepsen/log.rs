@@ -1,7 +1,7 @@
 //! The entries of a history as Jepsen has them, whatever their model: read from its three layouts, and written as EDN.
 //!
-//! A `:process` that is neither an integer nor `:nemesis` is an error in an `:invoke` entry, and in a map with `:ok` or
-//! `:fail`. Its remaining entries are ignored.
+//! A `:process` that is neither an integer nor `:nemesis` is an error, except in an `:info` entry, which is ignored.
+//! A line that seems to have a client's operation is read or is an error: skipping it could hide a violation.
 //!
 //! The EDN that is written has the fields `:index`, `:process`, `:type`, `:f`, `:key`, `:value`, `:time`, `:error` and
 //! `:mismatch`.
@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use regatta_text::diagnostic::{Lines, Problem};
 
+use super::check::ModelName;
 use super::edn::{Reader, Value};
 
 const EXAMPLE: &str = "an operation looks like {:process 0, :type :invoke, :f :write, :value 3}";
@@ -208,6 +209,11 @@ fn read_lines(text: &str) -> Result<Vec<Entry>, Problem> {
             [Some(line), after_dash, after_name].into_iter().flatten().find(|it| is_operation(it))
         {
             entries.push(read_line(text, end - message.len()..end)?);
+        } else if mentions_operation(line) {
+            let start = end - line.len();
+            let message = "this line has an operation, but not in a form that can be read";
+            let help = "a line looks like `0 :ok :write 3`, with an integer for the process; correct it, or remove it";
+            return Err(Problem::new(start..start + line.trim_end().len(), message).help(help));
         }
     }
     Ok(entries)
@@ -222,6 +228,18 @@ fn is_operation(line: &str) -> bool {
     }
     // A log also has maps, with `:type :invoke` in them.
     kind == ":invoke" && process != ":nemesis" && !process.ends_with(":type")
+}
+
+/// Whether a line has a type that decides a verdict, followed by an operation of a built-in model. Comments and the
+/// nemesis do not count.
+fn mentions_operation(line: &str) -> bool {
+    let words = line.split(|char: char| char.is_whitespace() || char == ',').filter(|word| !word.is_empty());
+    let words = words.take_while(|word| *word != ":nemesis");
+    let is_type = |word: &str| matches!(word.trim_start_matches(':'), "invoke" | "ok" | "fail");
+    let is_function = |word: &str| word.strip_prefix(':').and_then(ModelName::with_function).is_some();
+
+    !line.trim_start().starts_with(';')
+        && words.clone().zip(words.skip(1)).any(|(kind, f)| is_type(kind) && is_function(f))
 }
 
 fn read_line(text: &str, span: Range<usize>) -> Result<Entry, Problem> {

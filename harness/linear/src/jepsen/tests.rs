@@ -237,3 +237,36 @@ fn a_line_is_read_only_if_it_can_be_written_and_read_again() {
         assert!(Log::read(&as_error.to_string()).is_ok(), "{as_error}");
     }
 }
+
+#[test]
+fn a_line_with_an_operation_is_never_skipped() {
+    // Without its second line, this history is linearizable.
+    let history = |line: &str| format!("0 :invoke :read nil\n{line}\n1 :invoke :read nil\n1 :ok :read nil");
+    for line in [
+        r#""0" :ok :read 1"#,
+        "p0 :fail :read nil",
+        "INFO jepsen.util - 0.0 :ok :read 1",
+        r#""client 0" :ok :read 1"#,
+        "12:00:01 0 :ok :read 1",
+        "0, :ok, :read, 1",
+        "0 ok :read 1",
+        ":ok :read 1",
+    ] {
+        let found = verdict(&history(line));
+        assert!(found.as_ref().is_err_and(|error| error.starts_with("f:2:")), "{line}: {found:?}");
+    }
+
+    for value in ["1.5", ":a", "\"a\""] {
+        assert_eq!(verdict(&history(&format!("0 :ok :read {value}"))), Ok(Some(false)), "{value}");
+    }
+
+    for other in [
+        ":nemesis :ok :read 1",
+        "INFO jepsen.util - :nemesis :info :kill [:n1 :ok :read]",
+        " :op {:process 0, :type :ok, :f :read, :value 1}",
+        "INFO jepsen.core - types #{:invoke :ok :fail}",
+        "; 0 :ok :read 1",
+    ] {
+        assert_eq!(verdict(&history(other)), Ok(Some(true)), "{other}");
+    }
+}

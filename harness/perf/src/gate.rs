@@ -318,3 +318,61 @@ impl GateResult {
         Ok(results::write(&folder.join(MANIFEST), self)?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tiers::Metric;
+    use crate::tiers::counts::CountResult;
+
+    /// A gate against a base, with these metrics in the tier `counts`.
+    fn gate(metrics: &[(&str, Verdict, Level)]) -> GateResult {
+        let result = |&(name, verdict, level): &(&str, Verdict, Level)| CountResult {
+            metric: Metric { name: name.to_owned(), higher_is_better: false, threshold: 0.01, level },
+            verdict,
+            notes: Vec::new(),
+            base: [1.0; 2],
+            head: [1.0; 2],
+            worse: 0.0,
+            base_difference: 0.0,
+            growth: Vec::new(),
+        };
+        let mut gate = GateResult {
+            schema: GateResult::SCHEMA.to_owned(),
+            verdict: Verdict::Pass,
+            origin: Origin::now(),
+            base: Some("main".to_owned()),
+            base_commit: Some("0".repeat(40)),
+            seed: 0,
+            exact: Vec::new(),
+            counts: Some(Counts { metrics: metrics.iter().map(result).collect(), unsupported: Vec::new() }),
+            paired: None,
+            self_test: None,
+        };
+        gate.decide();
+        gate
+    }
+
+    #[test]
+    fn junit_agrees_with_the_exit_code() {
+        let passes = ("a.instructions", Verdict::Pass, Level::Block);
+        let unknown = |name, level| (name, Verdict::Inconclusive, level);
+        for (metrics, verdict) in [
+            (vec![passes], Verdict::Pass),
+            (vec![passes, unknown("a.syscalls", Level::Warn)], Verdict::Pass),
+            (vec![passes, unknown("a.errors", Level::Warn)], Verdict::Pass),
+            (vec![passes, unknown("a.syscalls", Level::Block)], Verdict::Inconclusive),
+            (vec![passes, unknown("a.errors", Level::Block)], Verdict::Inconclusive),
+            (vec![unknown("a.syscalls", Level::Warn)], Verdict::Inconclusive),
+            (Vec::new(), Verdict::Inconclusive),
+            (vec![("a.syscalls", Verdict::Regression, Level::Block)], Verdict::Regression),
+        ] {
+            let gate = gate(&metrics);
+            let xml = gate.report().junit();
+
+            assert_eq!(gate.verdict, verdict, "{metrics:?}");
+            assert_eq!(xml.contains("<failure"), verdict == Verdict::Regression, "{xml}");
+            assert_eq!(xml.contains("<error"), verdict == Verdict::Inconclusive, "{xml}");
+        }
+    }
+}

@@ -16,6 +16,8 @@ use crate::tiers::paired::PairedComparison;
 use crate::tiers::rule::PairedResult;
 use crate::tiers::{Metric, Verdict, losing_load};
 
+const UNJUDGED: &str = "no metric has a verdict on the base";
+
 impl Verdict {
     /// The status of a row with this verdict.
     pub(super) const fn status(self) -> Status {
@@ -56,6 +58,7 @@ impl GateResult {
             section.notes.extend(detects);
             sections.push(section);
         }
+        sections.extend(self.is_base_unjudged().then(unjudged_base));
         let detects = self.self_test.iter().flat_map(SelfTest::sections);
         sections.extend(detects.map(|section| Section { is_collapsed: true, ..section }));
         let status = if self.verdict == Verdict::Pass { Status::Good } else { self.verdict.status() };
@@ -80,11 +83,13 @@ impl GateResult {
         let exact = self.exact.iter().flat_map(exact_losses);
         let counts = self.counts.iter().flat_map(|counts| &counts.metrics).filter_map(|of| {
             let cells = summed("counts", &of.base, &of.head);
-            Some(loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, of.notes.clone()))
+            let row = loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, of.notes.clone());
+            Some(at_level(row, of.metric.level))
         });
         let paired = self.paired.iter().flat_map(|paired| &paired.metrics).filter_map(|of| {
             let cells = summed("paired", &of.series.base, &of.series.head);
-            Some(loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, Vec::new()))
+            let row = loss_row(of.verdict, losing_load(&of.metric.name)?, cells?, Vec::new());
+            Some(at_level(row, of.metric.level))
         });
 
         let columns = ["verdict", "load", "tier", "before", "now"];
@@ -110,7 +115,7 @@ impl GateResult {
             ));
         }
         if self.is_base_unjudged() {
-            warnings.push(Note::new(Status::Inconclusive, "no metric has a verdict on the base"));
+            warnings.push(Note::new(Status::Inconclusive, UNJUDGED));
         }
         if self.allocates_more() && self.counts.is_none() {
             let text = "to see which call path allocates more, run `regatta gate --base REV`";
@@ -124,6 +129,20 @@ impl GateResult {
 fn test(verdict: Verdict, name: &str, cells: impl IntoIterator<Item = String>, details: Vec<String>) -> Row {
     let start = [verdict.name().to_owned(), name.to_owned()];
     Row { cells: start.into_iter().chain(cells).collect(), status: verdict.status(), details }
+}
+
+/// A metric that only warns cannot make the gate inconclusive, so its row must be no error in JUnit.
+fn at_level(row: Row, level: Level) -> Row {
+    match (row.status, level) {
+        (Status::Inconclusive, Level::Warn) => Row { status: Status::Warning, ..row },
+        _ => row,
+    }
+}
+
+/// The test that makes a gate inconclusive although no scenario or metric does. The summary has the same text.
+fn unjudged_base() -> Section {
+    let row = test(Verdict::Inconclusive, "the base", [], vec![UNJUDGED.to_owned()]);
+    Section { is_collapsed: true, ..Section::of_tests("Comparison", &["verdict", "with"], [row]) }
 }
 
 /// A row of lost requests. A loss that passes is still worth a look.
@@ -212,7 +231,7 @@ fn counts(of: &Counts) -> Section {
     let row = |of: &CountResult| {
         let varies = format!("{:.2} %", of.base_difference * 100.0);
         let cells = [figure(of.base[0]), figure(of.head[0]), change(of.worse), limit(&of.metric), varies];
-        test(of.verdict, &of.metric.name, cells, of.notes.clone())
+        at_level(test(of.verdict, &of.metric.name, cells, of.notes.clone()), of.metric.level)
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "limit", "base varies by"];
     // A loss in the place of a count is in the section of lost requests.
@@ -237,7 +256,7 @@ fn paired_section(of: &PairedComparison) -> Section {
             if of.p < 0.001 { format!("{:.0e}", of.p) } else { format!("{:.3}", of.p) },
             share(of.copy_worse.map(|worse| worse.estimate)),
         ];
-        test(of.verdict, &of.metric.name, cells, of.notes.clone())
+        at_level(test(of.verdict, &of.metric.name, cells, of.notes.clone()), of.metric.level)
     };
     let columns = ["verdict", "metric", "base", "head", "worse by", "99 % interval", "limit", "p", "copy"];
     let mut section = Section::of_tests("Both builds in turns", &columns, of.metrics.iter().map(row));

@@ -1,4 +1,4 @@
-//! Effects: whose turn it is, their rate and pauses, their keys, and a node that leaves.
+//! Effects: whose turn it is, their rate, pauses and deadline, their keys, and a node that leaves.
 
 use std::collections::BTreeSet;
 use std::io::Cursor;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use regatta::always;
+use regatta_entities::Effect;
 use regatta_entities::store::{OutboxStore, Simulated};
 use regatta_entities::transfer::{export, import};
 use tokio::time::{Instant, sleep};
@@ -109,6 +110,28 @@ pub(super) async fn leave(rig: Rig) {
     sleep(ms(100)).await;
     same!(rig.store.backlog(99).await, Ok(0), "the next owner gets the outcomes of attempts");
     same!(take_counts(&attempts), [20, 20], "no attempt is repeated because its shard moves");
+}
+
+/// After a crash, the work that waits in a shard takes turns.
+pub(super) async fn deadline(mut rig: Rig) {
+    rig.shards = 1;
+    let attempts = Attempts::default();
+    let pads = rig.caller::<Pad>();
+    rig.host_on(2, with_mail(rig.builder(2), &attempts)).await;
+    tell(&pads, "late", Do::Mail(Mail::Takes(HOUR))).await;
+    let deadline = Instant::now() + Mail::DEADLINE;
+
+    // This process keeps the turn of the next owner, as the work of another kind could.
+    let pid = regatta::actor::current().expect("this is a process");
+    rig.nodes[0].runtime().register("entity-turn", pid).expect("the name is free");
+    sleep(ms(100)).await;
+    rig.nodes[2].shutdown();
+    rig.host_on(0, with_mail(rig.builder(0), &attempts)).await;
+
+    sleep(ms(25_000)).await;
+    let late = attempts.lock().iter().filter(|(_, begun)| *begun > deadline).count();
+    same!(late, 0, "no attempt begins after the deadline");
+    has_notes(&pads, "late", "its deadline has passed while it waited", 0).await;
 }
 
 /// The backup has a timer. That sends a message, whose handler sets a timer, which requests the effect.

@@ -47,6 +47,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "rate" => |rig| Box::pin(effects::rate(rig)),
         "pauses" => |rig| Box::pin(effects::pauses(rig)),
         "leave" => |rig| Box::pin(effects::leave(rig)),
+        "deadline" => |rig| Box::pin(effects::deadline(rig)),
         "restore" => |rig| Box::pin(effects::restore(rig)),
         "retry" => |rig| Box::pin(waiting::retry(rig)),
         "cancel" => |rig| Box::pin(waiting::cancel(rig)),

@@ -48,6 +48,9 @@ pub(super) fn look_up(addrs: &[String]) -> Result<Vec<SocketAddr>, Error> {
 pub(super) fn difference(running: Option<&IdentitySummary>, files: &IdentitySummary) -> Option<&'static str> {
     match running {
         None => Some("does not answer"),
+        Some(running) if running.certificate.not_before > files.certificate.not_before => {
+            Some("has a newer certificate than its folder")
+        }
         Some(running) if running.certificate != files.certificate => {
             Some("has not loaded its latest certificate")
         }

@@ -45,6 +45,8 @@ impl Status {
             ca.ca().cluster(),
             text::when(ca.ca().not_after())
         );
+        check_revocations(&ca, out)?;
+
         let mut attention = Vec::from_iter(warn_of_expiry(&ca, out).then(|| "the CA".to_owned()));
         if let Some(step) = ca.rotation() {
             writeln!(out, "A rotation is in progress; `regatta ca rotate` continues it.");
@@ -81,8 +83,30 @@ impl Status {
         }
         writeln!(out);
         text::table(&rows, out);
+        // A node shows only a digest of its revocations, which does not tell whose are later.
+        if !self.connect.is_empty() && !attention.is_empty() {
+            writeln!(out);
+            writeln!(
+                out,
+                "If this directory was restored from a backup, it may lack revocations that the nodes have."
+            );
+            writeln!(out, "Revoke those names again before you renew or copy anything.");
+        }
         if attention.is_empty() { Ok(()) } else { Err(Error::Attention(attention)) }
     }
+}
+
+/// Fails if the record has lost a revocation. The holders' states would then be wrong, and their remedies refused.
+fn check_revocations(ca: &CaDirectory, out: &mut Output<'_>) -> Result<(), Error> {
+    let Err(lost) = ca.check_revocations() else { return Ok(()) };
+
+    let mut removed = ca.holders();
+    removed.retain(|holder| holder.revoked_at.is_none() && !ca.folder(holder).exists());
+    if !removed.is_empty() {
+        let names = text::list(removed.iter().map(|holder| &holder.name));
+        writeln!(out, "These names have no folder, so they were probably revoked: {names}");
+    }
+    Err(lost.into())
 }
 
 /// The certificate that a holder uses, and its state. Takes the holder out of `running`.

@@ -387,3 +387,51 @@ fn status_notices_holders_that_the_record_has_lost() {
     ca(folder.path(), "issue a", 0, &[]);
     ca(folder.path(), "status", 0, &["valid"]);
 }
+
+#[test]
+fn show_warns_of_each_root_that_a_node_would_skip() {
+    let folder = Folder::new();
+    let [own, other] = [(); 2].map(|()| ClusterCa::generate().expect("a CA"));
+    own.issue("a").and_then(|identity| identity.save(folder.path().join("a"))).expect("saved");
+    assert!(!folder.regatta(["ca", "show", "a"]).text.contains("warning"));
+
+    let root = other.certificate_pem();
+    let second_line = root.lines().nth(2).expect("several lines");
+    for damaged in [
+        root.replacen(second_line, "", 1),
+        root.replacen("-----END", "END", 1),
+        root.replacen("-----BEGIN", "BEGIN", 1),
+    ] {
+        folder.write("a/roots.pem", [own.certificate_pem(), &damaged].concat());
+        ca(folder.path(), "show a", 0, &["warning: skipped", "a/roots.pem", "replace"]);
+    }
+}
+
+#[test]
+fn status_does_not_advise_a_renewal_while_the_record_lacks_a_revocation() {
+    let folder = Folder::new();
+    ca(folder.path(), "init a b", 0, &[]);
+    let backup = fs::read(folder.path().join("certs/issued.txt")).expect("a file");
+    ca(folder.path(), "revoke b", 0, &[]);
+    folder.write("certs/issued.txt", backup);
+
+    assert!(!folder.regatta(["ca", "status"]).text.contains("ca renew"));
+    ca(folder.path(), "status", 1, &["restore the latest issued.txt", "probably revoked: b\n"]);
+
+    ca(folder.path(), "revoke b", 0, &[]);
+    ca(folder.path(), "status", 0, &["revoked"]);
+}
+
+#[test]
+fn status_does_not_call_a_node_outdated_that_is_ahead_of_a_restored_directory() {
+    run(async |folder| {
+        ca(folder, "init a", 0, &[]);
+        let authority = ClusterCa::load(folder.join("certs/ca")).expect("the key is there");
+        let at = SystemTime::now() + Duration::from_secs(60);
+        let renewed = authority.issue_with("a", &IssueOptions { at, ..IssueOptions::default() });
+        let node = start(&renewed.expect("an identity"), None);
+
+        let texts = ["has a newer certificate than its folder", "restored from a backup"];
+        ca(folder, &format!("status --connect {}", addr(&node)), 1, &texts);
+    });
+}

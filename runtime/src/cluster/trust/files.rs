@@ -193,8 +193,13 @@ fn sections<T: PemObject>(path: &Path, file: &[u8]) -> Vec<T> {
             }
             continue;
         }
-        let Some((start, section)) = &mut current else { continue };
         let is_end = line.starts_with(b"-----END ");
+        let Some((start, section)) = &mut current else {
+            if is_end {
+                skip(number, "a PEM section without a beginning");
+            }
+            continue;
+        };
         if !is_end && !line.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(byte)) {
             skip(number, "a line that is no base64, within a PEM section");
             continue;

@@ -261,9 +261,12 @@ impl CaDirectory {
         written.into_iter().filter_map(Result::transpose).collect()
     }
 
-    /// Checks that the ledger has each revocation that was published. It is saved before the folders and never forgets
-    /// one, so it lacks one only if it has lost lines.
-    fn check_revocations(&self) -> Result<(), CaDirectoryError> {
+    /// Checks that the record has each revocation that the folders have. It is saved before them and never forgets
+    /// one, so it lacks one only if it has lost lines, as after a restore.
+    ///
+    /// # Errors
+    /// [`CaDirectoryError::RevocationLost`].
+    pub fn check_revocations(&self) -> Result<(), CaDirectoryError> {
         // A list has no zeros before a serial number.
         let recorded = self.ledger.revoked();
         let recorded: BTreeSet<&str> =

@@ -3,6 +3,7 @@
 use regatta::cluster::{ClusterSecret, IssueOptions, Role, SecretError};
 use regatta::{ClusterClient, ClusterNode, NodeSettings, Runtime};
 
+use super::log::logged;
 use super::world::run;
 
 const OLD: &str = "8f14e45fceea167a5a36dedd4bea2543c9f0f895fb98ab9159f51fd0297e236d";
@@ -43,6 +44,19 @@ fn an_operator_attaches_to_a_node_whose_secret_is_in_a_file() {
         ClusterClient::connect([london.local_addr().expect("it runs")], &alice)
             .await
             .expect("she is accepted");
+    });
+}
+
+#[test]
+fn a_node_with_a_secret_warns_that_it_ignores_an_issuer() {
+    logged(|log| async move {
+        let warning = "ignored the setting `issuer`";
+        let _london = start("london", &[("REGATTA_SECRET", OLD)]).await.expect("it starts");
+        assert!(!log.text().contains(warning), "{}", log.text());
+
+        let both = [("REGATTA_SECRET", OLD), ("REGATTA_ISSUER", "other")];
+        let _tokyo = start("tokyo", &both).await.expect("it starts");
+        assert!(log.text().contains(warning), "{}", log.text());
     });
 }
 

@@ -91,6 +91,13 @@ impl NodeSettings {
 
     fn identity(&self) -> Result<Identity, StartNodeError> {
         if let Some(secret) = self.secret()? {
+            if self.issuer != Issuer::default() {
+                let remedy = "remove `issuer`, or set `identity` instead of the secret";
+                tracing::warn!(
+                    remedy,
+                    "ignored the setting `issuer`: with a secret, a node issues its own certificate"
+                );
+            }
             return issue(&secret, &self.name_or(None)?);
         }
         if let Some(folder) = &self.identity {

@@ -210,6 +210,8 @@ impl Prompt {
             "heal" => return Err("`heal` takes no id: it ends all faults".to_owned()),
             "sleep" => {
                 tokio::time::sleep(duration(rest).map_err(|error| copied::with_hint(error, rest))?).await;
+                // As it was typed: timers count whole milliseconds, so the time that has passed differs.
+                self.note_step(begun, format!("sleep = {}", json!(rest)));
                 String::new()
             }
             "save" => self.save(rest)?,
@@ -236,10 +238,15 @@ impl Prompt {
     }
 
     fn note_change(&mut self, begun: Duration, step: String) {
+        self.note_step(begun, step);
+        self.session.faults.by_hand.store(true, Relaxed);
+    }
+
+    /// Notes a step that accounts for the time since `begun`.
+    fn note_step(&mut self, begun: Duration, step: String) {
         self.account(begun);
         self.changes.push((self.index, step));
         self.accounted = self.session.points.now();
-        self.session.faults.by_hand.store(true, Relaxed);
     }
 
     /// Notes the time that has passed at the prompt as a step.

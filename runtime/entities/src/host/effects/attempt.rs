@@ -103,7 +103,7 @@ fn without_attempt(host: &Host, effect: &AnyEffect, stored: &StoredEffect) -> Op
     // Later, the service that it calls may have forgotten the idempotency key.
     if !is_in_time(effect, stored, now_us) {
         let reason = "its deadline has passed while it waited".to_owned();
-        note_failure(host, effect, stored, &reason);
+        report_failure(host, effect.name, &stored.entity, &reason);
         return Some(Successor::of_result(stored.clone(), effect.name, Err(reason), host));
     }
 
@@ -313,6 +313,7 @@ async fn call(
     }
 }
 
+/// Counts and reports an attempt that has failed.
 fn note_failure(host: &Host, effect: &AnyEffect, stored: &StoredEffect, reason: &str) {
     host.outbox_figures.effects.add(1);
     host.outbox_figures.effect_failures.add(1);

@@ -42,7 +42,6 @@ pub(crate) async fn give_up_orphans(host: &Host, rows: &[(u32, Row)]) {
         if let Ok(count @ 1..) =
             editor.edit(Table::Effects, first.key.clone()..key_after(&last.key), replace).await
         {
-            host.outbox_figures.effect_failures.add(count as usize);
             tracing::warn!(
                 kind = host.kind,
                 count,

@@ -9,6 +9,7 @@ mod hosts;
 mod identity;
 mod isolation;
 mod locks;
+mod metrics;
 mod processes;
 mod rate;
 mod released;

@@ -1,0 +1,84 @@
+//! What the counters of effects count.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use regatta_entities::store::Simulated;
+use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, StoredReply};
+use serde::{Deserialize, Serialize};
+
+use crate::entities::world::{Metrics, alone_with_clock, ask, host, run, until};
+
+#[derive(Serialize, Deserialize)]
+struct Charge;
+
+impl Effect for Charge {
+    const NAME: &'static str = "charge";
+    const DEADLINE: Duration = Duration::from_secs(120);
+    type Output = ();
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Order {
+    has_result: bool,
+}
+
+impl Entity for Order {
+    const KIND: &'static str = "order";
+    /// Whether to request the effect.
+    type Call = bool;
+    /// Whether the effect has its result.
+    type Reply = bool;
+
+    async fn call(&mut self, charges: bool, ctx: &mut EntityContext<'_>) -> bool {
+        if charges {
+            ctx.effect(Charge);
+        }
+        self.has_result
+    }
+
+    async fn reply(&mut self, reply: &StoredReply, _: &mut EntityContext<'_>) {
+        self.has_result = reply.of_effect::<Charge>().is_some();
+    }
+}
+
+/// The counts of attempts, and of those that failed.
+fn counts(metrics: &Metrics) -> [u64; 2] {
+    let page = metrics.page();
+    ["regatta_outbox_effects_total{", "regatta_outbox_effect_failures_total{"].map(|series| {
+        let line = page.lines().find(|line| line.starts_with(series)).expect("there is such a counter");
+        line.rsplit(' ').next().and_then(|value| value.parse().ok()).expect("it has a value")
+    })
+}
+
+/// Lets the deadline of an effect pass after one failed attempt, and returns the counts.
+async fn counts_after_deadline(is_paused: bool) -> [u64; 2] {
+    let (node, clock) = alone_with_clock();
+    let metrics = Metrics::of(&node);
+    let builder = Entities::<Order>::builder().shards(1).store(Arc::<Simulated>::default());
+    let builder = builder.effect(|_: Charge, attempt: EffectAttempt| async move {
+        attempt.retry_after(Duration::from_secs(60));
+        Err::<(), _>("try later".to_owned())
+    });
+    let orders = host(builder, &node).await;
+
+    orders.call("k", true).await.expect("a reply");
+    until(async || ask(&node, "entity waiting order").await.contains("try later")).await;
+    if is_paused {
+        assert!(ask(&node, "entity pause order charge").await.contains("paused the effect"));
+    }
+
+    clock.skip(Charge::DEADLINE);
+    until(async || orders.call("k", false).await.expect("a reply")).await;
+    counts(&metrics)
+}
+
+#[test]
+fn an_effect_that_passes_its_deadline_while_it_waits_counts_as_no_attempt() {
+    run(async { assert_eq!(counts_after_deadline(false).await, [1, 1]) });
+}
+
+#[test]
+fn an_effect_that_passes_its_deadline_while_it_is_paused_counts_as_no_attempt() {
+    run(async { assert_eq!(counts_after_deadline(true).await, [1, 1]) });
+}

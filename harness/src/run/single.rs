@@ -33,10 +33,11 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     let begun = Instant::now();
     platform::allow_many_files();
 
-    let time_factor = options.time_factor.filter(|_| world != World::Sim);
-    let scenario = time_factor.map_or(scenario.clone(), |factor| Arc::new(scenario.dilated(factor)));
+    let dilation = options.time_factor.filter(|_| world != World::Sim);
+    let scenario = dilation.map_or(scenario.clone(), |factor| Arc::new(scenario.dilated(factor)));
     let mut report = RunReport::new(scenario.clone(), world, options.seed);
-    report.time_factor = time_factor;
+    // A simulation needs it to repeat too: it extends the wait for audits, and the time that the run may stand still.
+    report.time_factor = options.time_factor.filter(|factor| factor.get() > 1);
     #[cfg(feature = "planted")]
     {
         let mut all = regatta::planted::Bug::ALL.iter();

@@ -133,6 +133,18 @@ fn a_time_factor_gives_a_node_that_leaves_more_time_for_its_last_messages() {
     assert_eq!(ended.code, Some(0), "{}", ended.text);
 }
 
+#[test]
+fn the_command_that_repeats_a_simulation_has_its_time_factor() {
+    let folder = Folder::new();
+    let fails = "expect = [{ id = 'e', finally = 'nodes.size() == 3' }]";
+    folder.write("s.toml", format!("{TWO}worlds = ['sim']\nstep = [{UP}]\n{fails}"));
+
+    for (factor, wanted) in [("3", "--world sim --time-factor 3 --seed"), ("1", "--world sim --seed")] {
+        let ended = folder.regatta(["run", "s.toml", "--time-factor", factor]);
+        assert!(ended.code == Some(1) && ended.text.contains(wanted), "{}", ended.text);
+    }
+}
+
 const LEAVES_SLOWLY: &str = r#"
 about   = "A node that leaves needs several round trips to deliver its last messages."
 worlds  = ["inproc"]

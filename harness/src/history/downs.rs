@@ -48,8 +48,12 @@ pub(super) fn check(history: &History) -> Result<(), String> {
         EventKind::Monitored { watcher, process, monitor } => Some((watcher, process, monitor)),
         _ => None,
     });
+    let last_ns = history.events.iter().map(|event| event.at_ns).max().unwrap_or(0);
     for (at_ns, (watcher, process, monitor)) in monitors {
-        let over = ended.contains_key(process) || !history.node_runs(*process);
+        // If no watcher was told, only the record of the exit shows the end.
+        let is_overdue =
+            exited.get(process).is_some_and(|exit_ns| is_due(history, at_ns.max(*exit_ns), last_ns));
+        let over = is_overdue || ended.contains_key(process) || !history.node_runs(*process);
         if !over || !history.node_runs(*watcher) || fired.contains_key(&(*watcher, *monitor)) {
             continue;
         }
@@ -121,6 +125,18 @@ mod tests {
         let mut gone = with(&[]);
         gone.running.pop();
         assert!(check(&gone).unwrap_err().contains("never told"), "its node has ended");
+    }
+
+    #[test]
+    fn the_only_watcher_of_a_killed_process_must_be_told() {
+        let (a, dead) = (pid(1, 1), pid(2, 1));
+        let (node, label, reason) = ("n2".into(), "dead".into(), "killed".into());
+        let mut run =
+            history(vec![watched(a, dead, 1), EventKind::Exited { node, process: dead, label, reason }]);
+        assert_eq!(check(&run), Ok(()), "the notice may be on its way");
+
+        run.events.push(Event { at_ns: 2 * NOTICE_WITHIN_NS, kind: watched(a, pid(2, 2), 2) });
+        assert!(check(&run).unwrap_err().contains("never told"));
     }
 
     #[test]

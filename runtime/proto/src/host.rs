@@ -47,6 +47,18 @@ pub trait Host {
     /// Handles an event.
     fn event(&mut self, event: Event);
 
+    /// Takes the place of [`Event::SpawnRequested`] for an admitted spawn whose caller is to be the parent of the child.
+    /// The default handles it as that event.
+    fn supervised_spawn_requested(
+        &mut self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: SpawnRequest,
+        spawner: Principal,
+    ) {
+        self.event(Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) });
+    }
+
     /// The wall clock, in milliseconds since 1970. It dates claims to names and tells when certificates expire.
     fn wall_ms(&self) -> u64;
 

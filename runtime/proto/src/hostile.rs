@@ -131,7 +131,7 @@ impl Hostile {
                     deadline: Duration::from_millis(self.number()),
                     args: body,
                 };
-                frame::put_spawn(&mut out, from, &request);
+                frame::put_spawn(&mut out, from, &request, false);
             }
             6 => frame::put_request(
                 &mut out,

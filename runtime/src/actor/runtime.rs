@@ -286,6 +286,14 @@ impl Runtime {
         cell.lock().relations().ok().flatten().and_then(|relations| relations.parent)
     }
 
+    /// Makes a process of another node the parent of a local process that has none.
+    pub(crate) fn set_remote_parent(&self, pid: Pid, parent: Pid) {
+        let Some(cell) = self.local(pid) else { return };
+        if let Some(relations) = cell.lock().relations_mut() {
+            relations.parent = Some(parent);
+        }
+    }
+
     pub(crate) fn downgrade(&self) -> Weak<Inner> {
         Arc::downgrade(&self.inner)
     }

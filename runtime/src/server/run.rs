@@ -48,8 +48,8 @@ pub(super) async fn serve<S: Server>(
     let (mut server, started) = match begin::<S>(&mut ctx, args, name).await {
         Ok(server) => (server, started),
         Err((error, reason)) => {
-            // The parent gets the error. The link must not fire as well.
-            if let Some(parent) = parent(&ctx) {
+            // A local parent gets the error, so the link must not fire as well. A remote parent has only the link.
+            if let Some(parent) = parent(&ctx).filter(|parent| ctx.runtime().is_here(*parent)) {
                 links::unlink(ctx.cell(), parent);
             }
             ctx.ends();

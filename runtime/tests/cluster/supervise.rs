@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use regatta::server::ServerOptions;
 use regatta::supervisor::{
     ChildSpec, ChildState, Restart, Strategy, Supervisor, SupervisorError, SupervisorSpec,
 };
-use regatta::{CallError, ClusterNode, ExitReason, Pid, Runtime, ServerRef};
+use regatta::{
+    CallError, ClusterNode, Context, ExitReason, Next, Pid, ReplyTo, Runtime, Server, ServerRef, SpawnRemote,
+};
+use tokio::sync::{mpsc, oneshot};
 
 use super::world::{Apart, bind, connect, pair, park, run, shared};
 
@@ -27,6 +31,100 @@ async fn child(supervisor: &ServerRef<Supervisor>, rt: &Runtime, before: Option<
 
 fn taught(node: &ClusterNode) {
     node.register_spawnable("worker", |rt: &Runtime, _| rt.spawn(|_| park()).pid());
+}
+
+/// A server that traps exits, and reports the reason that its `terminate` gets.
+struct Trapping(mpsc::UnboundedSender<ExitReason>);
+
+impl Server for Trapping {
+    /// Without a sender, `init` fails.
+    type Args = Option<mpsc::UnboundedSender<ExitReason>>;
+    type Call = ();
+    type Reply = ();
+    type Cast = ();
+
+    async fn init(reasons: Self::Args, ctx: &mut Context) -> Result<Self, ExitReason> {
+        ctx.trap_exit(true);
+        reasons.map(Self).ok_or_else(|| ExitReason::custom("no sender"))
+    }
+
+    async fn call(&mut self, (): (), caller: ReplyTo<Self>, _: &mut Context) -> Next {
+        caller.reply(());
+        Next::Continue
+    }
+
+    async fn terminate(&mut self, reason: &ExitReason, _: &mut Context) {
+        self.0.send(reason.clone()).expect("the test listens");
+    }
+}
+
+fn offer_trapping(node: &ClusterNode, reasons: Option<mpsc::UnboundedSender<ExitReason>>) {
+    node.register_spawnable("worker", move |rt: &Runtime, _| {
+        rt.spawn_server::<Trapping>(ServerOptions::default(), reasons.clone()).pid()
+    });
+}
+
+#[test]
+fn a_remote_server_that_traps_exits_terminates_with_its_supervisor() {
+    run(async {
+        let (a, b) = pair().await;
+        let (sender, mut reasons) = mpsc::unbounded_channel();
+        offer_trapping(&b, Some(sender));
+        let rt = a.runtime();
+        for reason in [ExitReason::Shutdown, ExitReason::Killed, ExitReason::NoConnection] {
+            let spec = SupervisorSpec::new(Strategy::OneForOne).child(remote(&a, &["b"]));
+            let supervisor = rt.start::<Supervisor>(spec).await.expect("the child starts on b");
+            let pid = child(&supervisor, rt, None).await;
+            let process = b.runtime().process(pid).expect("it lives on b");
+            // The reply shows that `init` has run.
+            b.runtime().call(&ServerRef::<Trapping>::from_pid(pid), ()).await.expect("it replies");
+
+            match reason {
+                ExitReason::Shutdown => assert!(rt.stop(&supervisor, ExitReason::Shutdown).await.is_ok()),
+                ExitReason::Killed => assert!(rt.kill(supervisor.pid().expect("by pid"))),
+                _ => a.shutdown(),
+            }
+            assert_eq!(process.join().await, reason);
+            assert_eq!(reasons.try_recv(), Ok(reason), "what `terminate` got");
+        }
+    });
+}
+
+#[test]
+fn a_supervisor_learns_that_the_init_of_a_remote_server_has_failed() {
+    run(async {
+        let (a, b) = pair().await;
+        offer_trapping(&b, None);
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1, Duration::from_secs(600));
+        let spec = spec.child(remote(&a, &["b"]));
+        let supervisor = a.runtime().spawn_server::<Supervisor>(ServerOptions::default(), spec);
+        assert_eq!(supervisor.join().await, ExitReason::Shutdown, "it has used up its restarts");
+    });
+}
+
+#[test]
+fn a_remote_server_that_traps_exits_outlives_a_caller_that_is_only_linked() {
+    run(async {
+        let (a, b) = pair().await;
+        let (sender, _reasons) = mpsc::unbounded_channel();
+        offer_trapping(&b, Some(sender));
+        let (node, (started, start)) = (a.clone(), oneshot::channel());
+        let caller = a.runtime().spawn(|_| async move {
+            let options = SpawnRemote { link: true, ..SpawnRemote::default() };
+            let child = node.spawn_remote_with("b", "worker", Vec::new(), options).await;
+            started.send(child.expect("it starts on b").pid).expect("the test listens");
+            park().await;
+        });
+        let pid = start.await.expect("the caller runs");
+        let (rt, server) = (b.runtime(), ServerRef::<Trapping>::from_pid(pid));
+        rt.call(&server, ()).await.expect("`init` has run");
+
+        caller.kill();
+        while !rt.process_info(pid).expect("it lives").links.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        rt.call(&server, ()).await.expect("it replies after it has handled the exit");
+    });
 }
 
 #[test]

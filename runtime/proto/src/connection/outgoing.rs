@@ -441,6 +441,24 @@ impl Outgoing {
     /// # Errors
     /// [`TooLarge`] if the arguments are larger than the peer accepts in one frame.
     pub fn spawn(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
+        self.queue_spawn(from, request, false)
+    }
+
+    /// [`spawn`](Self::spawn) that asks the peer to make `from` the parent of the child. A peer of a release that does
+    /// not know this starts the child without a parent.
+    ///
+    /// # Errors
+    /// As [`spawn`](Self::spawn).
+    pub fn spawn_supervised(&mut self, from: u64, request: &SpawnRequest) -> Result<usize, TooLarge> {
+        self.queue_spawn(from, request, true)
+    }
+
+    fn queue_spawn(
+        &mut self,
+        from: u64,
+        request: &SpawnRequest,
+        is_supervised: bool,
+    ) -> Result<usize, TooLarge> {
         let max = self.message_bytes_max.min(BULK_BYTES_MIN);
         if request.args.len() > max {
             return Err(TooLarge { len: request.args.len(), max });
@@ -448,7 +466,7 @@ impl Outgoing {
         let deadline_ms = u64::try_from(request.deadline.as_millis()).unwrap_or(u64::MAX);
         let (call, link, monitor) = (request.call, request.link, request.monitor);
         self.tracks.push(Track::Call { call, from, deadline_ms, link, monitor });
-        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request)))
+        Ok(self.put(from, |lane| frame::put_spawn(lane, from, request, is_supervised)))
     }
 
     /// Queues the reply to a remote spawn, as the first frame of `child` (0 if none was started), and notes

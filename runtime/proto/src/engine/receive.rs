@@ -226,9 +226,22 @@ impl<H: Host> Inbox<'_, H> {
             }
             FrameBody::Spawn(request) => {
                 let checked = self.authorizer.check_spawn(&request, self.host);
-                let admitted = checked.map(|()| self.authorizer.peer.principal.clone()).map_err(Into::into);
+                let admitted =
+                    checked.map(|()| self.authorizer.peer.principal.clone()).map_err(SpawnRefusal::from);
                 let connection = self.connection;
-                self.host.event(Event::SpawnRequested { connection, caller: from, request, admitted });
+                match admitted {
+                    Ok(spawner) if frame::is_supervised(frame) => {
+                        self.host.supervised_spawn_requested(connection, from, request, spawner);
+                    }
+                    admitted => {
+                        self.host.event(Event::SpawnRequested {
+                            connection,
+                            caller: from,
+                            request,
+                            admitted,
+                        });
+                    }
+                }
             }
             FrameBody::SpawnReply { call, result } => self.spawned(call, result.map(|()| from)),
             FrameBody::AckRequest { call } => self.ack_requested(from.serial(), call)?,

@@ -10,6 +10,7 @@ use regatta_proto::id::{Name, Pid};
 use regatta_proto::signal::Delivery;
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
+use regatta_proto::spawn::SpawnRequest;
 use regatta_proto::wire::mark::Mark;
 
 use super::shared::Core;
@@ -105,6 +106,17 @@ impl Host for NodeHost<'_> {
     fn event(&mut self, event: Event) {
         // It wakes tasks of the program. A waker that panics must not leave the engine half changed.
         let _panic = foreign::catch(|| self.handle(event));
+    }
+
+    fn supervised_spawn_requested(
+        &mut self,
+        connection: PeerConnectionId,
+        caller: Pid,
+        request: SpawnRequest,
+        spawner: Principal,
+    ) {
+        self.core.children.lock().reserve(&spawner);
+        self.work.push(Work::Spawn { connection, spawner, caller, request, is_supervised: true });
     }
 
     fn wall_ms(&self) -> u64 {
@@ -224,7 +236,7 @@ impl NodeHost<'_> {
             }
             Event::SpawnRequested { connection, caller, request, admitted: Ok(spawner) } => {
                 core.children.lock().reserve(&spawner);
-                self.work.push(Work::Spawn { connection, spawner, caller, request });
+                self.work.push(Work::Spawn { connection, spawner, caller, request, is_supervised: false });
             }
             Event::SpawnRequested { connection, caller, request, admitted: Err(refusal) } => {
                 core.reply_to_spawn(connection, caller, &request, Err(refusal));

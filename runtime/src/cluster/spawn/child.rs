@@ -25,9 +25,13 @@ impl ClusterNode {
     /// [`Limits::call_timeout`](crate::Limits::call_timeout), which the nodes share, so that a slow one does not keep
     /// the next from being tried.
     ///
-    /// The child is linked to its supervisor. In a split cluster, a child on the far side ends with
-    /// [`ExitReason::NoConnection`] when its node gives up the connection. That can be some seconds after a
-    /// replacement was started. If two must never run at the same time, use [`run_unique`](Self::run_unique).
+    /// The child is linked to its supervisor, which is also its parent if the factory has spawned it. So a server
+    /// that traps exits runs [`terminate`](crate::Server::terminate) and ends when its supervisor stops it, ends or
+    /// is cut off.
+    ///
+    /// In a split cluster, a child on the far side ends with [`ExitReason::NoConnection`] when its node gives up the
+    /// connection. That can be some seconds after a replacement was started. If two must never run at the same time,
+    /// use [`run_unique`](Self::run_unique).
     ///
     /// ```
     /// use regatta::ClusterNode;
@@ -82,7 +86,7 @@ impl Placement {
             let left = until.saturating_duration_since(clock.now());
             let share = left / u32::try_from(self.places.len() - at).unwrap_or(u32::MAX);
             let options = SpawnRemote { link: true, deadline: Some(share), ..SpawnRemote::default() };
-            match core.spawn_remote(place, &self.factory, self.args.clone(), options).await {
+            match core.spawn_remote(place, &self.factory, self.args.clone(), options, true).await {
                 Ok(child) => return Ok(child.pid),
                 Err(error) => {
                     is_away |= may_recover(&error);

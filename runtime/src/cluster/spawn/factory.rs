@@ -111,18 +111,19 @@ impl ClusterNode {
         args: Vec<u8>,
         options: SpawnRemote,
     ) -> Result<RemoteChild, SpawnError> {
-        self.core().spawn_remote(to_node, factory, args, options).await
+        self.core().spawn_remote(to_node, factory, args, options, false).await
     }
 }
 
 impl Core {
-    /// Starts a process on `node` with `factory`.
+    /// Starts a process on `node` with `factory`; `is_supervised` if the calling process is to be its parent.
     pub(crate) async fn spawn_remote(
         &self,
         node: &str,
         factory: &str,
         args: Vec<u8>,
         options: SpawnRemote,
+        is_supervised: bool,
     ) -> Result<RemoteChild, SpawnError> {
         let (begun, within) =
             (tokio::time::Instant::now(), options.deadline.unwrap_or(self.awaited.call_timeout));
@@ -152,7 +153,14 @@ impl Core {
         if request.link || monitor.is_some() {
             self.awaited.relations.lock().insert(call, Relation { caller, link: request.link, monitor });
         }
-        if let Err(error) = self.push(&outbox, |outgoing| outgoing.spawn(caller, &request)) {
+        let queued = self.push(&outbox, |outgoing| {
+            if is_supervised {
+                outgoing.spawn_supervised(caller, &request)
+            } else {
+                outgoing.spawn(caller, &request)
+            }
+        });
+        if let Err(error) = queued {
             self.call_ended(call, Err(CallError::NotSent));
             return Err(error.into());
         }
@@ -170,11 +178,14 @@ impl Core {
         spawner: &Principal,
         caller: Pid,
         request: &SpawnRequest,
+        is_supervised: bool,
     ) {
         let bound_to = request.bound.then_some(connection);
         let entry = Child { spawner: spawner.clone(), factory: request.factory.clone(), bound_to };
-        let started =
-            self.peers.by_connection(connection).map(|_| self.start(connection, caller, request, entry));
+        let started = self
+            .peers
+            .by_connection(connection)
+            .map(|_| self.start(connection, caller, request, entry, is_supervised));
         self.children.lock().release(spawner);
         let Some(started) = started else { return };
         let is_sent = self.reply_to_spawn(connection, caller, request, started.clone());
@@ -217,6 +228,7 @@ impl Core {
         caller: Pid,
         request: &SpawnRequest,
         entry: Child,
+        is_supervised: bool,
     ) -> Result<Pid, SpawnRefusal> {
         if self.is_leaving() {
             return Err(SpawnRefusal::Limited);
@@ -241,6 +253,10 @@ impl Core {
                 self.runtime.release(child);
             }
             return Err(SpawnRefusal::NameTaken);
+        }
+        // A process that ran before the request may serve others, and must not end with this caller.
+        if is_supervised && is_new {
+            self.runtime.set_remote_parent(child, caller);
         }
         if request.link {
             let _ = self.runtime.deliver(caller, child.serial(), Signal::Link);

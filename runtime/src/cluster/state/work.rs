@@ -12,8 +12,14 @@ use super::attach::Asker;
 /// Work that must run without the engine's lock.
 #[derive(Debug)]
 pub(crate) enum Work {
-    /// Run a factory for a peer.
-    Spawn { connection: PeerConnectionId, spawner: Principal, caller: Pid, request: SpawnRequest },
+    /// Run a factory for a peer; `is_supervised` if the caller is to be the child's parent.
+    Spawn {
+        connection: PeerConnectionId,
+        spawner: Principal,
+        caller: Pid,
+        request: SpawnRequest,
+        is_supervised: bool,
+    },
     /// Answer a peer's query.
     AnswerQuery { asker: Asker, query: Query },
     /// A local process lost a global name.

@@ -164,13 +164,14 @@ pub(crate) fn put_signal(out: &mut BytesMut, from: u64, to: u64, signal: &Signal
     end(out, start);
 }
 
-/// Appends a remote spawn by process `from`.
-pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest) {
+/// Appends a remote spawn by process `from`; `is_supervised` if that process is to be the child's parent.
+pub(crate) fn put_spawn(out: &mut BytesMut, from: u64, request: &SpawnRequest, is_supervised: bool) {
     let start = put_number(out, kind::SPAWN, from, TargetRef::Serial(0), request.call);
     let flags = u8::from(request.link)
         | u8::from(request.monitor.is_some()) << 1
         | u8::from(request.register.is_some()) << 2
-        | u8::from(request.bound) << 3;
+        | u8::from(request.bound) << 3
+        | u8::from(is_supervised) << 4;
     out.put_u8(flags);
     varint::put(out, u64::try_from(request.deadline.as_millis()).unwrap_or(varint::MAX).min(varint::MAX));
     if let Some(reference) = request.monitor {

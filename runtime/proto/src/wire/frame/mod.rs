@@ -22,7 +22,7 @@ mod tests;
 pub use self::content::{BulkKind, Frame, FrameBody, FrameError};
 pub use self::decode::read;
 pub(crate) use self::decode::{
-    TypedHead, is_bulk, is_fence, is_message, read_from, read_message, read_typed,
+    TypedHead, is_bulk, is_fence, is_message, is_supervised, read_from, read_message, read_typed,
 };
 pub use self::encode::put_message;
 pub(crate) use self::encode::{

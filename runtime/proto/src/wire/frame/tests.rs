@@ -256,9 +256,13 @@ fn a_spawn_and_its_replies_round_trip() {
         deadline: Duration::from_millis(1500),
         args: Bytes::from_static(b"from 10"),
     };
-    let mut out = BytesMut::new();
-    put_spawn(&mut out, 6, &request);
-    assert_eq!(read(&whole(out)).expect("a frame").body, FrameBody::Spawn(request));
+    for supervised in [false, true] {
+        let mut out = BytesMut::new();
+        put_spawn(&mut out, 6, &request, supervised);
+        let frame = whole(out);
+        assert_eq!(read(&frame).expect("a frame").body, FrameBody::Spawn(request.clone()));
+        assert_eq!(is_supervised(&frame), supervised);
+    }
     for result in [
         Ok(()),
         Err(SpawnRefusal::NoFactory),

@@ -147,6 +147,37 @@ fn a_sparse_node_knows_all_members_but_connects_only_where_it_dials() {
 }
 
 #[test]
+fn a_sparse_node_remembers_a_member_while_others_are_connected_to_it() {
+    const FORGET_AFTER: Duration = Duration::from_secs(20);
+
+    let (ca, mut mesh) = (ca(), mesh(1));
+    for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
+        let membership = MembershipConfig { connect_all: false, ..MembershipConfig::default() };
+        let limits = Limits { forget_after: FORGET_AFTER, ..Limits::default() };
+        mesh.add(EngineConfig { limits, ..with(&ca, name, index as u64 + 1, membership) });
+    }
+    let status_of_c = |mesh: &Mesh, node: usize| {
+        statuses(mesh, node).into_iter().find(|(name, _)| name == "c").map(|(_, status)| status)
+    };
+    connect(&mut mesh, 1, 0);
+    connect(&mut mesh, 2, 0);
+    mesh.run_for(2 * FORGET_AFTER);
+    assert_eq!(status_of_c(&mesh, 1), Some(MemberStatus::Discovered));
+
+    // The newcomer can learn of `c` only from a node that was never connected to it.
+    connect(&mut mesh, 3, 1);
+    mesh.run_for(2 * FORGET_AFTER);
+    assert_eq!(status_of_c(&mesh, 3), Some(MemberStatus::Discovered));
+    assert_eq!(mesh.nodes[2].connections().len(), 1, "no node dials it to keep it");
+
+    mesh.crash(2);
+    mesh.run_for(FORGET_AFTER / 2);
+    assert_eq!([1, 3].map(|node| status_of_c(&mesh, node)), [Some(MemberStatus::Discovered); 2]);
+    mesh.run_for(2 * FORGET_AFTER);
+    assert_eq!([1, 3].map(|node| status_of_c(&mesh, node)), [None; 2]);
+}
+
+#[test]
 fn a_hidden_node_is_known_only_to_its_peers() {
     let (ca, mut mesh) = (ca(), mesh(1));
     for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {

@@ -63,6 +63,7 @@ impl Engine {
                 self.members.reset_after_stall(now + self.timeouts().unanswered);
             }
             self.check_certificates(now, host);
+            self.members.note_reachable(now, || self.topology.compute().members);
             self.send_heartbeats(now, due);
         }
         self.check_peers(now, host);

@@ -42,7 +42,7 @@ impl Members {
             if candidates.is_empty() {
                 self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
                 // Gossip may still bring an address.
-                let due = (entry.since + self.forget_after).max(now + NOWHERE_PAUSE);
+                let due = (entry.last_connected() + self.forget_after).max(now + NOWHERE_PAUSE);
                 self.set_due(&name, Some(due));
                 continue;
             }
@@ -168,7 +168,7 @@ impl Members {
                     || entry.wanted.is_some()
                     || connects_by_default(self.dials_all, entry);
                 // A member is forgotten only when it is due, so a long pause must not outlast that time.
-                let forget_at = entry.since + self.forget_after;
+                let forget_at = entry.last_connected() + self.forget_after;
                 let is_forgotten_first = now < forget_at && forget_at < due;
                 let due = if goes_on && !is_forgotten_first { due } else { forget_at };
                 self.set_due(name, Some(due));
@@ -214,7 +214,7 @@ impl Members {
             let first = entry.backoff.first(yields, &mut self.random);
             entry.dial_not_before.map_or(first, |until| first.max(until))
         } else {
-            entry.since + self.forget_after
+            entry.last_connected() + self.forget_after
         };
         self.set_due(name, Some(due));
     }

@@ -38,6 +38,8 @@ pub(super) struct Entry {
     pub(super) left_at: Option<Instant>,
     pub(super) status: MemberStatus,
     pub(super) since: Instant,
+    /// When it was last noted as reachable through other members.
+    pub(super) reached_at: Option<Instant>,
     /// Generation of its connection while it is up.
     pub(super) connection: Option<u64>,
     /// While unreachable: the member does not count as down before this, even if no node sees it.
@@ -78,6 +80,7 @@ impl Entry {
             left_at: None,
             status,
             since: now,
+            reached_at: None,
             connection: None,
             grace: now,
             evidence: None,
@@ -108,6 +111,11 @@ impl Entry {
     /// Whether it is lost, and another member is connected at its last address.
     pub(super) fn is_displaced(&self, occupied: &BTreeSet<SocketAddr>) -> bool {
         self.connection.is_none() && self.last_addr.is_some_and(|addr| occupied.contains(&addr))
+    }
+
+    /// For a member without a connection: when any node was last known to be connected to it.
+    pub(super) fn last_connected(&self) -> Instant {
+        self.reached_at.map_or(self.since, |at| at.max(self.since))
     }
 
     /// Whether it votes on confirmed names.

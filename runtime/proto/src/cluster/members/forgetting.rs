@@ -2,10 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use super::dials::connects_by_default;
 use super::entry::Entry;
 use super::status::MemberStatus;
 use super::table::Members;
 use crate::id::{NodeId, NodeName};
+
+/// Longest pause between two notes of the members that are reachable through others.
+const REACHABLE_PAUSE_MAX: Duration = Duration::from_secs(60);
 
 impl Members {
     /// Makes room for a node that is about to connect by removing a lost member: first those that left, and
@@ -49,9 +53,39 @@ impl Members {
         Ok(Some(id))
     }
 
+    /// Keeps the members that are reachable through others from being forgotten. Call it with each heartbeat; it asks
+    /// for the `reachable` nodes only now and then.
+    pub(crate) fn note_reachable(&mut self, now: Instant, reachable: impl FnOnce() -> Vec<NodeId>) {
+        // Short beside `forget_after`, because a newcomer inherits the age of the last note through gossip.
+        let pause = (self.forget_after / 16).min(REACHABLE_PAUSE_MAX);
+        if now < *self.reachable_due.get_or_insert(now + pause) {
+            return;
+        }
+        self.reachable_due = Some(now + pause);
+        if self.entries.values().all(|entry| entry.connection.is_some()) {
+            return;
+        }
+
+        for id in reachable() {
+            let entry = self.entries.get_mut(&id.name);
+            let Some(entry) = entry.filter(|entry| entry.id == id && entry.connection.is_none()) else {
+                continue;
+            };
+            entry.reached_at = Some(now);
+
+            // A member that is not dialled is due when it can be forgotten.
+            let is_dialled = entry.status != MemberStatus::Discovered
+                || entry.wanted.is_some()
+                || connects_by_default(self.dials_all, entry);
+            if !is_dialled && !self.dialing.contains(&id.name) {
+                self.set_due(&id.name, Some(now + self.forget_after));
+            }
+        }
+    }
+
     /// Whether a disconnected member has been away long enough to be removed.
     pub(super) fn is_forgotten(&self, entry: &Entry, now: Instant) -> bool {
-        let is_long = now.saturating_duration_since(entry.since) >= self.forget_after;
+        let is_long = now.saturating_duration_since(entry.last_connected()) >= self.forget_after;
         match entry.status {
             MemberStatus::Left => true,
             MemberStatus::Discovered | MemberStatus::Down => {

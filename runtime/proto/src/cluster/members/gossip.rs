@@ -239,7 +239,7 @@ fn to_wire(entry: &Entry, now: Instant) -> control::Member {
         seen: last_addr.as_ref().map(address::bytes).unwrap_or_default(),
         disconnected_s: match entry.connection {
             Some(_) => 0,
-            None => now.saturating_duration_since(entry.since).as_secs(),
+            None => now.saturating_duration_since(entry.last_connected()).as_secs(),
         },
         term: entry.term,
     }

@@ -17,7 +17,7 @@
 //! - There are at most [`Limits::members_max`](crate::limits::Limits::members_max) members (or as many as are
 //!   connected), as many more that are dialled to verify them, and [`DIALS_MAX`](dials::DIALS_MAX) dials.
 //! - Gossip carries how long ago any node was connected to a member, so gossip alone does not keep a dead
-//!   member known.
+//!   member known. A member that is reachable through others counts as connected.
 //! - Time alone never turns a minority into a majority: a lost voter is forgotten only while most voters are
 //!   connected, or on an operator's request.
 

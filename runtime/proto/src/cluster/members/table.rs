@@ -53,6 +53,8 @@ pub(crate) struct Members {
     /// Members to announce to the peers, each with the peer that reported it.
     pub(super) updates: BTreeMap<NodeName, NodeName>,
     pub(super) announce_at: Option<Instant>,
+    /// When to note next which members are reachable through others.
+    pub(super) reachable_due: Option<Instant>,
     /// Members whose on-demand connection failed.
     pub(super) failed_dials: Vec<NodeName>,
     /// Whether some members may be dialled only on demand.
@@ -84,6 +86,7 @@ impl Members {
             charged: 0,
             updates: BTreeMap::new(),
             announce_at: None,
+            reachable_due: None,
             failed_dials: Vec::new(),
             is_sparse,
             random: fastrand::Rng::with_seed(seed),

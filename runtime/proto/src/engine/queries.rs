@@ -124,6 +124,9 @@ impl Engine {
                 Ok(())
             };
         };
+        if !deframer.is_empty() {
+            return Err(further_frame());
+        }
         read_end(connection, id)?;
 
         match asked {
@@ -210,7 +213,11 @@ fn read_end(connection: &mut PeerConnection, id: StreamId) -> Result<(), Stop> {
     let Ok(mut chunks) = receive.read(true) else { return Ok(()) };
     let more = matches!(chunks.next(usize::MAX), Ok(Some(_)));
     let _ = chunks.finalize();
-    if more { Err(CloseReason::protocol("more than one frame in a query or reply").into()) } else { Ok(()) }
+    if more { Err(further_frame()) } else { Ok(()) }
+}
+
+fn further_frame() -> Stop {
+    CloseReason::protocol("more than one frame in a query or reply").into()
 }
 
 fn answered(reply: QueryReply) -> Result<CallOutcome, CallError> {

@@ -238,6 +238,17 @@ fn queries_that_cannot_be_decoded_are_refused_and_the_connection_stays() {
 }
 
 #[test]
+fn a_second_frame_in_the_packet_of_a_query_closes_the_connection() {
+    let (mut mesh, config) = world(&Limits::default());
+    let (mut dialer, code) = open(&mut mesh, &config, hello("x", 9));
+    assert_eq!(code, None);
+
+    let id = dialer.quic.streams().open(Dir::Bi).expect("a stream is free");
+    dialer.quic.send_stream(id).write(&with_length(&Query::default()).repeat(2)).expect("it is open");
+    assert_eq!(dialer.run_for(&mut mesh, MOMENT), Some(0x14));
+}
+
+#[test]
 fn a_query_that_overtakes_the_confirmation_waits_for_it() {
     let (mut mesh, config) = world(&Limits::default());
     let mut dialer = Dialer::new(&mesh, config, addr(1));

@@ -155,7 +155,9 @@ pub struct Limits {
     /// Links and monitors across one connection, plus unlinks and expired spawns that the peer has not
     /// answered. Default 262,144.
     pub watches_per_connection_max: usize,
-    /// Known other nodes, connected or not. Default 4,096.
+    /// Members above which reports of further nodes are ignored. For a node that is dialled only on demand, all known
+    /// members count. For a node of the mesh, only the reported members that await their first handshake count. A node
+    /// that connects is always accepted. Default 4,096.
     pub members_max: usize,
     /// Connected clients that use the same certificate. Default 1,024.
     pub clients_max: usize,

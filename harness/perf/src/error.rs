@@ -45,8 +45,7 @@ impl Error {
         match self {
             Self::Discover(_) | Self::Usage(_) => exit::USAGE,
             Self::Scenario(_) | Self::Document(_) => exit::BAD_FILE,
-            Self::Trial(TrialError::Interrupted) => exit::INTERRUPTED,
-            Self::Trial(_) => exit::UNSUPPORTED,
+            Self::Trial(error) => error.exit_code(),
             Self::Io(_) => exit::INTERNAL,
         }
     }
@@ -95,4 +94,60 @@ pub enum TrialError {
     /// The program's results are of a later version than this one reads.
     #[error("the results of the suite cannot be read: {0}")]
     Document(FormatError),
+}
+
+impl TrialError {
+    /// The exit code of the cause. It compares bytes, because a `const fn` cannot compare strings.
+    const fn exit_code(&self) -> u8 {
+        match self {
+            Self::Start { .. } => exit::USAGE,
+            // A run that exceeds its own `timeout` fails too.
+            Self::Timeout(_) => exit::EXPECTATION_FAILED,
+            Self::Interrupted => exit::INTERRUPTED,
+            Self::Failed { outcome, .. } => match outcome.as_bytes() {
+                b"fail" => exit::EXPECTATION_FAILED,
+                // A run that has passed is an error only if it lacks figures.
+                b"invalid" | b"pass" => exit::INVALID,
+                b"unsupported" => exit::UNSUPPORTED,
+                _ => exit::INTERNAL,
+            },
+            Self::NoResults { code, .. } => match code.as_bytes() {
+                b"64" => exit::USAGE,
+                b"65" => exit::BAD_FILE,
+                _ => exit::INTERNAL,
+            },
+            Self::Document(_) => exit::BAD_FILE,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_trial_without_figures_has_the_exit_code_of_its_cause() {
+        let failed =
+            |outcome: &str| TrialError::Failed { outcome: outcome.to_owned(), detail: String::new() };
+        let silent = |code: &str| TrialError::NoResults { code: code.to_owned(), detail: String::new() };
+        for (cause, code) in [
+            (failed("fail"), exit::EXPECTATION_FAILED),
+            (failed("invalid"), exit::INVALID),
+            (failed("pass"), exit::INVALID),
+            (failed("unsupported"), exit::UNSUPPORTED),
+            (failed("internal"), exit::INTERNAL),
+            (TrialError::Timeout(Duration::from_secs(1)), exit::EXPECTATION_FAILED),
+            (silent("64"), exit::USAGE),
+            (silent("65"), exit::BAD_FILE),
+            (silent("signal: 6 (SIGABRT)"), exit::INTERNAL),
+            (
+                TrialError::Start { program: PathBuf::new(), source: io::ErrorKind::NotFound.into() },
+                exit::USAGE,
+            ),
+            (TrialError::Interrupted, exit::INTERRUPTED),
+        ] {
+            let error = Error::from(cause);
+            assert_eq!(error.exit_code(), code, "{error}");
+        }
+    }
 }

@@ -1,8 +1,8 @@
 //! The gate: decides whether this build may replace another one.
 //!
-//! The command exits with 64 if there is nothing to compare or a suite does not build, and with 69 if `counts` or
-//! `paired` cannot measure, for example because the head fails the scenario in every run. A load without figures counts
-//! as a failed run, even if its scenario tolerates that.
+//! The command exits with 64 if there is nothing to compare or a suite does not build, and with the
+//! [code of the cause](Error::exit_code) if `counts` or `paired` cannot measure, for example with 1 if the head fails
+//! the scenario in every run. A load without figures counts as an invalid run, even if its scenario tolerates that.
 //!
 //! The result is inconclusive if the base cannot run the scenario of `counts`, if valgrind or strace is missing, or if
 //! no metric could be compared with the base. A metric with `level = "warn"` that cannot be counted for the base does

@@ -22,7 +22,7 @@ use super::pacing::Time;
 use super::payload::Sizes;
 use super::requests::{self, Requester};
 use super::schedule::{self, Rates};
-use super::source::Source;
+use super::source::{self, Source};
 use super::trial::Trial;
 
 /// From this lateness on, a request was sent late.
@@ -45,7 +45,7 @@ pub(super) struct Offer {
     pub(super) warmup: Duration,
     /// The measured time.
     pub(super) length: Duration,
-    /// The seed of the times and sizes.
+    /// The seed of the times and sizes of the first node that sends.
     pub(super) seed: u64,
 }
 
@@ -154,7 +154,9 @@ pub(super) async fn run(
     offer: Offer,
     before_each: impl FnMut(usize) + Send + 'static,
 ) -> Result<Trial, LoadError> {
-    let mut random = Random::apart(offer.seed, "arrivals");
+    let place = source::place(load, from.node.name());
+    let seed = offer.seed.wrapping_add(place);
+    let mut random = Random::apart(seed, "arrivals");
     let warm = offer.warmup.as_nanos() as u64;
     let mut times = |rates: Rates, length| {
         schedule::times(rates, load.model.arrivals(), length, &mut random)
@@ -165,13 +167,17 @@ pub(super) async fn run(
     let requests = measured.len() as u64;
     due.extend(measured.into_iter().map(|time| time.saturating_add(warm)));
     let Some(last) = due.last().copied().filter(|_| requests > 0) else { return Err(LoadError::Nothing) };
+
+    // No seed moves constant arrivals, so the nodes spread their starts over one gap between requests.
+    let nodes = 1 + load.also_from.len() as u64;
+    let stagger = offer.length.mul_f64(place as f64 / (nodes * requests) as f64);
     let schedule = Arc::new(Schedule {
         sent_at: due.iter().map(|_| AtomicU64::new(0)).collect(),
         due,
         give_up: last.saturating_add(SEND_WITHIN.as_nanos() as u64),
         warm,
         meter: from.meter.clone(),
-        time: Time::of(from, LEAD),
+        time: Time::of(from, LEAD + stagger),
     });
     let trial = Trial { times: IntervalHistograms::new(offer.length), ..Trial::new(load, 0) };
     let empty = Answers { trial, service: histogram() };
@@ -179,7 +185,7 @@ pub(super) async fn run(
     let reading = Reading::now(from);
     let Sent { answers: Answers { mut trial, service }, late, delays } = match to {
         Target::Process(to) => {
-            let sizes = Sizes::of(load, offer.seed);
+            let sizes = Sizes::of(load, seed);
             open_messages::send(from, *to, load.senders, sizes, &schedule, &empty, before_each).await?
         }
         Target::Client(client) => requests::open::send(from, client, &schedule, &empty, before_each).await?,

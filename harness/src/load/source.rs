@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::{Clock, ClusterNode, Context, Pid, Received};
+use regatta_scenario::model::Load;
 use tokio::sync::oneshot;
 
 use super::meter::Meter;
@@ -52,6 +53,11 @@ impl Source {
         });
         (process.pid(), result)
     }
+}
+
+/// The place of a node among those that send a load, from 0.
+pub(super) fn place(load: &Load, node: &str) -> u64 {
+    load.also_from.iter().position(|name| name == node).map_or(0, |index| index as u64 + 1)
 }
 
 /// The reply that was received, if it is one.

@@ -14,6 +14,7 @@ use super::http;
 use super::keys::KeyDraw;
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
 use crate::load::error::LoadError;
+use crate::load::source::place;
 
 /// The client of one load on one node.
 pub(crate) struct Requester {
@@ -50,8 +51,7 @@ impl Requester {
             _ => return Err(unknown()),
         };
 
-        let place = load.also_from.iter().position(|node| *node == setup.node).map_or(0, |index| index + 1);
-        let first = || Arc::new(AtomicU64::new(place as u64));
+        let first = || Arc::new(AtomicU64::new(place(load, &setup.node)));
         Ok(Self {
             make,
             keys: KeyDraw::new(requests.keys, &load.id),

@@ -204,6 +204,43 @@ fn no_two_requests_of_a_load_have_one_number() {
     assert_eq!(distinct(|it| it.key), [0, 1, 2].into());
 }
 
+/// When each of two nodes sends 100 requests a second, counted from the start of the load.
+fn times_of_two_nodes(arrivals: &str) -> [Vec<Duration>; 2] {
+    let seen = Arc::new(Mutex::new([Vec::new(), Vec::new()]));
+    let shared = seen.clone();
+    let mut behaviours = Behaviours::default();
+    behaviours.add_request(
+        "ask",
+        |_| Instant::now(),
+        move |begun: Instant, request: LoadRequest| {
+            // The nodes take the numbers in turns.
+            shared.lock()[request.number as usize % 2].push(begun.elapsed());
+            std::future::ready(Ok::<_, &str>(()))
+        },
+    );
+    let keys = format!("from = 'n', model = 'open', rate = 100, duration = '1s', arrivals = '{arrivals}'");
+    run_load(World::Sim, &keys, behaviours);
+
+    seen.lock().clone()
+}
+
+#[test]
+fn the_nodes_of_an_open_load_do_not_send_in_lockstep() {
+    // A timer of tokio may take a millisecond more.
+    let slack = Duration::from_millis(2);
+
+    let [first, second] = times_of_two_nodes("poisson");
+    let gap = |pair: &[Duration]| pair[1] - pair[0];
+    let mut gaps = first.windows(2).map(gap).zip(second.windows(2).map(gap));
+    assert!(gaps.any(|(one, other)| one.abs_diff(other) > slack), "{first:?}\n{second:?}");
+
+    let [first, second] = times_of_two_nodes("constant");
+    assert_eq!([first.len(), second.len()], [100; 2]);
+    let half_gap = Duration::from_millis(5);
+    let is_between = |(one, other): (&Duration, &Duration)| other.abs_diff(*one + half_gap) <= slack;
+    assert!(first.iter().zip(&second).all(is_between), "{first:?}\n{second:?}");
+}
+
 #[cfg(all(target_os = "linux", not(regatta_portable)))]
 mod http {
     use std::net::SocketAddr;

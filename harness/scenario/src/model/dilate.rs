@@ -5,12 +5,12 @@
 
 use std::num::NonZeroU32;
 
-use super::{Action, CallResult, ConfirmResult, Rule, Scenario};
+use super::{Action, CallResult, ConfirmResult, Rule, Scenario, Spawn, SpawnResult};
 
 impl Scenario {
     /// The same scenario, in which everything that must happen within some time may take `factor` times as long, and so
     /// may the run. What must not happen, how long faults hold and how long loads last stays as it is, and so does a
-    /// step whose call or name must be refused in time: it would only wait longer.
+    /// step whose call, spawn or name must be refused in time: it would only wait longer.
     #[must_use]
     pub fn dilated(&self, factor: NonZeroU32) -> Self {
         let mut dilated = self.clone();
@@ -21,6 +21,7 @@ impl Scenario {
             let is_refusal = matches!(
                 step.action,
                 Action::Call { expect: CallResult::Timeout, .. }
+                    | Action::Spawn(Spawn { expect: SpawnResult::Timeout, .. })
                     | Action::Confirm { expect: ConfirmResult::Refused, .. }
             );
             if !is_refusal {
@@ -92,5 +93,28 @@ mod tests {
         let actions = |of: &Scenario| of.steps.iter().map(|step| step.action.clone()).collect::<Vec<_>>();
         assert_eq!(actions(&dilated), actions(plain));
         assert_eq!(dilated.expectations[1], plain.expectations[1]);
+    }
+
+    #[test]
+    fn a_spawn_that_must_time_out_keeps_its_deadline() {
+        let text = r#"
+            about = "x"
+
+            [[node]]
+            name = "n"
+            count = 2
+
+            [[step]]
+            spawn = { from = "n1", on = "n2", factory = "echo", label = "prompt" }
+            within = "2s"
+
+            [[step]]
+            spawn = { from = "n1", on = "n2", factory = "echo", label = "late", expect = "timeout" }
+            within = "2s"
+        "#;
+        let plain = &load_str("x.toml", text, &Vocabulary::default()).expect("it is right")[0];
+        let dilated = plain.dilated(NonZeroU32::new(3).expect("three"));
+        let within: Vec<Duration> = dilated.steps.iter().map(|step| step.within).collect();
+        assert_eq!(within, [6 * S, 2 * S]);
     }
 }

@@ -278,6 +278,17 @@ fn accepted_values_that_nothing_measures_fail_the_gate_until_they_are_removed() 
 }
 
 #[test]
+fn an_exact_gate_is_measured_whatever_the_tags_of_its_file() {
+    for tag in ["long", "heavy"] {
+        let folder = project(&steady(&format!(
+            "tags = ['{tag}']\ngate = [{{ metric = 'ask.requests', exact = true }}]"
+        )));
+        ends(&folder, "gate --accept", 0, &["accepted in"]);
+        ends(&folder, "gate", 0, &[]);
+    }
+}
+
+#[test]
 fn a_gate_on_lost_requests_that_is_removed_is_noticed() {
     let requests = "{ metric = 'ask.requests', exact = true }";
     let folder = project(&steady(&format!("gate = [{requests}, {{ metric = 'ask.errors', exact = true }}]")));

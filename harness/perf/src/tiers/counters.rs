@@ -16,7 +16,7 @@ use super::losing_load;
 use crate::error::Error;
 use crate::results::write_text;
 use crate::suite::Program;
-use crate::trial::arm::{Trial, figures_of};
+use crate::trial::arm::{LONG, Trial, figures_of};
 use crate::trial::{Arm, NamedFigures};
 
 /// How many times as many messages the long run has.
@@ -116,7 +116,7 @@ pub(crate) fn run_under(
 ) -> Result<NamedFigures, Error> {
     let arm = Arm { program: program.clone(), scenario: scenario.to_owned(), world: Some(world) };
     let command = arm.command(1);
-    tool.arg(command.get_program()).args(command.get_args());
+    tool.arg(command.get_program()).args(command.get_args()).arg(LONG);
     tool.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut trial = Trial::start(&mut tool, program.stop())?;
     trial.wait(COUNT_TIMEOUT)?;

@@ -28,7 +28,7 @@ use super::{Verdict, losing_load};
 use crate::error::Error;
 use crate::results::{self, Document};
 use crate::suite::{Program, Suite};
-use crate::trial::arm::{Arm, TRIAL_TIMEOUT, figures_of};
+use crate::trial::arm::{Arm, LONG, TRIAL_TIMEOUT, figures_of};
 
 /// What the tier found about one scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -288,7 +288,7 @@ fn path(results: &Path, scenario: &str) -> PathBuf {
 fn measure(program: &Program, file: &Path, cells: &[Scenario]) -> Result<BTreeMap<String, f64>, Error> {
     let arm = Arm { program: program.clone(), scenario: file.to_owned(), world: Some(World::Sim) };
     let seed = cells.first().and_then(|cell| cell.seed).unwrap_or(1);
-    let runs = arm.run(seed, &[], TRIAL_TIMEOUT)?;
+    let runs = arm.run(seed, &[LONG], TRIAL_TIMEOUT)?;
     let mut values = BTreeMap::new();
     for cell in cells {
         let title = cell.cell.to_string();

@@ -21,6 +21,8 @@ use crate::suite::{Program, Stop};
 pub(crate) const TRIAL_TIMEOUT: Duration = Duration::from_secs(120);
 /// The option of `run` that makes a trial take turns.
 pub(super) const IN_TURNS: &str = "--in-turns";
+/// The option of `run` without which it skips a scenario for its tags. A gate skips none.
+pub(crate) const LONG: &str = "--long";
 
 /// A program, and the scenario that it runs.
 #[derive(Debug, Clone)]

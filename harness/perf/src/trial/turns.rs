@@ -10,7 +10,7 @@ use std::process::Stdio;
 
 use regatta_scenario::random::Random;
 
-use super::arm::{Arm, IN_TURNS, NamedFigures, TRIAL_TIMEOUT, Trial, figures_of};
+use super::arm::{Arm, IN_TURNS, LONG, NamedFigures, TRIAL_TIMEOUT, Trial, figures_of};
 use crate::error::TrialError;
 
 /// Runs one trial of each arm and returns their figures, in the order of `arms`. After an error no process is left.
@@ -22,7 +22,7 @@ pub(crate) fn run<const N: usize>(
     let mut trials = Vec::new();
     for arm in arms {
         let mut command = arm.command(seed);
-        trials.push(Trial::start(command.arg(IN_TURNS).stdin(Stdio::piped()), arm.program.stop())?);
+        trials.push(Trial::start(command.args([IN_TURNS, LONG]).stdin(Stdio::piped()), arm.program.stop())?);
     }
     let mut ready = Vec::new();
     for trial in &mut trials {
@@ -124,5 +124,21 @@ echo '{{"scenarios":[{{"outcome":"pass","figures":{{"latency":{{"p50_us":{p50}}}
         let mut missing = good.clone();
         missing.program.path = folder.path().join("nowhere");
         assert!(matches!(run([&good, &missing], 1, &mut random), Err(TrialError::Start { .. })));
+    }
+
+    #[test]
+    fn a_trial_is_measured_whatever_the_tags_of_its_file() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("tagged");
+        let text = r#"#!/bin/sh
+case " $* " in *" --long "*) ;; *) exit 64 ;; esac
+echo '{"scenarios":[{"outcome":"pass","figures":{"latency":{"p50_us":1.0}}}]}'
+"#;
+        fs::write(&path, text).expect("written");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("may be run");
+        let tagged = Arm { program: program(&path), scenario: folder.path().join("any.toml"), world: None };
+
+        let [figures] = run([&tagged], 1, &mut Random::apart(1, "turns")).expect("figures");
+        assert_eq!(figures.get("latency.p50_us"), Some(&1.0));
     }
 }

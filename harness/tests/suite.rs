@@ -66,6 +66,7 @@ fn main() -> ExitCode {
         a_run_that_does_not_repeat_names_the_thread_or_the_socket,
         a_panic_in_a_task_is_a_finding_in_every_world,
         a_service_that_ends_its_program_fails_its_run_and_no_other,
+        a_simulation_whose_program_ends_leaves_a_folder_that_replays,
     ];
     let with_machines = trials![
         the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_the_kernel,

@@ -305,6 +305,15 @@ pub(crate) fn a_service_that_ends_its_program_fails_its_run_and_no_other() {
     ended(project.command("regatta run --world sim").env("REGATTA_ONE_PROCESS", "1"), 3);
 }
 
+pub(crate) fn a_simulation_whose_program_ends_leaves_a_folder_that_replays() {
+    let project = with_mistake("exit", "['sim']");
+    let text = project.suite("regatta run", 1);
+    assert!(text.contains("explained in"), "{text}");
+
+    let text = project.suite("regatta replay", 1);
+    assert!(text.contains("exit status: 3") && text.contains("shop.toml is missing"), "{text}");
+}
+
 /// `explore` changes the scenario that it has read, and the process of a run reads the text again.
 pub(crate) fn explore_tolerates_a_fault_that_does_nothing_also_in_the_file_as_it_is_written() {
     let project = project("worlds = ['sim']\nstep = [{ fault = { drop-nth = 1000 } }, { sleep = '1s' }]");

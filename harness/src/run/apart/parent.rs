@@ -58,6 +58,8 @@ pub(in crate::run) fn simulate(options: &RunOptions, report: &mut RunReport) -> 
                 "the program of the simulation has ended with {status}; what it has printed is above"
             );
             report.add(Outcome::Fail, EXITED, message);
+            // What it has recorded is lost, but only a run with artifacts gets the folder that `replay` needs.
+            report.artifacts = Some(Box::default());
         }
     }
     Ok(())

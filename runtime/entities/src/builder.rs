@@ -1,6 +1,7 @@
 //! Starting to host a kind of entities.
 
 use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -250,6 +251,7 @@ impl<E: Entity> EntitiesBuilder<E> {
     pub async fn host(self, node: &ClusterNode) -> Result<Entities<E>, HostError> {
         let kind = self.into_any();
         kind.check()?;
+        AnyKind::check_tables(std::slice::from_ref(&kind))?;
         Prepared::start_all(vec![kind.prepare(node).await?]).await?;
         Ok(Entities::new(node.runtime()))
     }
@@ -312,6 +314,23 @@ impl AnyKind {
             return Err(StoreError::no_sql().into());
         }
         self.mistake().map_or(Ok(()), |text| Err(HostError::Declaration(text)))
+    }
+
+    /// Refuses a table that two projections of these kinds list.
+    pub(crate) fn check_tables(kinds: &[Self]) -> Result<(), HostError> {
+        let mut owners: BTreeMap<&str, String> = BTreeMap::new();
+        for kind in kinds {
+            for projection in &kind.settings.outbox.projections {
+                let name = format!("{}/{}", kind.name, projection.name);
+                for &table in projection.tables {
+                    let owner = owners.entry(table).or_insert_with(|| name.clone());
+                    if *owner != name {
+                        return Err(HostError::Declaration(projection.table_taken(kind.name, table, owner)));
+                    }
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Opens the store, and waits until the node is ready.

@@ -217,10 +217,11 @@ pub enum HostError {
         kind: String,
     },
     /// A projection with [`TABLES`](crate::Projection::TABLES) has stood still for the [`start_timeout`](crate::EntitiesBuilder::start_timeout),
-    /// and its tables are not up to date. The text names it, and the cause.
+    /// and its tables are not up to date. Or the store has one of its tables for another projection. The text names it, and the cause.
     #[error("{0}")]
     Projection(String),
-    /// A [typed](crate::typed) entity lacks something, such as the function of an effect. The text says what to add.
+    /// A [typed](crate::typed) entity lacks something, such as the function of an effect, or two projections list the same table.
+    /// The text says what to change.
     #[error("{0}")]
     Declaration(String),
 }

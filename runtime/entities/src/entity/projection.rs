@@ -70,7 +70,8 @@ pub trait Projection: 'static {
     /// Each version and each rebuild then gets its own set of tables, and readers change to a set only when it is built. So the
     /// projection changes without an outage.
     ///
-    /// For example, `{orders}` becomes `regatta_orders_v2_1` in the first build of version 2.
+    /// For example, `{orders}` becomes `regatta_orders_v2_1` in the first build of version 2. That name has neither the kind
+    /// nor the projection, so [`host`](crate::EntitiesBuilder::host) refuses a table that another projection has.
     ///
     /// Without any, the statements name the tables themselves, and a rebuild empties them in place. It waits until all hosts have
     /// the same version, and a build with a lower version leaves the tables alone.
@@ -151,6 +152,15 @@ impl AnyProjection {
             sql.text = sql.text.replace(&format!("{{{table}}}"), &build.table_name(table)).into();
         }
         sql
+    }
+
+    /// Why it cannot start if one of its tables belongs to `owner`, such as `cart/orders`.
+    pub(crate) fn table_taken(&self, kind: &str, table: &str, owner: &str) -> String {
+        let name = self.name;
+        format!(
+            "the projection `{kind}/{name}` lists the table `{table}`, which belongs to the projection `{owner}`; \
+             rename the table, and raise the `VERSION` of `{kind}/{name}`"
+        )
     }
 }
 

@@ -136,18 +136,34 @@ impl TableSet {
 
     /// All of a kind, in the order of their ids.
     pub(crate) async fn load(store: &dyn SqlStore, kind: &str) -> Result<Vec<Self>, StoreError> {
-        let prefix = format!("{kind}/");
+        let sets = Self::load_under(store, &format!("{kind}/")).await?;
+        Ok(sets.into_iter().map(|(_, set)| set).collect())
+    }
+
+    /// All of the store, each with its kind, in the order of their kinds and ids.
+    pub(crate) async fn load_all(store: &dyn SqlStore) -> Result<Vec<(String, Self)>, StoreError> {
+        Self::load_under(store, "").await
+    }
+
+    async fn load_under(store: &dyn SqlStore, prefix: &str) -> Result<Vec<(String, Self)>, StoreError> {
         let read = |mut row: SqlRow| {
             let SqlValue::Text(name) = row.remove("name")? else { return None };
             let SqlValue::Bytes(stored) = row.remove("checkpoint")? else { return None };
-            let id = TableSetId::parse(name.strip_prefix(&prefix)?)?;
-            Some(Self { id, checkpoint: Checkpoint::decode(&stored), stored })
+            let (kind, id) = name.split_once('/')?;
+            let id = TableSetId::parse(id)?;
+            Some((kind.to_owned(), Self { id, checkpoint: Checkpoint::decode(&stored), stored }))
         };
 
-        let rows = store.query(Sql::new(LOAD).bind(&prefix), usize::MAX).await?;
-        let mut sets: Vec<_> = rows.into_iter().filter_map(read).collect();
-        sets.sort_by(|one, other| one.id.cmp(&other.id));
+        let rows = store.query(Sql::new(LOAD).bind(prefix), usize::MAX).await?;
+        let mut sets: Vec<(String, Self)> = rows.into_iter().filter_map(read).collect();
+        sets.sort_by(|one, other| (&one.0, &one.1.id).cmp(&(&other.0, &other.1.id)));
         Ok(sets)
+    }
+
+    /// Whether its projection has listed this table, such as `orders`.
+    pub(crate) fn has_table(&self, table: &str) -> bool {
+        let (Some(build), Ok(checkpoint)) = (self.id.build, &self.checkpoint) else { return false };
+        checkpoint.notes.tables.contains(&build.table_name(table))
     }
 
     /// Of the sets of one version in order, the one that readers use.

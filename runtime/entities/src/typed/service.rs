@@ -159,6 +159,7 @@ impl Service {
             kind.check()?;
             kinds.push(kind);
         }
+        AnyKind::check_tables(&kinds)?;
         Ok(kinds)
     }
 }

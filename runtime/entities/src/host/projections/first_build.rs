@@ -78,6 +78,7 @@ async fn keep_up_to_date(host: &Host, projection: AnyProjection, behind: &Behind
                     projector.lead().await
                 }
             }
+            Ok(Err(Obstacle::TableTaken(text))) => return Err(HostError::Projection(text)),
             Ok(Err(obstacle)) => report(host, name, obstacle.to_string()).await,
             Err(why) => report(host, name, format!("it {why}")).await,
         };
@@ -117,7 +118,7 @@ async fn look(
     projector: &mut Projector<'_>,
     goal: &mut Option<Goal>,
 ) -> Result<Option<Vec<u8>>, Obstacle> {
-    let mut sets = projector.reload().await?;
+    let mut sets = projector.reload_unless_taken().await?;
     let current = TableSet::current(&sets);
     let goal = match goal {
         Some(goal) => goal,

@@ -122,6 +122,25 @@ impl<'a> Projector<'a> {
         self.own_sets().await
     }
 
+    /// Does what [`reload`](Self::reload) does, but fails if another projection in the store has one of the tables.
+    ///
+    /// The versions do not matter: the real names would meet at a later version or rebuild.
+    pub(crate) async fn reload_unless_taken(&mut self) -> Result<Vec<TableSet>, Obstacle> {
+        self.sets = None;
+        let mut own = Vec::new();
+        for (kind, set) in TableSet::load_all(self.store).await? {
+            if kind == self.host.kind && set.id.projection == self.projection.name {
+                own.push(set);
+            } else if let Some(table) = self.projection.tables.iter().find(|table| set.has_table(table)) {
+                let owner = format!("{}/{}", kind.escape_debug(), set.id.projection.escape_debug());
+                return Err(Obstacle::TableTaken(self.projection.table_taken(self.host.kind, table, &owner)));
+            }
+        }
+
+        self.sets = Some(own);
+        self.own_sets().await
+    }
+
     /// Begins a rebuild, unless another host has just done so.
     pub(crate) async fn begin_rebuild(&mut self, reason: Reason) -> Result<(), Obstacle> {
         let AnyProjection { name, version, tables, .. } = self.projection;
@@ -342,7 +361,7 @@ impl<'a> Projector<'a> {
         self.is_idle = false;
         let name = self.projection.name;
         let defect = match &obstacle {
-            Obstacle::Other(_) => return Err(obstacle),
+            Obstacle::TableTaken(_) | Obstacle::Other(_) => return Err(obstacle),
             Obstacle::Expired => Defect::Expired,
             Obstacle::UnreadableEvent(_) => {
                 // If another host has come further, this is another event.

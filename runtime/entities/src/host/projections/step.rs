@@ -31,6 +31,9 @@ pub(crate) enum Obstacle {
     /// Another build may be able to read it.
     #[error("{0}")]
     UnreadableEvent(String),
+    /// Another projection has one of its tables. Waiting does not help.
+    #[error("{0}")]
+    TableTaken(String),
     #[error("{0}")]
     Other(String),
 }

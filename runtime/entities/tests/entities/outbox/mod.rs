@@ -16,3 +16,4 @@ mod released;
 mod rights;
 mod rollout;
 mod sql;
+mod tables;

@@ -256,6 +256,26 @@ async fn cancel_tells_whether_anything_matches() {
 }
 
 #[tokio::test]
+async fn a_command_for_a_kind_says_that_sent_messages_need_a_key() {
+    let cluster = Cluster::default();
+    for (line, skips_sent) in [
+        ("entity cancel cart --all", true),
+        ("entity cancel cart --all --dry-run", true),
+        ("entity cancel cart --id 7", true),
+        ("entity retry cart --now", true),
+        ("entity waiting cart", true),
+        ("entity cancel cart/ann --all", false),
+        ("entity cancel cart --effect charge", false),
+        ("entity waiting cart --only messages", false),
+    ] {
+        let response = cluster.run(line, [empty()]).await;
+        assert_eq!(response.to_string().contains("write cart/KEY"), skips_sent, "{line}: {response}");
+        assert_eq!(response.summary.contains_key("skips_sent"), skips_sent, "{line}");
+        assert_eq!(response.exit_code(), 0, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn a_long_erasure_is_awaited_with_the_same_request() {
     let cluster = Cluster::default();
     let mut projection = ProjectionReport::default();

@@ -44,7 +44,7 @@ impl ListWaiting {
 
         // One row beyond the limit tells that there are more.
         let limit = self.limit.limit as usize;
-        let mut search = Search::new(&self.target, filter, self.payloads);
+        let mut search = Search::new(&self.target, filter.clone(), self.payloads);
         let mut found = Vec::new();
         while search.has_more && found.len() <= limit && !inquiry.is_interrupted() {
             found.extend(search.next_page(inquiry, &mut hosts).await?);
@@ -53,7 +53,10 @@ impl ListWaiting {
         found.truncate(limit);
 
         let if_empty = if more { "interrupted before anything was found" } else { "nothing waits" };
-        Ok(Response::of(table(&self.target.kind, &found, self.payloads), if_empty).with_more(more))
+        let mut response =
+            Response::of(table(&self.target.kind, &found, self.payloads), if_empty).with_more(more);
+        note_skipped_sent(&mut response, &self.target, filter.as_ref());
+        Ok(response)
     }
 }
 
@@ -91,6 +94,17 @@ impl Search {
             }
         }
         Ok(found)
+    }
+}
+
+/// Tells if the filter chooses sent messages that a [`Search`] cannot find. They are stored with their receivers.
+pub(super) fn note_skipped_sent(response: &mut Response, target: &Key, filter: Option<&WorkFilter>) {
+    if target.key.is_empty() && filter.is_none_or(|filter| filter.work() == WorkType::Any) {
+        let kind = &target.kind;
+        response.summary.insert("skips_sent", true.into());
+        response.lines.push(format!(
+            "note: this does not search for messages sent to other kinds; to include those of an entity, write {kind}/KEY"
+        ));
     }
 }
 

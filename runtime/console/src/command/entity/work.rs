@@ -12,7 +12,7 @@ use super::hosts::Hosts;
 use super::key::Key;
 use super::parked::{LIMIT_MAX, Unpark};
 use super::selector::Selector;
-use super::waiting::Search;
+use super::waiting::{Search, note_skipped_sent};
 use crate::inquiry::{Inquiry, Result};
 use crate::response::Response;
 use crate::table::{Table, row};
@@ -125,6 +125,7 @@ impl Sweep {
         }
 
         let mut response = Response::of(table, "nothing matches").with_more(listed.len() > self.keys_max);
+        note_skipped_sent(&mut response, &self.target, self.filter.as_ref());
         response.summary.insert("dry_run", self.dry_run.into());
         response.lines.extend(self.dry_run.then(|| "dry run: nothing was changed".to_owned()));
         Ok(response)

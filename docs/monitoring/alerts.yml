@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node }} has lost a confirmed name"
-          description: "The node did not reach a majority, or its roster, for a whole lease. Its log tells which name."
+          description: "The node did not reach a majority, or its roster, for a whole lease. With a roster, it may instead have stood aside because it cannot reach other members, found that the roster no longer lists the name, or shut down while it held the name. Its log tells which name."
 
       - alert: RegattaCertificateExpiring
         expr: regatta_certificate_expiry_timestamp_seconds - time() < 6 * 3600

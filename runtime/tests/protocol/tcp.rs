@@ -1,12 +1,14 @@
-//! Which path a dial takes. The streams themselves are tested in `cluster::tcp`, and under faults in `scenarios/tcp`.
+//! Which path a dial takes, and how long a stream lingers. The streams themselves are tested in `cluster::tcp`, and under faults in `scenarios/tcp`.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use regatta::Limits;
-use regatta::net::{PathKind, Route, TcpMode};
+use regatta::net::{PathKind, Route, StreamEvent, TcpMode};
 use regatta_proto::host::{ConnectError, Event};
 use regatta_proto::limits::NEXT_PATH_AFTER;
+use regatta_proto::signal::TargetRef;
 use regatta_proto::testing::{Mesh, Path};
 
 use super::world::{SOON, ca, certified, connect, dial, engine, issue, rejected};
@@ -15,6 +17,28 @@ fn nodes(names: &[&str], mode: TcpMode) -> Mesh {
     let mut mesh = certified(1, names, &Limits::default());
     mesh.nodes.iter_mut().for_each(|node| node.engine.set_tcp(mode));
     mesh
+}
+
+fn pair_over_tcp() -> Mesh {
+    let mut mesh = nodes(&["a", "b"], TcpMode::Prefer);
+    mesh.path = Path { latency: Duration::from_millis(10), ..Path::default() };
+    connect(&mut mesh, 0, 1);
+    mesh.run_for(SOON);
+    assert_eq!(mesh.nodes[0].engine.path_to("b"), Some(PathKind::Tcp));
+    mesh
+}
+
+/// Shuts `a` down with a message that the crashed `b` never acknowledges. Returns the route of their stream.
+fn shut_down_unheard(mesh: &mut Mesh) -> Route {
+    mesh.crash(1);
+    mesh.send(0, "b", |out| {
+        out.message(1, TargetRef::Serial(9), b"last").expect("it fits");
+    });
+    mesh.act(0, |now, engine, host| {
+        engine.shutdown(now, host);
+        engine.process(now, host);
+        Route::decode(engine.poll_transmit(now, 1, &mut Vec::new()).expect("the end of the lane").destination)
+    })
 }
 
 fn dials_ended(mesh: &Mesh) -> usize {
@@ -114,4 +138,46 @@ fn a_refusal_and_a_shutdown_end_the_dial_on_all_paths() {
     mesh.act(0, |now, engine, host| engine.shutdown(now, host));
     mesh.run_for(SOON);
     assert_eq!((mesh.nodes[0].dialed(token), dials_ended(&mesh)), (Some(&Err(ConnectError::Shutdown)), 2));
+}
+
+#[test]
+fn a_stream_lingers_until_the_goodbye_is_answered() {
+    for leaver in [0, 1] {
+        let mut mesh = pair_over_tcp();
+        mesh.act(leaver, |now, engine, host| engine.shutdown(now, host));
+        assert!(mesh.run_until(SOON, |mesh| mesh.nodes[leaver].engine.has_lingering_streams()));
+
+        let goodbye = mesh.elapsed();
+        assert!(mesh.run_until(SOON, |mesh| !mesh.nodes[leaver].engine.has_lingering_streams()));
+        assert!(mesh.elapsed() - goodbye < 3 * mesh.path.latency, "the answer takes one round trip");
+        assert_eq!(mesh.nodes[1 - leaver].downs(), 1);
+    }
+}
+
+#[test]
+fn a_stream_to_a_silent_peer_outlives_its_connection_by_less_than_a_second() {
+    let mut mesh = pair_over_tcp();
+    shut_down_unheard(&mut mesh);
+
+    mesh.run_for(Duration::from_millis(870));
+    assert!(mesh.nodes[0].engine.is_drained() && mesh.nodes[0].engine.has_lingering_streams());
+    mesh.run_for(Duration::from_millis(20));
+    assert!(!mesh.nodes[0].engine.has_lingering_streams());
+}
+
+#[test]
+fn a_stream_that_ends_before_or_after_the_goodbye_does_not_linger() {
+    for ends_after_ms in [40, 400] {
+        let mut mesh = pair_over_tcp();
+        let route = shut_down_unheard(&mut mesh);
+        mesh.run_for(Duration::from_millis(ends_after_ms));
+
+        // The second end is that of the attempt to replace the stream.
+        for cause in [ErrorKind::UnexpectedEof, ErrorKind::ConnectionRefused] {
+            let ended = StreamEvent::Ended(cause);
+            mesh.act(0, |now, engine, host| engine.handle_stream_event(now, route, ended, host));
+        }
+        mesh.run_for(Limits::default().leave_timeout);
+        assert!(!mesh.nodes[0].engine.has_lingering_streams());
+    }
 }

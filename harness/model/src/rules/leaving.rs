@@ -109,12 +109,16 @@ fn check_refusals(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, verdict: &mut 
 
 /// What it has accepted before is delivered, and so is what reaches it while it waits for its work to end.
 fn check_messages(facts: &Facts<'_>, node: &Node<'_>, leave: &Op, peer: &Node<'_>, verdict: &mut Verdict) {
+    // Over TCP, the node may go on waiting for another peer to answer its goodbye.
+    let closed = peer.connections_to(node.id).map(|it| it.until.saturating_add(GOODBYE)).max();
+    let ended = closed.map_or(leave.span.until, |closed| closed.min(leave.span.until));
+
     let is_sent = |op: &&Op| {
         let ends = (op.by.incarnation(), op.other().map(Pid::incarnation));
         let is_in_time = ends == (node.id, Some(peer.id)) && op.span.until < leave.span.from
             || ends == (peer.id, Some(node.id))
                 && op.span.from > leave.span.from
-                && op.span.until + 2 * GOODBYE < leave.span.until
+                && op.span.until + 2 * GOODBYE < ended
                 && is_complete(leave);
         matches!(op.act, Act::Send { how: How::Plain | How::Try | How::Unordered, .. } | Act::Cast { .. })
             && op.has_succeeded()

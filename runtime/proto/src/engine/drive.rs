@@ -62,6 +62,7 @@ impl Engine {
         // First, because a stall of this node must be known before peers are judged, also by QUIC's timers.
         self.run_peer_timers(now, host);
         self.close_remaining(now, host);
+        self.close_lingering(now);
         for index in 0..self.connections.len() {
             let Some(connection) = self.connections[index].as_deref_mut() else { continue };
             let tail =
@@ -237,7 +238,9 @@ impl Engine {
         if !self.races.is_empty() {
             self.races.values().for_each(|race| note(race.due()));
         }
-        if !self.shut_down {
+        if self.shut_down {
+            note(self.lingering.values().min().copied());
+        } else {
             note(self.members.next_due());
             note(self.claimant.next_due());
         }
@@ -288,6 +291,9 @@ impl Engine {
         }
         if end.is_none() && connection.phase == Phase::Live {
             end = self.count_held(&mut connection).err().map(Stop::from);
+        }
+        if connection.phase == Phase::Ended {
+            self.stop_lingering_if_answered(&connection);
         }
         if end.is_none() && self.is_flushed(&mut connection) {
             end = Some(Stop::Flushed);

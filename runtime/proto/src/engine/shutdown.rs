@@ -4,6 +4,7 @@
 //! everything including the end of the streams. A peer reads all received data before it handles the close
 //! frame. Connections that take longer than [`Limits::leave_timeout`](crate::limits::Limits::leave_timeout)
 //! are closed without waiting. Data from peers is still accepted during the shutdown.
+//! A [TCP stream](super::tcp) then lingers until its close frame has arrived.
 
 use std::time::Instant;
 
@@ -64,6 +65,7 @@ impl Engine {
     }
 
     pub(super) fn goodbye(&mut self, now: Instant, index: ConnectionIndex, host: &mut impl Host) {
+        self.linger(now, index);
         let goodbye = CloseReason::new(CloseCode::Shutdown, "node shutdown");
         self.end(now, index, DisconnectReason::Shutdown, Some(&goodbye), host);
     }

@@ -96,6 +96,8 @@ pub struct Engine {
     pub(super) shut_down: bool,
     /// During shutdown: when connections are closed even if they still have data to send.
     pub(super) shutdown_deadline: Option<Instant>,
+    /// During shutdown: the TCP streams that may still hold a goodbye, and until when each stays open.
+    pub(super) lingering: BTreeMap<Route, Instant>,
     /// When a transmit has left work for [`process`](Self::process).
     pub(super) process_due: Option<Instant>,
 }
@@ -195,6 +197,7 @@ impl Engine {
             stats: NodeStats::default(),
             shut_down: false,
             shutdown_deadline: None,
+            lingering: BTreeMap::new(),
             process_due: None,
         }
     }

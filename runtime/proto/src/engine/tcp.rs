@@ -5,6 +5,9 @@
 //! - **A connection outlives its stream.** The dialer opens another when that ends, or when a heartbeat is not acknowledged in
 //!   time. TCP doubles its pauses after a cut, and insists on old data when the path narrows; on a new stream, QUIC repeats the urgent
 //!   data first. To the acceptor, the dialer has [moved](super::path).
+//! - **A stream outlives its goodbye.** The close frame waits behind all that TCP has not sent yet, and a kernel drops that as soon as
+//!   the peer sends anything to a closed socket. So at a shutdown the stream *lingers* until the peer answers with a close frame of
+//!   its own or ends the stream, for at most [`LINGER_MAX`].
 
 use std::io;
 use std::sync::Arc;
@@ -24,6 +27,8 @@ use crate::route::{PathKind, Route, StreamCommand, StreamEvent, TcpMode};
 pub(crate) struct TcpState {
     /// Whether the stream takes nothing for now.
     pub(super) is_blocked: bool,
+    /// Whether the stream has ended or was reset, and no other has taken its place.
+    has_ended: bool,
     /// The stream that the socket keeps for this connection.
     kept: Option<Route>,
     /// When the dialer last asked for a stream.
@@ -51,6 +56,7 @@ impl TcpState {
         let opens = route.kind() == PathKind::Tcp && side != Side::Acceptor;
         Self {
             is_blocked: opens,
+            has_ended: false,
             kept: opens.then_some(route),
             asked_at: now,
             opened_at: None,
@@ -95,6 +101,12 @@ impl Engine {
         self.connections.iter().flatten().any(|it| it.peer.is_some() && it.tcp.opened_at.is_some())
     }
 
+    /// Whether a goodbye may still be on its way in a TCP stream. If the socket is closed now, the peer may take the shutdown for a crash.
+    #[must_use]
+    pub fn has_lingering_streams(&self) -> bool {
+        !self.lingering.is_empty()
+    }
+
     /// Adds to [`NodeStats::tcp_refused`](super::NodeStats::tcp_refused).
     pub fn count_refused_streams(&mut self, count: u64) {
         self.stats.tcp_refused += count;
@@ -108,6 +120,10 @@ impl Engine {
         event: StreamEvent,
         host: &mut impl Host,
     ) {
+        if matches!(event, StreamEvent::Ended(_)) {
+            self.lingering.remove(&route);
+        }
+
         // A hostile member can move several connections to one stream.
         for index in 0..self.connections.len() as ConnectionIndex {
             let Some(connection) = self.connections[index as usize].as_deref_mut() else { continue };
@@ -116,6 +132,7 @@ impl Engine {
             }
 
             connection.tcp.is_blocked = matches!(event, StreamEvent::Full | StreamEvent::Ended(_));
+            connection.tcp.has_ended = matches!(event, StreamEvent::Ended(_));
             match event {
                 StreamEvent::Full => continue,
                 StreamEvent::Writable => {}
@@ -188,6 +205,7 @@ impl Engine {
         let is_busy = tcp.is_blocked || tcp.carried_bytes - before >= BUSY_BYTES;
         if is_late && is_busy && tcp.opened_at.take().is_some() {
             tcp.is_blocked = true;
+            tcp.has_ended = true;
             self.stream_commands.push_back((connection.route, StreamCommand::Reset));
         }
 
@@ -212,13 +230,44 @@ impl Engine {
         self.stream_commands.push_back((route, StreamCommand::Keep));
         connection.tcp.kept = Some(route);
         connection.tcp.is_blocked = false;
+        connection.tcp.has_ended = false;
     }
 
     pub(super) fn close_stream(&mut self, connection: &PeerConnection) {
-        self.stream_commands.extend(connection.tcp.kept.map(|route| (route, StreamCommand::Close)));
+        // QUIC forgets a closed connection after about three round trips. TCP can need more.
+        let route = connection.tcp.kept.filter(|route| !self.lingering.contains_key(route));
+        self.stream_commands.extend(route.map(|route| (route, StreamCommand::Close)));
+    }
+
+    /// Keeps the stream of a live connection open for the goodbye that follows.
+    pub(super) fn linger(&mut self, now: Instant, index: ConnectionIndex) {
+        if let Some(connection) = self.connections[index as usize].as_deref()
+            && connection.phase == Phase::Live
+            && !connection.tcp.has_ended
+            && let Some(route) = connection.tcp.kept
+        {
+            self.lingering.insert(route, now + LINGER_MAX);
+        }
+    }
+
+    pub(super) fn stop_lingering_if_answered(&mut self, connection: &PeerConnection) {
+        if let Some(route) = connection.tcp.kept
+            && connection.quic.stats().frame_rx.connection_close > 0
+        {
+            self.lingering.remove(&route);
+        }
+    }
+
+    /// Closes the streams whose peers have not answered the goodbye in time.
+    pub(super) fn close_lingering(&mut self, now: Instant) {
+        for (route, _) in self.lingering.extract_if(.., |_, until| *until <= now) {
+            self.stream_commands.push_back((route, StreamCommand::Close));
+        }
     }
 }
 
+/// Several round trips of a long path. With the default `leave_timeout`, a silent peer still delays a shutdown by less than a second.
+const LINGER_MAX: Duration = Duration::from_millis(800);
 /// Longer than one timeout of TCP, and short enough to renew a lease on the next stream.
 const PATIENCE_MIN: Duration = Duration::from_millis(500);
 /// More than heartbeats and probes make between two heartbeats.

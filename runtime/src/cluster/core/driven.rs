@@ -159,10 +159,11 @@ impl Driven for DrivenNode {
             return false;
         }
         // `shutdown` says goodbye on every connection under the engine's lock. So once there is no connection
-        // and nothing to send, all peers have heard it.
+        // and nothing to send, all peers have heard it, unless it waits in a TCP stream.
         let engine = self.0.engine.lock();
         engine.connections().next().is_none()
             && engine.is_idle()
+            && !engine.has_lingering_streams()
             && !(self.0.id.is_client() && engine.is_draining_streams())
     }
 

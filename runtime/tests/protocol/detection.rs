@@ -382,6 +382,23 @@ fn a_node_connected_to_others_cannot_be_forgotten() {
 }
 
 #[test]
+fn two_forgotten_nodes_that_each_heard_that_the_other_left_connect_again() {
+    let mut mesh = full(1, 4);
+    mesh.run_for(SOON);
+    mesh.partition(&[&[0, 2], &[1, 3]]);
+    mesh.run_for(3 * SOON);
+
+    // Each of the two is forgotten on the other's side, so neither goes on dialling the other.
+    for (asked, lost) in [(0, "n003"), (1, "n002")] {
+        assert_eq!(mesh.act(asked, |now, engine, host| engine.forget(now, lost, host)), Ok(true));
+    }
+    mesh.run_for(SOON);
+
+    mesh.heal();
+    assert!(mesh.run_until(4 * SOON, |mesh| is_full(mesh, &[0, 1, 2, 3])));
+}
+
+#[test]
 fn a_path_with_heavy_loss_does_not_flap() {
     for (seed, loss_permille) in (0..).zip([500, 600, 650, 700, 750, 800, 900, 600, 650, 700, 750]) {
         let mut mesh = full(seed, 5);

@@ -253,7 +253,7 @@ impl Topology {
     }
 
     /// The nodes that this one can reach, including itself unless it is hidden.
-    fn component(&self) -> BTreeSet<Incarnation> {
+    pub(crate) fn component(&self) -> BTreeSet<Incarnation> {
         let start =
             if self.hidden { self.peers.keys().copied().collect() } else { vec![self.me.incarnation] };
         self.reached(start, BTreeSet::new(), &|_, _| false)

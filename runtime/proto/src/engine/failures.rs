@@ -64,10 +64,21 @@ impl Engine {
             }
             self.check_certificates(now, host);
             self.members.note_reachable(now, || self.topology.compute().members);
+            self.note_returns(now, host);
             self.send_heartbeats(now, due);
         }
         self.check_peers(now, host);
         self.send_connections(now, host);
+    }
+
+    /// Looks for forgotten nodes that have returned to other members.
+    fn note_returns(&mut self, now: Instant, host: &mut impl Host) {
+        // A node that has shut down stays in the view until the peers that missed its goodbye have given it up.
+        let patience = self.limits.down_unanswered_after.saturating_mul(2);
+        let interval = self.limits.heartbeat_interval;
+        if self.members.note_returns(now, interval, patience, || self.topology.component()) {
+            host.event(Event::ViewChanged);
+        }
     }
 
     fn timeouts(&self) -> Timeouts {

@@ -49,7 +49,7 @@ impl Engine {
         !self.shut_down && self.members.request_connection(which, now)
     }
 
-    /// Removes a disconnected node for good, on an operator's request. Its names are free, it is no longer
+    /// Removes a disconnected node until it returns, on an operator's request. Its names are free, it is no longer
     /// dialled, and it stops counting as a voter once its votes have expired. Other members are informed.
     /// Returns whether the node was known.
     ///

@@ -36,6 +36,10 @@ pub(super) struct Entry {
     pub(super) source: Option<NodeName>,
     /// When it left, unless it has been connected since. Gossip of a later start does not make it a voter again.
     pub(super) left_at: Option<Instant>,
+    /// Whether this incarnation has left only by the word of an operator or of another member, and so may be running.
+    pub(super) may_return: bool,
+    /// If it may return: for how long it has been reachable through other members without a break.
+    pub(super) reachable_for: Duration,
     pub(super) status: MemberStatus,
     pub(super) since: Instant,
     /// When it was last noted as reachable through other members.
@@ -78,6 +82,8 @@ impl Entry {
             is_verified: false,
             source: None,
             left_at: None,
+            may_return: false,
+            reachable_for: Duration::ZERO,
             status,
             since: now,
             reached_at: None,

@@ -1,12 +1,13 @@
-//! Which members are forgotten, and which count as voters.
+//! Which members are forgotten, which of those have returned, and which count as voters.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use super::dials::connects_by_default;
 use super::entry::Entry;
 use super::status::MemberStatus;
 use super::table::Members;
-use crate::id::{NodeId, NodeName};
+use crate::id::{Incarnation, NodeId, NodeName};
 
 /// Longest pause between two notes of the members that are reachable through others.
 const REACHABLE_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -44,13 +45,65 @@ impl Members {
             return Err(id);
         }
         if entry.status != MemberStatus::Left {
-            entry.leave(now);
-            self.failed_dials.extend(entry.wanted.take().map(|_| id.name.clone()));
-            let due = now + self.forget_after;
-            self.set_due(&id.name, Some(due));
+            self.presume_left(&id.name, now);
             self.announce(&id.name, &id.name.clone(), now);
         }
         Ok(Some(id))
+    }
+
+    /// Marks a disconnected member as left, although it has not said so to this node.
+    pub(super) fn presume_left(&mut self, name: &NodeName, now: Instant) {
+        let Some(entry) = self.entries.get_mut(name) else { return };
+        entry.leave(now);
+        (entry.may_return, entry.reachable_for) = (true, Duration::ZERO);
+        self.failed_dials.extend(entry.wanted.take().map(|_| name.clone()));
+        self.set_due(name, Some(now + self.forget_after));
+    }
+
+    /// Discovers anew the members that were presumed to have left, and have been `reachable` through others for
+    /// `patience`. Until a handshake, that lasts only while they stay reachable. Returns whether a status has changed.
+    ///
+    /// Call it with each heartbeat. Each call counts as one `interval`, so that a stall of this node counts for nothing.
+    pub(crate) fn note_returns(
+        &mut self,
+        now: Instant,
+        interval: Duration,
+        patience: Duration,
+        reachable: impl FnOnce() -> BTreeSet<Incarnation>,
+    ) -> bool {
+        if !self.entries.values().any(|entry| entry.may_return) {
+            return false;
+        }
+
+        let reachable = reachable();
+        let mut back = Vec::new();
+        let mut gone = Vec::new();
+        for (name, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.may_return) {
+            if !reachable.contains(&entry.id.incarnation) {
+                entry.reachable_for = Duration::ZERO;
+                if entry.status != MemberStatus::Left {
+                    gone.push(name.clone());
+                }
+                continue;
+            }
+
+            entry.reachable_for = entry.reachable_for.saturating_add(interval);
+            // An unverified member is dialled by default only within the budget of a peer.
+            let escapes_budget =
+                !entry.is_verified && entry.source.is_none() && connects_by_default(self.dials_all, entry);
+            if entry.status == MemberStatus::Left && entry.reachable_for > patience && !escapes_budget {
+                (entry.status, entry.since, entry.dial_not_before) = (MemberStatus::Discovered, now, None);
+                back.push(name.clone());
+            }
+        }
+
+        for name in &back {
+            self.dial_soon(name, now);
+        }
+        for name in &gone {
+            self.presume_left(name, now);
+        }
+        !back.is_empty() || !gone.is_empty()
     }
 
     /// Keeps the members that are reachable through others from being forgotten. Call it with each heartbeat; it asks

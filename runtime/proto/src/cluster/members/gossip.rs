@@ -158,10 +158,9 @@ impl Members {
         (entry.id, entry.term) = (row.id.clone(), entry.term.max(row.term));
         entry.apply(row, now);
         if row.left {
-            entry.leave(now);
-            let due = now + self.forget_after;
-            self.set_due(name, Some(due));
+            self.presume_left(name, now);
         } else if later {
+            entry.may_return = false;
             entry.status = MemberStatus::Discovered;
             entry.since = row.since(now);
             entry.dial_not_before = None;

@@ -11,7 +11,10 @@
 //!   lost.
 //! - A member is *verified* once a handshake of this node has proved its name. Until then it does not vote, and
 //!   is dialled within the budget of the peer that reported it. It is passed on only if this node does not dial it.
-//! - An incarnation that has left, or that a later one has replaced, is never dialled again.
+//! - An incarnation that has said goodbye to this node, or that a later one has replaced, is never dialled again.
+//! - One that was forgotten, or reported as left, may be running. No report brings it back, because a report may be
+//!   stale. It is `Discovered` again once it has been reachable through others for longer than a dead connection
+//!   lasts, and only while it stays so. It votes again after a handshake.
 //! - Connection state carries the connection's generation, so the end of an old connection takes no member
 //!   down.
 //! - There are at most [`Limits::members_max`](crate::limits::Limits::members_max) members (or as many as are

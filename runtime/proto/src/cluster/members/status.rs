@@ -8,7 +8,7 @@ use crate::id::NodeId;
 /// What this node knows about the state of another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemberStatus {
-    /// Reported by other members; never connected to this node.
+    /// Reported by other members; never connected to this node, or not since it was forgotten.
     Discovered,
     /// Connected.
     Up,

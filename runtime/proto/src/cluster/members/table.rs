@@ -130,6 +130,7 @@ impl Members {
             entry.version = 0;
         }
         (entry.is_verified, entry.left_at) = (true, None);
+        entry.may_return = false;
         entry.hidden |= id.is_client();
         entry.status = MemberStatus::Up;
         entry.since = now;

@@ -532,6 +532,85 @@ fn a_lost_node_can_be_forgotten_and_others_are_informed() {
     assert_eq!(dials(&mut members, &mut now, end), []);
 }
 
+/// Node `b`, which has lost `a` in this way, and has then heard from `c` that `a` has left.
+fn told_that_a_left(loss: Loss, now: Instant) -> Members {
+    let mut members = members();
+    members.connection_up(&node("a", 5), 1, addr(1), now);
+    members.connection_down(&node("a", 5), 1, loss, false, now);
+    let left = control::Member { left: true, ..member("a", 5, 1) };
+    members.handle_gossip(&node("c", 1), &says(vec![left]), now);
+    members
+}
+
+/// Runs heartbeats of a second, with a patience of 8 s and this incarnation in the view. Returns the number of dials.
+fn with_view(members: &mut Members, now: &mut Instant, seconds: u32, incarnation: u64) -> usize {
+    const SECOND: Duration = Duration::from_secs(1);
+    let mut count = 0;
+    for _ in 0..seconds {
+        members.note_returns(*now, SECOND, 8 * SECOND, || [Incarnation::from_raw(incarnation)].into());
+        let end = *now + SECOND;
+        count += dials(members, now, end).len();
+    }
+    count
+}
+
+#[test]
+fn a_forgotten_member_is_dialled_only_while_it_stays_reachable_through_others() {
+    let mut now = start();
+    let mut members = told_that_a_left(Loss::Down, now);
+    for _ in 0..3 {
+        assert_eq!(with_view(&mut members, &mut now, 8, 5), 0, "the view may be stale");
+        assert_eq!(with_view(&mut members, &mut now, 1, 1), 0);
+    }
+
+    assert!(with_view(&mut members, &mut now, 10, 5) > 0);
+    assert_eq!(status(&members, "a"), Some(MemberStatus::Discovered));
+    assert_eq!(members.voters(now + DAY, DAY), 1, "only a handshake gives the vote back");
+
+    assert_eq!(with_view(&mut members, &mut now, 60, 1), 0);
+    assert_eq!(status(&members, "a"), Some(MemberStatus::Left));
+}
+
+#[test]
+fn a_forgotten_member_that_has_connected_again_stays_a_voter_when_it_is_lost() {
+    let mut now = start();
+    let mut members = told_that_a_left(Loss::Down, now);
+    members.connection_up(&node("a", 5), 2, addr(1), now);
+    members.connection_down(&node("a", 5), 2, Loss::Down, false, now);
+
+    assert!(with_view(&mut members, &mut now, 60, 1) > 0);
+    assert_eq!((status(&members, "a"), members.voters(now + DAY, DAY)), (Some(MemberStatus::Down), 2));
+}
+
+#[test]
+fn a_member_that_said_goodbye_is_not_dialled_whatever_the_view() {
+    let mut now = start();
+    let mut members = told_that_a_left(Loss::Left, now);
+    assert_eq!(with_view(&mut members, &mut now, 60, 5), 0);
+    assert_eq!(status(&members, "a"), Some(MemberStatus::Left));
+}
+
+#[test]
+fn a_forgotten_sparse_member_that_is_back_is_dialled_on_demand() {
+    let (mut members, mut now) = (members(), start());
+    let sparse = control::Member { sparse: true, ..member("a", 5, 1) };
+    let left = control::Member { left: true, ..sparse.clone() };
+    members.handle_gossip(&node("c", 1), &says(vec![sparse, left]), now);
+    assert!(!members.request_connection(|_| true, now));
+
+    assert_eq!(with_view(&mut members, &mut now, 10, 5), 0);
+    assert!(members.request_connection(|_| true, now));
+}
+
+#[test]
+fn an_invented_member_does_not_escape_the_budget_by_returning() {
+    let (mut members, mut now) = (members(), start());
+    let sparse = control::Member { sparse: true, ..member("a", 5, 1) };
+    let left = control::Member { left: true, ..member("a", 5, 1) };
+    members.handle_gossip(&node("c", 1), &says(vec![sparse, left]), now);
+    assert_eq!(with_view(&mut members, &mut now, 60, 5), 0);
+}
+
 #[test]
 fn an_unreachable_node_is_not_forgotten_silently() {
     let (mut members, mut now) = (members(), start());

@@ -97,10 +97,16 @@ fn play(seed: u64) {
         loss_permille: if seed.is_multiple_of(2) { 0 } else { 20 },
     };
     let all: Vec<usize> = (0..NODES).collect();
-    for node in 1..NODES {
-        mesh.connect(node, 0);
-    }
-    assert!(mesh.run_until(2 * SOON, |mesh| is_full(mesh, &all)), "seed {seed}");
+    // Loss can make a handshake time out. A running node then dials its seed again, but a bare engine does not.
+    let is_formed = (0..2).any(|_| {
+        for node in 1..NODES {
+            if mesh.nodes[node].connections().is_empty() {
+                mesh.connect(node, 0);
+            }
+        }
+        mesh.run_until(SOON, |mesh| is_full(mesh, &all))
+    });
+    assert!(is_formed, "seed {seed}: {}", differences(&mesh));
     let mut incarnation = 100;
     for turn in 0..TURNS {
         let fault = fault(&mut random);

@@ -89,8 +89,8 @@ pub enum ConnectError {
         /// What is wrong with it.
         detail: String,
     },
-    /// One side does not trust the other's certificate. Both need certificates of the same CA, or the same
-    /// shared identity.
+    /// One side does not trust the other's certificate. Both need certificates of the same CA, the same secret,
+    /// or the same shared identity.
     #[error("no mutual trust: {0}")]
     NotTrusted(String),
     /// A node's name does not match its certificate, or is already taken.
@@ -119,8 +119,8 @@ impl ConnectError {
     pub const fn remedy(&self) -> Option<&'static str> {
         match self {
             Self::NotTrusted(_) => Some(
-                "give both nodes certificates of the same CA, or the same shared identity; check that they are not \
-                 expired or revoked, and both clocks",
+                "give both nodes certificates of the same CA, the same secret, or the same shared identity; check \
+                 that certificates are not expired or revoked, and both clocks",
             ),
             Self::Identity(_) => Some(
                 "each running node needs a name of its own, the one in its certificate; if this node was started \

@@ -78,11 +78,8 @@ impl Plan {
 
         let mut plan = Self { main: Vec::new(), minor: minor.main };
         let single = [RoundTrip, Flood, Bulk, Call, Calls, Busy(Body::Kib), Busy(Body::Mib)];
-        let with_few = named(&["zenoh-quic", "zenoh-tls", "rusm-cluster"])?;
-        let with_many = [ours, named(&["erlang-tls"])?].concat();
-        for (systems, in_flight) in [(with_few, &SATURATION[1..3]), (with_many, &SATURATION[2..])] {
-            plan.add(TwoProcessesMtu1500, 1, &[&single, in_flight].concat(), &systems);
-        }
+        let all = [ours, named(&["zenoh-quic", "zenoh-tls", "erlang-tls", "rusm-cluster"])?].concat();
+        plan.add(TwoProcessesMtu1500, 1, &[&single, &SATURATION[1..]].concat(), &all);
         Ok(plan)
     }
 

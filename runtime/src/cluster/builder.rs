@@ -65,6 +65,7 @@ pub struct ClusterNodeBuilder {
     pub(super) forget_after: Option<Duration>,
     pub(super) membership: MembershipConfig,
     pub(super) expected_nodes: Option<usize>,
+    pub(super) expects_serving: bool,
     pub(super) roster: Option<AnyRoster>,
     pub(super) tcp: TcpMode,
     pub(super) spin: Option<Duration>,
@@ -92,6 +93,7 @@ impl ClusterNodeBuilder {
             forget_after: None,
             membership: MembershipConfig::default(),
             expected_nodes: None,
+            expects_serving: false,
             roster: None,
             tcp: TcpMode::Off,
             spin: None,
@@ -213,6 +215,16 @@ impl ClusterNodeBuilder {
     #[must_use]
     pub fn expect_nodes(mut self, count: usize) -> Self {
         self.expected_nodes = Some(count);
+        self
+    }
+
+    /// Makes the HTTP path `/ready` answer 503 until the program calls [`ClusterNode::mark_serving`].
+    ///
+    /// A program usually opens its own port only after the node is [ready](ClusterNode::ready). Without this setting, a load
+    /// balancer that probes `/ready` sends requests to the closed port in between.
+    #[must_use]
+    pub fn expect_serving(mut self) -> Self {
+        self.expects_serving = true;
         self
     }
 

@@ -165,6 +165,7 @@ impl ClusterNodeBuilder {
         let core = Core::new(id, runtime.clone(), engine, addresses, guard, work::perform);
         let rounds = self.roster.map(|roster| roster::Rounds::new(&core, roster));
         core.life.has_discovery.store(!self.discoveries.0.is_empty(), Ordering::Relaxed);
+        core.life.awaits_serving.store(self.expects_serving, Ordering::Relaxed);
         if !runtime.attach_remote(Arc::new(RemoteNodes(Arc::downgrade(&core)))) {
             return Err(BindError::RuntimeInUse);
         }

@@ -75,6 +75,21 @@ fn a_node_is_live_at_once_and_ready_with_a_majority() {
 }
 
 #[test]
+fn ready_can_wait_until_the_program_serves() {
+    run(async {
+        let a = ClusterNode::builder("a", Runtime::new(), &shared()).expect_serving().bind(anywhere());
+        let a = a.expect("it starts");
+        let http = serve(&a);
+
+        assert!(a.ready().await.is_ready(), "the program may wait for the node");
+        assert_eq!(get(http, "/ready"), (503, "not ready: the program does not serve yet\n".to_owned()));
+
+        a.mark_serving();
+        assert_eq!(get(http, "/ready"), (200, "ready\n".to_owned()));
+    });
+}
+
+#[test]
 fn other_requests_are_refused_and_counted() {
     run(async {
         let a = bind("a", &shared());

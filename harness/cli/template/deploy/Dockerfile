@@ -16,9 +16,9 @@ USER 65532:65532
 # TCP is for networks without UDP, and for `kubectl port-forward` and `ssh -L`.
 ENV LISTEN=0.0.0.0:3000 REGATTA_ADDRESS=0.0.0.0:4370 REGATTA_TCP=fallback REGATTA_HTTP=0.0.0.0:9370
 EXPOSE 3000 4370/udp 4370/tcp 9370
-# The front's port is open once the node hosts, and `/ready` tells whether it reaches the others.
+# `/ready` succeeds once the API's port is open, and while the node reaches the others.
 HEALTHCHECK --interval=2s --start-period=30s \
-    CMD ["bash", "-c", "exec 4<>/dev/tcp/127.0.0.1/3000 3<>/dev/tcp/127.0.0.1/9370 && printf 'GET /ready HTTP/1.1\\r\\n\\r\\n' >&3 && read -r _ code _ <&3 && [ $code = 200 ]"]
+    CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9370 && printf 'GET /ready HTTP/1.1\\r\\n\\r\\n' >&3 && read -r _ code _ <&3 && [ $code = 200 ]"]
 
 # Without a shell in between, so that the node gets SIGTERM.
 ENTRYPOINT ["shop"]

@@ -26,7 +26,9 @@ async fn main() -> anyhow::Result<()> {
     let settings = NodeSettings::load()?;
     let version = env!("CARGO_PKG_VERSION");
     // The nodes find each other in the store, which also decides who holds each shard.
-    let configure = |node: ClusterNodeBuilder| node.roster(store.clone()).version(version);
+    // `/ready` succeeds only once the port of the API is open.
+    let configure =
+        |node: ClusterNodeBuilder| node.roster(store.clone()).version(version).expect_serving();
     let node = settings.start_with(telemetry.runtime(), configure).await?;
     // From here on, SIGTERM has the node hand its entities over before it exits.
     let left = node.leave_on_signal(settings.leave_within());

@@ -11,12 +11,13 @@ use tokio::net::TcpListener;
 /// Serves the routes until the node begins to [leave](ClusterNode::leave). Then it takes no new requests, and returns when those under
 /// way have their answers. An [`EventStream`](super::EventStream) ends within a few seconds, and its browser resumes on another node.
 ///
-/// A slow client is waited for until 5 s after the node has ended.
+/// It first [tells the node](ClusterNode::mark_serving) that the program serves. A slow client is waited for until 5 s after the node has ended.
 ///
 /// # Errors
 /// The listener has no address.
 pub async fn serve(listener: TcpListener, routes: Router, node: &ClusterNode) -> io::Result<()> {
     tracing::info!(address = %listener.local_addr()?, "serves HTTP");
+    node.mark_serving();
     let watched = node.clone();
     let leaves =
         async move { watched.settled(|node| node.readiness().reasons().contains(&NotReady::Leaving)).await };

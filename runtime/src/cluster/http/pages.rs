@@ -33,10 +33,7 @@ impl Pages {
                 Response::text(Status::Unavailable, "every worker has been blocked for a minute")
             }
             "/live" => Response::text(Status::Ok, "live"),
-            "/ready" => {
-                let readiness = node.readiness();
-                Response::text(if readiness.is_ready() { Status::Ok } else { Status::Unavailable }, readiness)
-            }
+            "/ready" => ready(&node),
             "/metrics" => Response {
                 status: Status::Ok,
                 content_type: exposition::CONTENT_TYPE,
@@ -56,6 +53,18 @@ impl Pages {
         let name = "regatta_http_refused_total";
         describe_counter!(name, Unit::Count, "HTTP connections that were invalid, too slow or too many");
         counter!(name, "node" => node.name().to_owned()).absolute(self.refused.load(Ordering::Relaxed));
+    }
+}
+
+/// The node's own reasons come first, because the program usually waits for the node.
+fn ready(node: &ClusterNode) -> Response {
+    let readiness = node.readiness();
+    if !readiness.is_ready() {
+        Response::text(Status::Unavailable, readiness)
+    } else if node.core().life.awaits_serving.load(Ordering::Relaxed) {
+        Response::text(Status::Unavailable, "not ready: the program does not serve yet")
+    } else {
+        Response::text(Status::Ok, readiness)
     }
 }
 

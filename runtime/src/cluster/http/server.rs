@@ -20,7 +20,7 @@ impl ClusterNode {
     /// | Path | Response |
     /// |---|---|
     /// | `/live` | 200, or 503 if every worker has been blocked for a minute |
-    /// | `/ready` | 200 if the node is [ready](Self::readiness), otherwise 503 with the reasons |
+    /// | `/ready` | 200 if the node is [ready](Self::readiness) and the program [serves](Self::mark_serving), otherwise 503 with the reasons |
     /// | `/metrics` | the node's [metrics](Self::record_metrics), in the text format of Prometheus |
     ///
     /// There is no TLS and no authentication, and no request changes the node. A connection carries one request of at

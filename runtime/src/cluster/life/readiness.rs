@@ -159,6 +159,14 @@ impl ClusterNode {
             }
         }
     }
+
+    /// Says that the program now accepts requests, so that the HTTP path `/ready` succeeds whenever the node is ready. Only a
+    /// node with [`expect_serving`](crate::cluster::ClusterNodeBuilder::expect_serving) waits for this call.
+    ///
+    /// `regatta_entities::http::serve` makes the call for you.
+    pub fn mark_serving(&self) {
+        self.core().life.awaits_serving.store(false, Ordering::Relaxed);
+    }
 }
 
 impl Core {

@@ -32,6 +32,8 @@ pub(crate) struct Life {
     pub(crate) has_discovery: AtomicBool,
     /// Whether it has been ready. From then on, the names of a new peer are not waited for.
     pub(crate) was_ready: AtomicBool,
+    /// Whether `/ready` still waits for the program to say that it serves.
+    pub(crate) awaits_serving: AtomicBool,
     /// For how long every worker has been blocked.
     pub(crate) blocked_seconds: AtomicU64,
     /// Whether a simulation blocks them. The loop then runs no process either.

@@ -8,7 +8,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
-use regatta::ClusterNode;
+use regatta::{ClusterNode, Runtime};
 use regatta_entities::http::{EventStream, Problem, serve};
 use regatta_entities::store::Simulated;
 use regatta_entities::typed::{Client, Durable, IdempotencyKey};
@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
 use super::bank::{Account, Book, Garble, Outages, Overdrawn, open};
-use crate::entities::world::{LONG, SHORT, alone, run};
+use crate::entities::world::{LONG, SHORT, alone, identity, run};
 
 struct Front {
     node: ClusterNode,
@@ -230,5 +230,34 @@ fn a_node_that_leaves_ends_its_streams_and_its_front() {
         let ends = reader.expect(&["unavailable null", ""]);
         tokio::join!(front.node.leave(LONG), ends);
         front.served.await.expect("it does not panic").expect("it has served");
+    });
+}
+
+#[test]
+fn the_node_is_reported_as_ready_only_once_its_routes_are_served() {
+    run(async {
+        let builder = ClusterNode::builder("n0", Runtime::new(), &identity()).expect_serving();
+        let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts");
+        let probes = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let address = probes.local_addr().expect("it is bound");
+        node.serve_http(probes).expect("it is served");
+        let probe = async || {
+            let mut stream = TcpStream::connect(address).await.expect("it accepts");
+            stream.write_all(b"GET /ready HTTP/1.0\r\n\r\n").await.expect("it reads");
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.expect("a response");
+            response
+        };
+
+        node.ready().await;
+        assert!(probe().await.starts_with("HTTP/1.1 503"));
+
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        tokio::select! {
+            // The routes start first.
+            biased;
+            served = serve(listener, Router::new(), &node) => panic!("it has ended with {served:?}"),
+            response = probe() => assert!(response.starts_with("HTTP/1.1 200"), "{response}"),
+        }
     });
 }

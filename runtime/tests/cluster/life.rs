@@ -108,6 +108,21 @@ fn a_node_whose_tokio_runtime_ends_says_goodbye() {
     });
 }
 
+#[tokio::test]
+async fn a_node_whose_thread_is_held_up_right_after_its_shutdown_says_goodbye() {
+    let identity = shared();
+    let a = bind("a", &identity);
+    let b = ClusterNode::builder("b", Runtime::new(), &identity).fallback_driver(false).bind(anywhere());
+    let b = b.expect("it starts");
+    let mut events = a.node_events();
+    connect(&b, &a).await;
+    assert_eq!(events.next().await.expect("it runs").change, NodeChange::Up);
+
+    b.shutdown();
+    std::thread::sleep(Duration::from_millis(600));
+    assert_eq!(events.next().await.expect("it runs").change, NodeChange::Left);
+}
+
 #[test]
 fn a_node_does_not_connect_to_itself() {
     run(async {

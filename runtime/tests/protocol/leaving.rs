@@ -7,7 +7,7 @@ use regatta::{ExitReason, Limits};
 use regatta_proto::host::{Event, NodeChange};
 use regatta_proto::signal::Signal;
 use regatta_proto::signal::TargetRef;
-use regatta_proto::testing::Path;
+use regatta_proto::testing::{Node, Path};
 
 use super::detection::{full, story};
 use super::world::{SOON, certified, connect, connected_pair, ends, pid, reference, signals};
@@ -149,6 +149,25 @@ fn a_node_that_exceeds_its_leave_timeout_still_sends_a_close_frame() {
     assert!(mesh.run_until(SOON, |mesh| story(&mesh.nodes[1], "a") == ["left"]), "found out by silence");
     assert!(mesh.elapsed() - start <= LEAVE + mesh.path.latency, "{:?}", mesh.elapsed() - start);
     assert!(mesh.nodes[1].messages().count() < 64, "more than the path takes in that time");
+}
+
+#[test]
+fn a_node_that_stalls_between_its_shutdown_and_its_next_turn_still_sends_a_close_frame() {
+    let mut mesh = connected_pair(1);
+    mesh.run_for(SOON);
+
+    // With nothing to deliver, the connection is closed at once. QUIC then keeps it for a few round trips only.
+    let start = mesh.act(0, |now, _, _| now);
+    let Node { engine, host, .. } = &mut mesh.nodes[0];
+    engine.shutdown(start, host);
+    engine.process(start, host);
+    mesh.pause(0);
+    mesh.run_for(Duration::from_secs(2));
+    mesh.resume(0);
+
+    mesh.run_for(SOON);
+    assert_eq!(story(&mesh.nodes[1], "a").last(), Some(&"left"));
+    assert!(mesh.nodes[0].engine.is_drained());
 }
 
 #[test]

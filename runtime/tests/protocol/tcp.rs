@@ -155,6 +155,25 @@ fn a_stream_lingers_until_the_goodbye_is_answered() {
 }
 
 #[test]
+fn a_stream_waits_for_a_goodbye_that_a_stall_has_delayed() {
+    let mut mesh = pair_over_tcp();
+    let stall_ends = mesh.act(0, |now, engine, host| {
+        engine.shutdown(now, host);
+        engine.process(now, host);
+        assert!(engine.has_lingering_streams(), "with nothing to deliver, it closes at once");
+
+        let stall_ends = now + Duration::from_secs(2);
+        engine.handle_timeout(stall_ends, host);
+        engine.process(stall_ends, host);
+        stall_ends
+    });
+
+    let engine = &mut mesh.nodes[0].engine;
+    assert!(engine.has_lingering_streams());
+    assert!(engine.poll_timeout().is_some_and(|due| due < stall_ends + Duration::from_secs(1)));
+}
+
+#[test]
 fn a_stream_to_a_silent_peer_outlives_its_connection_by_less_than_a_second() {
     let mut mesh = pair_over_tcp();
     shut_down_unheard(&mut mesh);

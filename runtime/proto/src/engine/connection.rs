@@ -184,6 +184,9 @@ pub(crate) struct PeerConnection {
     pub(crate) dirty: bool,
     /// Whether it is in [`Engine::sending`](crate::engine::Engine).
     pub(crate) sending: bool,
+    /// Whether it has been closed since its last turn to send. Its timers wait for that turn: after a stall of this node, they
+    /// would end the connection before its close frame has left.
+    pub(crate) owes_close_frame: bool,
 }
 
 impl PeerConnection {
@@ -243,6 +246,7 @@ impl PeerConnection {
             timeout: None,
             dirty: false,
             sending: false,
+            owes_close_frame: false,
         }
     }
 
@@ -309,6 +313,7 @@ impl PeerConnection {
     pub(crate) fn close(&mut self, now: Instant, code: CloseCode, detail: &str) {
         let reason = Bytes::copy_from_slice(&detail.as_bytes()[..detail.floor_char_boundary(200)]);
         self.loss_probe.closed();
+        self.owes_close_frame = true;
         self.quic.close(now, (code as u32).into(), reason);
     }
 }

@@ -70,7 +70,7 @@ impl Engine {
             let late = connection.open_by.is_some_and(|by| by <= now);
             let checks = connection.contest.as_ref().is_some_and(|contest| contest.check_at <= now);
             let expired = connection.timeout.take_if(|timeout| *timeout <= now).is_some();
-            if expired {
+            if expired && !connection.owes_close_frame {
                 connection.quic.handle_timeout(now);
             }
             if expired || checks {
@@ -324,6 +324,7 @@ impl Engine {
         let Some(mut connection) = self.connections[index as usize].take() else { return };
         self.exchange_events(&mut connection);
         connection.sending = false;
+        connection.owes_close_frame = false;
         connection.timeout = connection.quic.poll_timeout();
         connection.loss_probe.sent(now, &connection.quic);
         if connection.quic.is_drained() {

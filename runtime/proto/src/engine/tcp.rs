@@ -260,6 +260,16 @@ impl Engine {
 
     /// Closes the streams whose peers have not answered the goodbye in time.
     pub(super) fn close_lingering(&mut self, now: Instant) {
+        if self.lingering.is_empty() {
+            return;
+        }
+
+        // A peer's time to answer starts when the goodbye leaves, which a stall of this node can delay.
+        for connection in self.connections.iter().flatten().filter(|connection| connection.owes_close_frame) {
+            if let Some(until) = connection.tcp.kept.and_then(|route| self.lingering.get_mut(&route)) {
+                *until = now + LINGER_MAX;
+            }
+        }
         for (route, _) in self.lingering.extract_if(.., |_, until| *until <= now) {
             self.stream_commands.push_back((route, StreamCommand::Close));
         }

@@ -26,6 +26,8 @@ class Sample:
             self.dropped = {int(number): Drop(why) for number, why in json.loads(memory.read_text()).items()}
         else:
             self.sift(count, check)
+            # Sifting takes minutes, and the build may fail or be interrupted.
+            self.remember(memory)
         while dropped := build(self.first(count)):
             self.dropped |= dropped
 
@@ -33,9 +35,12 @@ class Sample:
         if len(chosen) < count:
             raise CannotMeasure(f"only {len(chosen)} mutants compile")
         self.dropped = {number: drop for number, drop in sorted(self.dropped.items()) if number < max(chosen)}
+        self.remember(memory)
+        return chosen
+
+    def remember(self, memory: Path) -> None:
         memory.parent.mkdir(parents=True, exist_ok=True)
         memory.write_text(json.dumps(self.dropped))
-        return chosen
 
     def sift(self, count: int, check: Compiler) -> None:
         self.dropped = {number: drop for number, mutant in enumerate(self.order) if (drop := obstacle(mutant))}

@@ -21,7 +21,7 @@ APPENDED = {
     "runtime/proto/src/lib.rs": "pub mod mutant;",
     "runtime/src/lib.rs": "pub use regatta_proto::mutant;",
     "runtime/entities/src/lib.rs": "use regatta::mutant;",
-    # As a test of its own crate, the suite would need a second build of everything, with both databases.
+    # As a test of its own crate, the suite would need a second build of everything, also of PostgreSQL's client.
     "harness/cli/Cargo.toml": """
 [[bin]]
 name = "entities"
@@ -30,7 +30,7 @@ path = "../../runtime/entities/tests/simulated.rs"
 [target.'cfg(unix)'.dependencies]
 futures-util.workspace = true
 parking_lot.workspace = true
-regatta-entities = { workspace = true, features = ["simulated", "transfer"] }
+regatta-entities = { workspace = true, features = ["json", "simulated", "sqlite", "transfer"] }
 tracing.workspace = true
 """,
 }

@@ -30,7 +30,12 @@ class Suite:
     name: str
     command: tuple[str, ...]
     is_of_entities: bool
-    seeds_max: int | None = None
+    # How many seeds of the runtime count as one of this suite, whose runs take longer.
+    seed_weight: int = 1
+
+    def share(self, seeds: range) -> range:
+        """The seeds that this suite runs while the runtime runs these."""
+        return range(seeds.start // self.seed_weight, seeds.stop // self.seed_weight)
 
     def judges(self, mutant: Mutant) -> bool:
         return mutant.file.startswith("runtime/entities/") == self.is_of_entities
@@ -38,12 +43,12 @@ class Suite:
 
 SUITES = [
     Suite("runtime", ("regatta", "explore"), is_of_entities=False),
-    Suite("entities", ("entities", "regatta", "explore"), is_of_entities=True),
+    Suite("entities", ("entities", "regatta", "explore"), is_of_entities=True, seed_weight=25),
     Suite(
         "files of entities",
         ("entities", "regatta", "explore", "runtime/entities/tests/scenarios/entities"),
         is_of_entities=True,
-        seeds_max=4,
+        seed_weight=250,
     ),
 ]
 

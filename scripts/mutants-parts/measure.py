@@ -36,7 +36,7 @@ class Measurement:
         for start in range(0, seeds, BLOCK):
             stop = min(start + BLOCK, seeds)
             for suite in SUITES:
-                self.block(suite, range(start, min(stop, suite.seeds_max or stop)))
+                self.block(suite, suite.share(range(start, stop)))
             yield stop
 
     def block(self, suite: Suite, seeds: range) -> None:

@@ -148,6 +148,19 @@ fn variables_are_read_as_they_were_meant() {
 }
 
 #[test]
+fn each_mode_of_tcp_can_be_set() {
+    let folder = folder();
+    for (word, mode) in [("off", "Off"), ("fallback", "Fallback"), ("prefer", "Prefer")] {
+        let from_file = read(folder.path(), &format!("tcp = '{word}'"), &[]);
+        let from_variable = read(folder.path(), "", &[("REGATTA_TCP", word)]);
+        for settings in [from_file, from_variable] {
+            let shown = format!("{:?}", settings.expect(word));
+            assert!(shown.contains(&format!("tcp: {mode},")), "{shown}");
+        }
+    }
+}
+
+#[test]
 fn a_path_that_has_swallowed_the_next_line_of_an_env_file_is_refused() {
     for variable in ["REGATTA_AUDIT", "REGATTA_ACL", "REGATTA_IDENTITY"] {
         let refused = NodeSettings::from_sources(None, [(variable, "a\nREGATTA_NAME=b")]);

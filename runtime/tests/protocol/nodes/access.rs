@@ -59,6 +59,30 @@ fn a_peer_may_do_exactly_what_the_acl_grants() {
     });
 }
 
+#[test]
+fn the_right_to_send_to_a_process_ends_with_its_name_and_does_not_return() {
+    seeded(async |_, world| {
+        let (here, there) = world.pair().await;
+        there.set_acl("grant = { peer = '*', verb = 'send', target = 'cart/*' }".parse().expect("an ACL"));
+        let [first, second] = ["cart/1", "cart/2"].map(|name| {
+            let cart = Recorder::start(there.runtime());
+            there.runtime().register(name, cart.pid).expect("the name is free");
+            cart
+        });
+        let reaches = async |cart: &Recorder| {
+            here.runtime().send(cart.pid, vec![]).await.expect("it is sent");
+            calm().await;
+            !cart.take().is_empty()
+        };
+
+        assert!(reaches(&first).await, "a process with a granted name");
+        there.runtime().unregister("cart/1", first.pid);
+        assert!(!reaches(&first).await, "a process that has lost its name");
+        assert!(reaches(&second).await, "a process that has kept its name");
+        assert!(!reaches(&first).await, "the one without a name, after a message to the other");
+    });
+}
+
 impl Grants {
     fn draw(rng: &mut Rng) -> Self {
         let mut grants = Vec::new();

@@ -101,6 +101,32 @@ fn a_name_is_confirmed_only_with_its_quorum_and_within_the_limit() {
     });
 }
 
+#[test]
+fn a_hidden_or_sparse_node_does_not_count_its_own_vote() {
+    for (hidden, connect_all) in [(true, true), (false, false)] {
+        seeded(async |_, world| {
+            let lease = ms(800);
+            let limits = Limits { lease, ..Limits::default() };
+            let voter = world.node_with("voter", |it| it.limits(limits.clone()));
+            let node =
+                world.node_with("here", |it| it.limits(limits).hidden(hidden).connect_all(connect_all));
+            connect(&node, &voter).await;
+            sleep(2 * lease).await;
+
+            let confirm = |name, quorum| {
+                let options = ConfirmName { quorum, deadline: Some(ms(300)), ..ConfirmName::default() };
+                node.register_global_confirmed(name, idle(node.runtime()), options)
+            };
+            confirm("a", Quorum::Of(1)).await.expect("the voter confirms it");
+            let found = confirm("b", Quorum::Of(3)).await;
+            assert!(
+                matches!(found, Err(ConfirmNameError::NoQuorum { needed: 2, granted: ..=1 })),
+                "one voter of three: {found:?}"
+            );
+        });
+    }
+}
+
 #[derive(Clone, Copy)]
 enum End {
     Shutdown,

@@ -2,6 +2,7 @@
 
 mod bank;
 mod builds;
+mod context;
 mod front;
 mod hosted;
 mod unit;

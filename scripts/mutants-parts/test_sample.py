@@ -84,4 +84,4 @@ class Score(unittest.TestCase):
         manual = (ROOT / "docs/PLANTED.md").read_text()
         self.assertIn(document["command"], manual)
         score = text.splitlines()[-1].removeprefix("finds ")
-        self.assertIn("found " + score.replace(" of ", " of the other ").replace(" mutants", ""), manual)
+        self.assertIn(f"found {score}", manual)

@@ -109,6 +109,16 @@ impl FaultInjector {
         for node in &record.nodes {
             let runs = cluster.is_running(node);
             let FaultKind::Nodes(fault, _) = record.fault.kind else { break };
+
+            // A node that crashes twice has run in between, so these faults do not overlap.
+            let is_crash = matches!(fault, NodeFault::Crash | NodeFault::OutOfMemory);
+            if !is_crash && let Some((other_key, other)) = self.session.faults.latest_like(fault, node) {
+                if other_key < key && runs {
+                    self.return_to(node, other).await?;
+                }
+                continue;
+            }
+
             match fault {
                 // While these wait for their turn at the node, a step or another fault may end or start it.
                 NodeFault::Pause if runs => drop(cluster.pause(node, false).await),
@@ -135,6 +145,23 @@ impl FaultInjector {
         }
         self.session.shared.touch();
         Ok(())
+    }
+
+    /// Gives a node the values of an active fault again, which a later fault of the same kind had replaced.
+    async fn return_to(&self, node: &str, fault: NodeFault) -> Result<(), NodeError> {
+        let cluster = &self.session.cluster;
+        match fault {
+            NodeFault::Clock { offset_ms, drift } => {
+                cluster.tell(node, NodeCommand::Clock { offset_ms, drift }).await
+            }
+            NodeFault::CpuLimit { share } => {
+                cluster.restore_container(node, ContainerChange::Cpus(Some(share))).await
+            }
+            NodeFault::MemoryLimit { bytes } => {
+                cluster.restore_container(node, ContainerChange::Memory(Some(bytes))).await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Ends a fault beside the steps, where an error has no step to fail.

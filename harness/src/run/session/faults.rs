@@ -1,6 +1,7 @@
 //! The faults of a run, and what they did. A run in which a fault had no effect proves nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::discriminant;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
@@ -82,6 +83,17 @@ impl FaultLog {
     pub(crate) fn active_keys(&self, pick: impl Fn(&FaultRecord) -> bool) -> Vec<Key> {
         let faults = self.faults.lock();
         faults.active.iter().copied().filter(|key| pick(&faults.all[key])).collect()
+    }
+
+    /// The latest active fault that was applied to `node`, and that differs from `fault` at most in its values.
+    pub(crate) fn latest_like(&self, fault: NodeFault, node: &str) -> Option<(Key, NodeFault)> {
+        let faults = self.faults.lock();
+        faults.active.iter().rev().find_map(|key| {
+            let record = &faults.all[key];
+            let FaultKind::Nodes(other, _) = record.fault.kind else { return None };
+            let is_like = discriminant(&other) == discriminant(&fault);
+            (is_like && record.nodes.iter().any(|hit| hit == node)).then_some((*key, other))
+        })
     }
 
     /// Whether a fault with this id has started.

@@ -1,10 +1,9 @@
 //! The command `regatta`: one file per verb.
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
-//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `ca` and `secret` manage certificates, and
-//! `acl` checks access rights. `linear` checks linearizability. `new` writes a service to start from.
-//! `node`, `attach` and `top` come from [`regatta_console`]. `compat` keeps the
-//! command lines of earlier releases working.
+//! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
+//! `new` writes a service to start from. `node`, `attach` and `top` come from [`regatta_console`], and `secret`, `ca` and `acl`
+//! from [`regatta_ctl`]. `compat` keeps the command lines of earlier releases working.
 //!
 //! A benchmark or a build script can call the command without starting a program:
 //!
@@ -13,10 +12,7 @@
 //! std::process::exit(code.into());
 //! ```
 
-mod acl;
-mod audit;
 mod bench;
-mod ca;
 mod compat;
 mod completions;
 mod gate;
@@ -24,12 +20,12 @@ mod hand_over;
 mod linear;
 mod new;
 mod output;
-mod secret;
 
 use std::ffi::OsString;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
+use regatta_ctl::{AclArgs, CaArgs, SecretArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
 use regatta_perf::suite::Choice;
@@ -66,9 +62,9 @@ enum Verb {
         #[arg(allow_hyphen_values = true, hide = true)]
         arguments: Vec<OsString>,
     },
-    Secret(secret::SecretArgs),
-    Ca(ca::CaArgs),
-    Acl(acl::AclArgs),
+    Secret(SecretArgs),
+    Ca(CaArgs),
+    Acl(AclArgs),
     Completions(completions::CompletionsArgs),
 }
 
@@ -107,9 +103,9 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Ui(ui) => ui.run(&cli.choice).map_err(Into::into),
             #[cfg(not(feature = "ui"))]
             Verb::Ui { .. } => Err("this build has no `ui`; build it with `--features ui`".to_owned().into()),
-            Verb::Secret(secret) => return secret.run(terminal),
-            Verb::Ca(ca) => return ca.run(terminal),
-            Verb::Acl(acl) => return acl.run(terminal),
+            Verb::Secret(secret) => return secret.run(&mut terminal.out, &mut terminal.err),
+            Verb::Ca(ca) => return ca.run(&mut terminal.out, &mut terminal.err),
+            Verb::Acl(acl) => return acl.run(&mut terminal.out, &mut terminal.err),
             Verb::Completions(completions) => return completions.run(&Cli::command(), terminal),
         };
         result.unwrap_or_else(|error| output::fail(&error, terminal))

@@ -4,10 +4,8 @@
 //! output, errors and notes to the standard error.
 
 mod check;
-mod copied;
 mod explore;
 mod interruption;
-mod lists;
 mod orphans;
 mod previous;
 mod replay;

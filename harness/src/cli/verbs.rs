@@ -9,7 +9,7 @@ use regatta_text::exit;
 
 use super::explore::Explore;
 use super::terminal::{Failure, Terminal};
-use super::{check, copied, replay, run, shrink};
+use super::{check, replay, run, shrink};
 use crate::behaviour::Behaviours;
 use crate::report::output::Output;
 
@@ -117,16 +117,9 @@ pub fn main<C: Parser>(
     if crate::world::run_node_if_asked(behaviours).is_some() {
         return exit::PASS;
     }
-    let arguments = arguments.into_iter().map(|argument| copied::tidy(argument.into()));
-    let arguments = super::lists::tidy(arguments.collect(), C::command);
-    let cli = match C::try_parse_from(arguments) {
+    let cli = match regatta_console::arguments::parse(arguments) {
         Ok(cli) => cli,
-        Err(error) => {
-            let error = regatta_console::arguments::revealed(error);
-            // clap also returns `--help` and `--version` as errors. A failure to print keeps the exit code.
-            let _ = error.print();
-            return if error.use_stderr() { exit::USAGE } else { exit::PASS };
-        }
+        Err(code) => return code,
     };
     // Locking stdout or stderr would block a process of the scenario that prints, until the run ends.
     let (out, err) = (Output::standard(io::stdout()), Output::standard(io::stderr()));

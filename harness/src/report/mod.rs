@@ -11,7 +11,6 @@ pub(crate) mod junit;
 pub(crate) mod kept;
 mod log;
 pub(crate) mod manifest;
-pub(crate) mod output;
 mod packets;
 mod pcap;
 mod perfetto;
@@ -20,3 +19,5 @@ mod scale;
 mod sequence;
 mod tables;
 pub(crate) mod terminal;
+
+pub(crate) use regatta_console::output;

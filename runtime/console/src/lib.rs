@@ -22,6 +22,7 @@
 // |---|---|
 // | `verb` | the command lines of the three verbs |
 // | `arguments` | what the command lines of all verbs and the prompt share |
+// | `output` | the standard streams, for the verbs of other crates |
 // | `node` | a node from a file, with built-in behaviours |
 // | `top` | the full-screen view (feature `top`) |
 // | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
@@ -36,6 +37,7 @@ mod inquiry;
 mod json;
 mod line_reader;
 mod node;
+pub mod output;
 mod own_cluster;
 mod payload;
 mod response;

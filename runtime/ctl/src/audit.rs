@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use regatta::cluster::{AuditError, AuditLog, AuditSummary};
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 use regatta_text::{exit, name_text, plural};
 
 use crate::acl::Answer;

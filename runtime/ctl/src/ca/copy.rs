@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use clap::Args;
 use regatta::NodeName;
 use regatta::cluster::{CaDirectory, IssuedCertificate, Role};
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 
 use super::error::Error;
 use super::text;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use clap::Args;
 use regatta::Identity;
 use regatta::cluster::{CaDirectory, RotationStep};
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 
 use super::copy::{self, Copier};
 use super::error::Error;

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use regatta::Identity;
 use regatta::cluster::{CaDirectory, CertificateError, IssuedCertificate, PeerCertificate, Role};
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 
 use super::error::Error;
 use super::running::{self, Running};

@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Args;
 use regatta::NodeName;
 use regatta::cluster::CaDirectory;
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 
 use super::copy::Copier;
 use super::error::Error;

@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use regatta::Name;
 use regatta::cluster::{DenialReason, PeerCertificate, Right};
 use regatta_console::load_acl;
-use regatta_harness::cli::{Output, Terminal};
+use regatta_console::output::Output;
 use regatta_text::diagnostic::Diagnostics;
 use regatta_text::{exit, name_text};
 
@@ -20,7 +20,7 @@ use crate::audit::Verify;
     after_help = "Exit codes: 0 allowed or intact, 1 denied or broken, 2 an empty log, 64 wrong command line, 65 unusable file."
 )]
 #[command(args = regatta_console::verb::without_suite_options())]
-pub(super) struct AclArgs {
+pub struct AclArgs {
     #[command(subcommand)]
     command: Command,
 }
@@ -51,17 +51,18 @@ struct Check {
 pub(super) type Answer = Result<u8, Box<dyn Error>>;
 
 impl AclArgs {
-    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+    /// Carries out the verb, and returns the exit code.
+    pub fn run(&self, out: &mut Output<'_>, err: &mut Output<'_>) -> u8 {
         let answer = match &self.command {
-            Command::Check(check) => check.run(&mut terminal.out),
-            Command::Verify(verify) => verify.run(&mut terminal.out),
+            Command::Check(check) => check.run(out),
+            Command::Verify(verify) => verify.run(out),
         };
         match answer {
             Ok(code) => code,
             Err(error) => {
                 match error.downcast_ref::<Diagnostics>() {
-                    Some(mistakes) => terminal.err.write_lines(&mistakes.to_string()),
-                    None => writeln!(terminal.err, "error: {error}"),
+                    Some(mistakes) => err.write_lines(&mistakes.to_string()),
+                    None => writeln!(err, "error: {error}"),
                 }
                 exit::BAD_FILE
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use regatta::cluster::{CaDirectory, IdentitySummary};
 use regatta::{Identity, NodeName};
-use regatta_harness::cli::{Output, Terminal};
+use regatta_console::output::Output;
 
 use super::copy::{self, Copier};
 use super::error::Error;
@@ -31,8 +31,7 @@ pub(super) struct Renew {
 }
 
 impl Renew {
-    pub(super) fn run(&self, dir: &Path, terminal: &mut Terminal<'_>) -> Result<(), Error> {
-        let out = &mut terminal.out;
+    pub(super) fn run(&self, dir: &Path, out: &mut Output<'_>, err: &mut Output<'_>) -> Result<(), Error> {
         let (ca, has_renewed) = self.renew(dir, out)?;
         let active = ca.holders().into_iter().filter(|holder| holder.revoked_at.is_none());
         match active.map(|holder| (holder.renew_at(), holder.name)).min() {
@@ -52,7 +51,7 @@ impl Renew {
         loop {
             let result = self.round(dir, &mut copied, out);
             if let Err(error) = &result {
-                writeln!(terminal.err, "error, trying again in {RETRY:?}: {error}");
+                writeln!(err, "error, trying again in {RETRY:?}: {error}");
             }
             std::thread::sleep(if result.is_ok() { INTERVAL } else { RETRY });
         }

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use clap::Args;
 use regatta::Identity;
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 use tracing::Level;
 
 use super::error::Error;

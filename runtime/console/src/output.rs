@@ -22,7 +22,7 @@ pub struct Output<'a> {
     /// Whether a line can be overwritten.
     pub live: bool,
     /// The width of a terminal, in characters.
-    pub(crate) columns: Option<usize>,
+    pub columns: Option<usize>,
     /// Stands for the escape character in painted text. It is random, so that no other text has it.
     escape: String,
     /// Why nothing can be written any more.
@@ -37,7 +37,7 @@ impl<'a> Output<'a> {
     }
 
     /// The standard output or the standard error.
-    pub(crate) fn standard(stream: impl Write + IsTerminal + AsFd + 'a) -> Self {
+    pub fn standard(stream: impl Write + IsTerminal + AsFd + 'a) -> Self {
         let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let live = stream.is_terminal() && !is_dumb;
@@ -83,7 +83,8 @@ impl<'a> Output<'a> {
     }
 
     /// The text in this style, if the output shows colours. For `write!` and `writeln!` of this output.
-    pub(crate) fn paint(&self, text: &str, style: Style) -> String {
+    #[doc(hidden)]
+    pub fn paint(&self, text: &str, style: Style) -> String {
         if self.colour {
             printable(text).style(style).to_string().replace('\x1b', &self.escape)
         } else {
@@ -92,7 +93,7 @@ impl<'a> Output<'a> {
     }
 
     /// Whether nothing can be written any more.
-    pub(crate) const fn is_closed(&self) -> bool {
+    pub const fn is_closed(&self) -> bool {
         self.error.is_some()
     }
 
@@ -100,7 +101,7 @@ impl<'a> Output<'a> {
     ///
     /// # Errors
     /// The first error, unless the reader has gone away.
-    pub(crate) fn finish(&mut self) -> io::Result<()> {
+    pub fn finish(&mut self) -> io::Result<()> {
         self.flush();
         self.error.take().filter(|error| error.kind() != io::ErrorKind::BrokenPipe).map_or(Ok(()), Err)
     }

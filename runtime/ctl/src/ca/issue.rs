@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use regatta::NodeName;
 use regatta::cluster::{CaDirectory, DEFAULT_CLUSTER, IdentityError, IssuedCertificate, Role};
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 
 use super::error::Error;
 use super::text;

@@ -22,14 +22,14 @@ mod text;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use regatta_harness::cli::Terminal;
-use regatta_scenario::exit;
+use regatta_console::output::Output;
+use regatta_text::exit;
 
 /// Manage the certificates of a cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 done, 1 failed or needs attention, 64 wrong command line.")]
 #[command(args = regatta_console::verb::without_suite_options())]
-pub(super) struct CaArgs {
+pub struct CaArgs {
     /// The directory of the CA.
     #[arg(long, global = true, default_value = "certs", display_order = 100, value_parser = regatta_console::arguments::path())]
     dir: PathBuf,
@@ -49,19 +49,20 @@ enum Verb {
 }
 
 impl CaArgs {
-    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
-        let (dir, out) = (&self.dir, &mut terminal.out);
+    /// Carries out the verb, and returns the exit code.
+    pub fn run(&self, out: &mut Output<'_>, err: &mut Output<'_>) -> u8 {
+        let dir = &self.dir;
         let result = match &self.verb {
             Verb::Init(init) => init.run(dir, out),
             Verb::Issue(issue) => issue.run(dir, out),
-            Verb::Renew(renew) => renew.run(dir, terminal),
+            Verb::Renew(renew) => renew.run(dir, out, err),
             Verb::Revoke(revoke) => revoke.run(dir, out),
             Verb::Rotate(rotate) => rotate.run(dir, out),
             Verb::Status(status) => status.run(dir, out),
             Verb::Show(show) => show.run(out),
         };
         let Err(error) = result else { return exit::PASS };
-        writeln!(terminal.err, "error: {error}");
+        writeln!(err, "error: {error}");
         exit::EXPECTATION_FAILED
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::time::{Duration, SystemTime};
 
 use regatta::NodeName;
-use regatta_harness::cli::Output;
+use regatta_console::output::Output;
 use regatta_text::{columns, units};
 use time::OffsetDateTime;
 

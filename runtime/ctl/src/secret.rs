@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use regatta::NodeName;
 use regatta::cluster::{ClusterSecret, IssueOptions, Role};
 use regatta_console::OwnCluster;
-use regatta_harness::cli::{Output, Terminal};
+use regatta_console::output::Output;
 use regatta_text::{exit, name_text, units};
 
 use crate::acl::Answer;
@@ -16,7 +16,7 @@ use crate::acl::Answer;
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 done, 64 wrong command line, 65 no usable secret or folder.")]
 #[command(args = regatta_console::verb::without_suite_options())]
-pub(super) struct SecretArgs {
+pub struct SecretArgs {
     #[command(subcommand)]
     command: Command,
 }
@@ -42,13 +42,14 @@ struct Issue {
 }
 
 impl SecretArgs {
-    pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
+    /// Carries out the verb, and returns the exit code.
+    pub fn run(&self, out: &mut Output<'_>, err: &mut Output<'_>) -> u8 {
         let answer = match &self.command {
-            Command::New => new(&mut terminal.out),
-            Command::Issue(issue) => issue.run(&mut terminal.out),
+            Command::New => new(out),
+            Command::Issue(issue) => issue.run(out),
         };
         answer.unwrap_or_else(|error| {
-            writeln!(terminal.err, "error: {error}");
+            writeln!(err, "error: {error}");
             exit::BAD_FILE
         })
     }

@@ -1,4 +1,4 @@
-"""Does what a new user does, outside the clone: installs the command, writes a service, and tests it with a new lock file."""
+"""Does what a new user does, outside the clone: installs the commands, writes a service, and tests it with a new lock file."""
 
 import os
 import shutil
@@ -50,6 +50,8 @@ class User:
         folder.mkdir()
         install = ["cargo", "install", "--locked", "--debug", f"--config={self.profile}", f"--root={folder}"]
         self.run(folder, folder, *install, *options, "regatta-cli")
+        self.run(folder, folder, *install, *options, "regatta-ctl")
+        self.run(folder, folder, "regatta-ctl", "ca", "init", "london")
         self.run(folder, folder, "regatta", "new", "shop")
         self.run(folder, folder / "shop", "cargo", "test")
 

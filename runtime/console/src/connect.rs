@@ -12,6 +12,7 @@ use regatta_text::diagnostic::suggestion;
 use super::command::Console;
 use crate::arguments::path;
 use crate::own_cluster::OwnCluster;
+use crate::program;
 
 /// The node to attach to.
 #[derive(Debug, Clone, clap::Args)]
@@ -65,7 +66,7 @@ impl Destination {
             return Ok((addrs, listed.and_then(|node| node.identity)));
         }
         let all = LocalNode::all().map_err(|error| error.to_string())?;
-        let first = all.first().ok_or(NO_NODES)?;
+        let first = all.first().ok_or_else(no_nodes)?;
         let name = self.address.as_deref().unwrap_or(first.name.as_str());
         match &all.iter().filter(|node| node.name.as_str() == name).collect::<Vec<_>>()[..] {
             [node] => Ok((vec![node.addr], node.identity.clone())),
@@ -122,6 +123,13 @@ pub fn issuer_of(folder: &Path) -> Result<Issuer, String> {
     }
 }
 
+pub(crate) fn no_nodes() -> &'static str {
+    // `regatta-ctl` has no verb `node`.
+    if program::is_ctl() {
+        "you run no nodes on this machine; give HOST:PORT"
+    } else {
+        "you run no nodes on this machine; start one with `regatta node FILE`, or give HOST:PORT"
+    }
+}
+
 const ISSUER_VARIABLE: &str = "REGATTA_ISSUER";
-pub(crate) const NO_NODES: &str =
-    "you run no nodes on this machine; start one with `regatta node FILE`, or give HOST:PORT";

@@ -23,6 +23,7 @@
 // | `verb` | the command lines of the three verbs |
 // | `arguments` | what the command lines of all verbs and the prompt share |
 // | `output` | the standard streams, for the verbs of other crates |
+// | `program` | whether messages say `regatta` or `regatta-ctl` |
 // | `node` | a node from a file, with built-in behaviours |
 // | `top` | the full-screen view (feature `top`) |
 // | `connect`, `line_reader` | finds a node and connects to its cluster; reads lines, with history and completion |
@@ -40,6 +41,7 @@ mod node;
 pub mod output;
 mod own_cluster;
 mod payload;
+pub mod program;
 mod response;
 mod table;
 #[cfg(feature = "top")]

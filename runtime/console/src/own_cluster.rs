@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use regatta::cluster::{ClusterSecret, IdentityError, IssueOptions, Role};
 use regatta::{Identity, NodeSettings};
 
+use crate::program::with_own_name;
+
 /// A cluster whose secret this program has.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -26,9 +28,8 @@ impl OwnCluster {
     fn read() -> Result<Self, String> {
         // The others may be settings that this build refuses, and the file may have a node's processes.
         let variables = std::env::vars_os().filter(|(name, _)| VARIABLES.iter().any(|wanted| name == wanted));
-        let settings = NodeSettings::from_sources(None, variables).map_err(|error| error.to_string())?;
-        let secret =
-            settings.secret().map_err(|error| error.to_string())?.ok_or("REGATTA_SECRET is blank")?;
+        let settings = NodeSettings::from_sources(None, variables).map_err(with_own_name)?;
+        let secret = settings.secret().map_err(with_own_name)?.ok_or("REGATTA_SECRET is blank")?;
 
         let bound = settings.address();
         let ip = match bound.ip() {

@@ -33,7 +33,7 @@ enum Command {
 
 /// Tell whether an ACL allows the holder of a certificate to do something.
 #[derive(Debug, Args)]
-#[command(after_help = "`regatta ca show` tells whether the certificate is valid.")]
+#[command(after_help = "The command `ca show` tells whether the certificate is valid.")]
 struct Check {
     /// The certificate: a PEM file, or a folder with node.pem or tls.crt.
     cert: PathBuf,

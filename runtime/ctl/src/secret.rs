@@ -33,7 +33,7 @@ enum Command {
 struct Issue {
     /// The operator's name, as ACLs and audit logs have it.
     operator: NodeName,
-    /// The new folder, for `regatta attach --identity`.
+    /// The new folder, for `attach --identity`.
     #[arg(value_parser = regatta_console::arguments::path())]
     folder: PathBuf,
     /// How long the certificate is valid. Only a new secret ends it sooner.

@@ -2,6 +2,8 @@
 
 mod acl;
 mod attach;
+#[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]
+mod c_library;
 mod ca;
 mod check;
 mod conditions;

@@ -12,9 +12,10 @@ use tokio::sync::watch;
 use super::signals::StopSignals;
 use super::support::{UNAVAILABLE, bad_line, fail, with_tokio, without_suite_options};
 use crate::command::{Command, Console};
-use crate::connect::{Destination, NO_NODES};
+use crate::connect::{Destination, no_nodes};
 use crate::line_reader::LineReader;
 use crate::own_cluster::OwnCluster;
+use crate::program;
 use crate::response::Response;
 use crate::table::{Table, row};
 
@@ -48,9 +49,10 @@ impl AttachArgs {
                     .map_or_else(|error| self.unavailable(error.to_string()), |nodes| self.show(&nodes));
             }
             (None, Some(command)) if command.changes_nodes() => {
+                let remedy = format!("{} attach ADDR|NAME COMMAND", program::name());
                 return fail(
                     exit::USAGE,
-                    "this command changes something, so name a node: regatta attach ADDR|NAME COMMAND",
+                    format!("this command changes something, so name a node: {remedy}"),
                 );
             }
             _ => {}
@@ -204,7 +206,7 @@ fn local_nodes() -> io::Result<Response> {
     for node in LocalNode::all()? {
         row!(table, node = node.name.as_str(), address = node.addr.to_string());
     }
-    Ok(Response::of(table, NO_NODES))
+    Ok(Response::of(table, no_nodes()))
 }
 
 /// Returns an exit code. A reader that has gone is no error.

@@ -30,7 +30,8 @@ impl TopArgs {
         use super::support::{UNAVAILABLE, with_tokio};
 
         if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
-            return fail(exit::USAGE, "`top` needs a terminal; for a pipe, use `regatta attach NODE ps`");
+            let remedy = format!("{} attach NODE ps", crate::program::name());
+            return fail(exit::USAGE, format!("`top` needs a terminal; for a pipe, use `{remedy}`"));
         }
         with_tokio(|tokio| match tokio.block_on(self.destination.connect()) {
             Ok((client, console)) => {

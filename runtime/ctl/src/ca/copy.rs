@@ -8,6 +8,7 @@ use clap::Args;
 use regatta::NodeName;
 use regatta::cluster::{CaDirectory, IssuedCertificate, Role};
 use regatta_console::output::Output;
+use regatta_console::program;
 
 use super::error::Error;
 use super::text;
@@ -67,7 +68,11 @@ impl Copier {
                 "  Copy each node's folder to its host. The change takes effect when the node has its files."
             );
         }
-        writeln!(out, "  `regatta ca status --connect HOST:PORT` shows whether all nodes are up to date.");
+        writeln!(
+            out,
+            "  `{} ca status --connect HOST:PORT` shows whether all nodes are up to date.",
+            program::name()
+        );
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use clap::Args;
 use regatta::NodeName;
 use regatta::cluster::{CaDirectory, DEFAULT_CLUSTER, IdentityError, IssuedCertificate, Role};
 use regatta_console::output::Output;
+use regatta_console::program;
 
 use super::error::Error;
 use super::text;
@@ -69,7 +70,7 @@ fn issue(
 ) -> Result<(), Error> {
     let issued = ca.issue(role, names, lifetime.valid_for)?;
     if issued.is_empty() {
-        writeln!(out, "Next:\n  `regatta ca issue NAME...` issues certificates to nodes.");
+        writeln!(out, "Next:\n  `{} ca issue NAME...` issues certificates to nodes.", program::name());
         return Ok(());
     }
     report("Issued", &ca, &issued, out);
@@ -84,7 +85,7 @@ fn issue(
         }
         Role::Operator => "`regatta ca renew` keeps the folder valid, but does not copy it.",
     };
-    writeln!(out, "  {renewal}");
+    writeln!(out, "  {}", program::with_own_name(renewal));
     Ok(())
 }
 

@@ -23,6 +23,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use regatta_console::output::Output;
+use regatta_console::program;
 use regatta_text::exit;
 
 /// Manage the certificates of a cluster.
@@ -62,7 +63,7 @@ impl CaArgs {
             Verb::Show(show) => show.run(out),
         };
         let Err(error) = result else { return exit::PASS };
-        writeln!(err, "error: {error}");
+        writeln!(err, "error: {}", program::with_own_name(error));
         exit::EXPECTATION_FAILED
     }
 }

@@ -8,6 +8,7 @@ use clap::Args;
 use regatta::cluster::{CaDirectory, IdentitySummary};
 use regatta::{Identity, NodeName};
 use regatta_console::output::Output;
+use regatta_console::program;
 
 use super::copy::{self, Copier};
 use super::error::Error;
@@ -51,7 +52,7 @@ impl Renew {
         loop {
             let result = self.round(dir, &mut copied, out);
             if let Err(error) = &result {
-                writeln!(err, "error, trying again in {RETRY:?}: {error}");
+                writeln!(err, "error, trying again in {RETRY:?}: {}", program::with_own_name(error));
             }
             std::thread::sleep(if result.is_ok() { INTERVAL } else { RETRY });
         }

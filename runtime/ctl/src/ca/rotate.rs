@@ -8,6 +8,7 @@ use clap::Args;
 use regatta::Identity;
 use regatta::cluster::{CaDirectory, RotationStep};
 use regatta_console::output::Output;
+use regatta_console::program;
 
 use super::copy::{self, Copier};
 use super::error::Error;
@@ -52,7 +53,7 @@ impl Rotate {
             if self.connect.is_empty() {
                 self.copier.finish(CaDirectory::open(dir)?, out)?;
                 if step != RotationStep::Retire {
-                    writeln!(out, "  Once they are, run `regatta ca rotate` again.");
+                    writeln!(out, "  Once they are, run `{} ca rotate` again.", program::name());
                 }
                 return Ok(());
             }

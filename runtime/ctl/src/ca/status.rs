@@ -7,6 +7,7 @@ use clap::Args;
 use regatta::Identity;
 use regatta::cluster::{CaDirectory, CertificateError, IssuedCertificate, PeerCertificate, Role};
 use regatta_console::output::Output;
+use regatta_console::program;
 
 use super::error::Error;
 use super::running::{self, Running};
@@ -49,7 +50,7 @@ impl Status {
 
         let mut attention = Vec::from_iter(warn_of_expiry(&ca, out).then(|| "the CA".to_owned()));
         if let Some(step) = ca.rotation() {
-            writeln!(out, "A rotation is in progress; `regatta ca rotate` continues it.");
+            writeln!(out, "A rotation is in progress; `{} ca rotate` continues it.", program::name());
             writeln!(out, "{}", rotate::describe(step));
         }
         let mut all = Vec::new();
@@ -79,7 +80,7 @@ impl Status {
             let shown =
                 certificate.map(|found| (format!("{:.8}", found.serial), text::when(found.not_after)));
             let ((serial, until), Ok(state) | Err(state)) = (shown.unwrap_or_default(), state);
-            rows.push([name.to_string(), role.to_string(), serial, until, state.to_owned()]);
+            rows.push([name.to_string(), role.to_string(), serial, until, program::with_own_name(state)]);
         }
         writeln!(out);
         text::table(&rows, out);
@@ -170,8 +171,9 @@ pub(super) fn warn_of_expiry(ca: &CaDirectory, out: &mut Output<'_>) -> bool {
     if is_soon {
         writeln!(
             out,
-            "warning: all certificates end with the CA at {}; run `regatta ca rotate`",
-            text::when(ca.ca().not_after())
+            "warning: all certificates end with the CA at {}; run `{} ca rotate`",
+            text::when(ca.ca().not_after()),
+            program::name()
         );
     }
     is_soon

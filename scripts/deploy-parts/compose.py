@@ -61,7 +61,7 @@ class Compose:
         self.scale(self.size)
 
     def attach_inside(self, command: str) -> str:
-        return compose("exec", "--no-TTY", "shop", "regatta", "attach", command)
+        return compose("exec", "--no-TTY", "shop", "regatta-ctl", "attach", command)
 
     def ready(self) -> dict[str, str]:
         containers = run("docker", "ps", "--quiet", "--filter=health=healthy", "--filter=name=shop-shop-").split()

@@ -20,12 +20,12 @@ def build() -> None:
         copy(find(program), root / "bin" / program)
     for program in ["sh", "sleep"]:
         (root / "bin" / program).symlink_to("busybox")
-    copy_libraries([find(program) for program in ["bash", "busybox", "regatta", "shop"]], root)
+    copy_libraries([find(program) for program in ["bash", "busybox", "regatta-ctl", "shop"]], root)
     copy(ROOT_CERTIFICATES, root / ROOT_CERTIFICATES.relative_to("/"))
     import_image(root, "base", ['CMD ["/bin/sleep", "1d"]'])
 
     Path("bin").mkdir()
-    for program in ["regatta", "shop"]:
+    for program in ["regatta-ctl", "shop"]:
         run("strip", "-o", f"bin/{program}", find(program))
     run("docker", "build", "--build-arg", "BASE=base", "--tag", "shop:1", ".")
 

@@ -100,7 +100,7 @@ class Kubernetes:
         until("they are not ready", lambda: self.ready().keys().isdisjoint(nodes))
 
     def attach_inside(self, command: str) -> str:
-        return kubectl("exec", min(self.ready()), "--", "regatta", "attach", command)
+        return kubectl("exec", min(self.ready()), "--", "regatta-ctl", "attach", command)
 
     def ready(self) -> dict[str, str]:
         pairs = "{range .items[*].endpoints[?(@.conditions.ready==true)]}{.targetRef.name}={.addresses[0]} {end}"

@@ -57,12 +57,14 @@ impl Source {
         Some(Self::Git { url: url.to_owned(), revision: Some(commit.to_owned()) })
     }
 
-    /// Replaces `{{install}}` with arguments of `cargo install`, and the folder of a crate in braces with its source.
+    /// Replaces `{{install}}` and `{{install-ctl}}` with the arguments of `cargo install` for `regatta` and `regatta-ctl`, and
+    /// the folder of a crate in braces with its source.
     pub(super) fn fill(&self, template: &str) -> String {
         let mut parts = template.split("{{");
         let first = parts.next().unwrap_or_default().to_owned();
         parts.fold(first, |text, part| match part.split_once("}}") {
-            Some(("install", rest)) => text + &self.install() + rest,
+            Some(("install", rest)) => text + &self.install("regatta-cli", "harness/cli") + rest,
+            Some(("install-ctl", rest)) => text + &self.install("regatta-ctl", "runtime/ctl") + rest,
             Some((folder, rest)) => text + &self.dependency(folder) + rest,
             None => text + "{{" + part,
         })
@@ -86,15 +88,15 @@ impl Source {
         }
     }
 
-    fn install(&self) -> String {
+    fn install(&self, package: &str, folder: &str) -> String {
         let quoted = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
         match self {
-            Self::Git { url, revision: None } => format!("--git {} regatta-cli", quoted(url)),
+            Self::Git { url, revision: None } => format!("--git {} {package}", quoted(url)),
             Self::Git { url, revision: Some(revision) } => {
-                format!("--git {} --rev {} regatta-cli", quoted(url), quoted(revision))
+                format!("--git {} --rev {} {package}", quoted(url), quoted(revision))
             }
-            Self::Clone(root) => format!("--path {}", quoted(&format!("{root}/harness/cli"))),
-            Self::Registry => format!("regatta-cli@{VERSION}"),
+            Self::Clone(root) => format!("--path {}", quoted(&format!("{root}/{folder}"))),
+            Self::Registry => format!("{package}@{VERSION}"),
         }
     }
 }

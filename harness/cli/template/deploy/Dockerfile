@@ -1,7 +1,8 @@
 # In this folder, on Linux:
 #   cargo install --locked --all-features --path .. --root .
-#   cp "$(command -v regatta)" bin     # optional: for `regatta attach` inside a container
+#   cargo install --locked --root . {{install-ctl}}
 #   docker build --tag shop:1 .
+# The second command is optional. It provides `regatta-ctl attach` inside a container.
 # The base needs bash, and a C library that is as new as that of the machine that has built bin/shop.
 ARG BASE=debian:stable-slim
 FROM $BASE

@@ -2,7 +2,7 @@
 #   [ -e .env ] || (umask 077; printf 'SECRET=%s\nPASSWORD=%s\n' "$(regatta secret new)" "$(regatta secret new)" >.env)
 #   docker compose up --wait --scale shop=3
 #   curl "$(docker compose port shop 3000)/carts/alice" --json '{"item": "tea"}'
-#   docker compose exec shop regatta attach
+#   docker compose exec shop regatta-ctl attach
 # Repeat the second command to change the number of replicas, or after a change to this file. Compose then replaces all at once.
 
 # Containers and the volume are named after this. The default is the name of this folder, which other services have too.

@@ -2,7 +2,7 @@
 #   kubectl create secret generic shop \
 #       --from-literal database='postgres://USER:PASSWORD@HOST/DATABASE' --from-literal secret="$(regatta secret new)"
 #   kubectl apply --filename kubernetes.yaml
-#   kubectl exec --stdin --tty deployment/shop -- regatta attach
+#   kubectl exec --stdin --tty deployment/shop -- regatta-ctl attach
 # Scale, update and roll back as you would any Deployment.
 #
 # To check PostgreSQL's certificate, end the URL with ?sslmode=verify-full&sslrootcert=system. If it has its own CA, add

@@ -34,6 +34,10 @@ fn the_crate_has_its_name_and_depends_on_the_source_of_the_command() {
     assert!(read(&made, "local").contains("REGATTA_NAME=tea-room-$n"));
     assert!(fs::metadata(made.join("local")).is_ok_and(|file| file.permissions().mode() & 0o100 != 0));
     assert!(read(&made, "deploy/compose.yaml").contains("\nname: tea-room\n"));
+
+    let dockerfile = read(&made, "deploy/Dockerfile");
+    let installed = dockerfile.split('\'').nth(1).expect("a path in quotes");
+    assert!(read(Path::new(installed), "Cargo.toml").contains(r#"name = "regatta-ctl""#));
 }
 
 #[test]
@@ -54,6 +58,7 @@ fn a_git_url_is_kept_as_it_is() {
     let url = "file:///shop/\"regatta\"";
     assert_eq!(new(folder.path(), &["tea", "--git", url]).0, Some(0));
     assert_eq!(dependency(&folder.path().join("tea"), "git"), url);
+    assert!(read(folder.path(), "tea/deploy/Dockerfile").contains(&format!("--git '{url}' regatta-ctl\n")));
 }
 
 #[test]

@@ -4,7 +4,8 @@ A generated program uses each name that was recorded for the release. Unlike car
 follows re-exports from other crates, and knows every kind of alias.
 
 A line of the record is the kind of an item, its path, and its members: `.field`, `::method`, `::Variant{}`, or
-`::Variant{its,fields}`. An item with several paths has its members at the first one.
+`::Variant{its,fields}`. An item with several paths has its members at the first one. The members of a generic
+trait follow its parameters, as in `<_,_>`.
 """
 
 import json
@@ -44,6 +45,9 @@ def uses_of(kind, path, *members):
     is_value = kind in ("function", "constant", "static")
     yield path, f"let _ = &{path};" if is_value else f"use {path} as _;"
 
+    parameters = ""
+    if members and members[0].startswith("<"):
+        parameters, *members = members
     for member in members:
         name, is_variant, fields = member.removesuffix("}").partition("{")
         if fields:
@@ -56,9 +60,9 @@ def uses_of(kind, path, *members):
         elif kind != "trait":
             yield path + name, f"let _ = {path}{name};"
         elif not (name.islower() or name.isupper()):
-            yield path + name, f"let _: <_ as {path}>{name};"
+            yield path + name, f"let _: <_ as {path}{parameters}>{name};"
         else:
-            yield path + name, f"let _ = <_ as {path}>{name};"
+            yield path + name, f"let _ = <_ as {path}{parameters}>{name};"
 
 
 def unresolved(uses, folder):
@@ -139,7 +143,9 @@ class Api:
     def members(self, crate, item):
         inner = item["inner"][kind_of(item)]
         if kind_of(item) == "trait":
-            return [f"::{member['name']}" for member in self.items(crate, inner["items"])]
+            blanks = ["_" for parameter in inner["generics"]["params"] if "lifetime" not in parameter["kind"]]
+            parameters = [f"<{','.join(blanks)}>"] if blanks else []
+            return parameters + [f"::{member['name']}" for member in self.items(crate, inner["items"])]
         if kind_of(item) not in ("struct", "enum"):
             return []
 

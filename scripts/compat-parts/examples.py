@@ -1,4 +1,4 @@
-"""the examples, and the library and suite of `regatta new`, compile; the suite of examples/own-cluster checks and runs its scenarios"""
+"""the examples, and the service and suite of `regatta new`, compile; the suite of examples/own-cluster checks and runs its scenarios"""
 
 import shutil
 
@@ -38,10 +38,9 @@ def check(release, quick):
         shop = folder / "libshop.rmeta"
         as_library = [f"{SERVICE}/src/lib.rs", "--crate-name=shop", "--crate-type=lib", f"--emit=metadata={shop}"]
         if compiles(*as_library):
-            # The foreign items in this module keep rustc from writing the library. The suite does not use it.
-            (folder / SERVICE / "src/web.rs").write_text("")
-            compiles(*as_library)
-            compiles(f"{SERVICE}/tests/scenarios.rs", f"--extern=shop={shop}", "--emit=metadata", f"--out-dir={folder}")
+            for file in ["src/main.rs", "tests/scenarios.rs", "tests/scenarios/main.rs"]:
+                if (folder / SERVICE / file).exists():
+                    compiles(f"{SERVICE}/{file}", f"--extern=shop={shop}", "--emit=metadata", f"--out-dir={folder}")
 
     has_library = compiles(f"{SUITE}/src/lib.rs", "--crate-name=own_cluster", "--crate-type=lib", "-o", library)
     if has_library and compiles(f"{SUITE}/tests/scenarios.rs", f"--extern=own_cluster={library}", "-o", suite):
@@ -50,9 +49,9 @@ def check(release, quick):
 
 
 def errors(release, file, options, crate):
-    found = working_tree().rustc(file, *options, env={"CARGO_MANIFEST_DIR": str(crate)})
+    env = {"CARGO_MANIFEST_DIR": str(crate), "CARGO_PKG_NAME": "example", "CARGO_PKG_VERSION": "0.1.0"}
+    found = working_tree().rustc(file, *options, env=env)
     foreign = tuple(f"no method named `{name}`" for name in release.settings.get("foreign-methods", []))
-    foreign += tuple(f"unresolved import `{path}`" for path in release.settings.get("foreign-imports", []))
     return [error["rendered"].strip() for error in found if not error["message"].startswith(foreign)]
 
 

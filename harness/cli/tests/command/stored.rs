@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::folder::Folder;
 
-const RELEASES: [&str; 4] = ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7"];
+const RELEASES: [&str; 5] = ["d55e2d3", "9403cfb", "c8fd2e4f", "a345edf7", "da456825"];
 /// The machines that the fixtures are from.
 const MACHINES: [&str; 2] = ["8309fa16342d4ef6", "387a4fd2ca13f3c4"];
 
@@ -152,8 +152,8 @@ fn every_field_that_9403cfb_stored_keeps_its_place_and_value() {
 }
 
 #[test]
-fn every_field_that_c8fd2e4f_and_a345edf7_stored_keeps_its_place_and_value() {
-    for project in ["c8fd2e4f", "a345edf7"].map(project) {
+fn every_field_that_c8fd2e4f_and_later_releases_stored_keeps_its_place_and_value() {
+    for project in ["c8fd2e4f", "a345edf7", "da456825"].map(project) {
         for (stored, now) in documents(&project) {
             assert_keeps_every_field(&stored, &now);
         }
@@ -278,8 +278,8 @@ fn a_stored_scenario_that_check_refuses_is_replayed_with_a_warning() {
 fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
     let project = project("d55e2d3");
     ends(&project, "bench --stored before", 0, "Latency, µs");
-    let projects = ["9403cfb", "c8fd2e4f", "a345edf7"].map(self::project);
-    let [second, third, fourth] =
+    let projects = ["9403cfb", "c8fd2e4f", "a345edf7", "da456825"].map(self::project);
+    let [second, third, fourth, fifth] =
         projects.each_ref().map(|project| project.path().join("results/runs/before").display().to_string());
     let pairs = [
         ("before", &*second),
@@ -289,6 +289,8 @@ fn a_benchmark_of_each_release_is_shown_and_is_a_baseline() {
         (&third, "before"),
         (&third, &fourth),
         (&fourth, "before"),
+        (&fourth, &fifth),
+        (&fifth, "before"),
     ];
     for (baseline, run) in pairs {
         let report = ends(

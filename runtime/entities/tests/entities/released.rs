@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use regatta::{Clock, Runtime};
 use regatta_entities::store::{Postgres, Sql, Sqlite, Store};
 use regatta_entities::{Entities, EntitiesBuilder, Entity, EntityContext};
 use serde::{Deserialize, Serialize};
@@ -41,6 +44,23 @@ fn content(number: u8) -> Locker {
 
 pub(super) fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/c8fd2e4f").join(name)
+}
+
+/// A runtime whose clock starts an hour after a store was written, when no request id or event has expired.
+pub(super) fn soon_after(written_at: Duration) -> Runtime {
+    let clock = SetClock { since_1970: written_at + Duration::from_secs(3_600), set_at: Instant::now() };
+    Runtime::builder().clock(Arc::new(clock)).build()
+}
+
+struct SetClock {
+    since_1970: Duration,
+    set_at: Instant,
+}
+
+impl Clock for SetClock {
+    fn unix_us(&self) -> u64 {
+        (self.since_1970 + self.set_at.elapsed()).as_micros() as u64
+    }
 }
 
 /// Each key leads to its shard and record, and the record can be replaced.

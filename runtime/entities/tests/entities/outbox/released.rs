@@ -5,10 +5,9 @@ use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use regatta::{Clock, Runtime};
 use regatta_entities::store::{Postgres, SharedStore, Sql, Sqlite};
 use regatta_entities::transfer::import;
 use regatta_entities::{
@@ -17,6 +16,7 @@ use regatta_entities::{
 use serde::{Deserialize, Serialize};
 
 use crate::entities::postgres::Server;
+use crate::entities::released::soon_after;
 use crate::entities::world::{bind, host, identity, run, until};
 
 #[test]
@@ -63,8 +63,7 @@ fn the_work_in_the_exports_of_a_release_is_finished() {
 
 /// Hosts the store. Each parcel has a waiting message, a waiting effect, an event and a request id there.
 async fn finish_the_work(store: SharedStore) -> Entities<Sender> {
-    let clock = Arc::new(SoonAfterWriting(Instant::now()));
-    let node = bind("n0", Runtime::builder().clock(clock).build(), &identity(), 1);
+    let node = bind("n0", soon_after(WRITTEN_AT), &identity(), 1);
 
     let printed = Arc::new(Mutex::new(Vec::new()));
     let printer = printed.clone();
@@ -109,15 +108,6 @@ async fn finish_the_work(store: SharedStore) -> Entities<Sender> {
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/a345edf7").join(name)
-}
-
-/// A clock that starts an hour after the stores were written, when no request id or event has expired.
-struct SoonAfterWriting(Instant);
-
-impl Clock for SoonAfterWriting {
-    fn unix_us(&self) -> u64 {
-        (WRITTEN_AT + Duration::from_secs(3_600) + self.0.elapsed()).as_micros() as u64
-    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -5,5 +5,6 @@ mod builds;
 mod context;
 mod front;
 mod hosted;
+mod released;
 mod unit;
 mod wrong_programs;

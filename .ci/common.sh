@@ -103,9 +103,10 @@ need_regatta() {
     workspace build --quiet --test ui
 }
 
-# Provides target/first-service/shop too.
+# Provides target/first-service/shop and target/debug/regatta-ctl too.
 need_shop() {
     need_regatta
+    workspace build --quiet --test ctl
     need_clippy
     has_passed first-service || scripts/first-service --build
 }

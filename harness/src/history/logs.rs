@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tracing::field::Field;
 use tracing::subscriber::DefaultGuard;
 use tracing::{Dispatch, Event, Subscriber};
-use tracing_subscriber::filter::{LevelFilter, Targets, filter_fn};
+use tracing_subscriber::filter::{LevelFilter, ParseError, Targets, filter_fn};
 use tracing_subscriber::fmt::format::{Format, Full, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -57,6 +57,17 @@ impl Logs {
         Self { dispatch: Dispatch::new(subscriber(time, kept.clone())), kept }
     }
 
+    /// What the report of a run has to say about `RUST_LOG`.
+    pub(crate) fn note(has_loads: bool) -> Option<String> {
+        match wanted()? {
+            Ok(_) => has_loads
+                .then(|| "`RUST_LOG` is set, so the figures include the cost of its lines".to_owned()),
+            Err(error) => {
+                Some(format!("`RUST_LOG` is ignored: {error}; write it as in `warn,my_crate=debug`"))
+            }
+        }
+    }
+
     /// Each node's log, by name.
     pub(crate) fn texts(&self) -> BTreeMap<String, String> {
         let kept = self.kept.0.lock();
@@ -87,8 +98,7 @@ where
 {
     let default = if time.messages { FILTER } else { FILTER_MEASURED };
     let default: Targets = default.parse().expect("targets and levels");
-    let wanted = std::env::var("RUST_LOG").ok().and_then(|text| text.parse::<Targets>().ok());
-    let written = wanted.unwrap_or_else(|| default.clone());
+    let written = wanted().and_then(Result::ok).unwrap_or_else(|| default.clone());
     let digested = if time.simulated { default } else { Targets::new() };
 
     let both = [written.clone(), digested.clone()];
@@ -100,6 +110,11 @@ where
     let line = Line { time, written, digested, rest: Format::default().without_time().with_level(false) };
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).event_format(line).with_writer(writer);
     tracing_subscriber::registry().with(lines).with(filter)
+}
+
+/// What `RUST_LOG` asks for, if it is set.
+fn wanted() -> Option<Result<Targets, ParseError>> {
+    Some(std::env::var("RUST_LOG").ok()?.parse())
 }
 
 /// A line of the crate `log` has its target in a field.

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Once};
 
 use crate::history::{EventKind, Recorder, current_node};
+use crate::load::allocation::uncounted;
+use crate::system;
 
 /// The bytes of a message that are kept.
 const MESSAGE_BYTES_MAX: usize = 1_000;
@@ -26,7 +28,8 @@ pub(super) fn adopt_thread(recorder: Arc<Recorder>) {
             let recorder = RECORDER.try_with(|recorder| recorder.borrow().clone()).ok().flatten();
             recorder.iter().for_each(|recorder| record(recorder, panic));
             if recorder.is_none() || !are_panics_quiet() {
-                before(panic);
+                // Whether this prints a backtrace depends on the host, so it is no part of the run.
+                uncounted(|| system::real(|| before(panic)));
             }
         }));
     });

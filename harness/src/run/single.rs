@@ -309,6 +309,8 @@ fn poll_every(options: &RunOptions) -> Duration {
 /// Adds what is complete only after all nodes have ended, and removes their data.
 fn finish(report: &mut RunReport, context: &RunContext, backend: &dyn Backend) {
     context.shared.folders.remove();
+    // This comes after the digest, which covers the other notes.
+    report.notes.extend(Logs::note(!report.scenario.loads.is_empty()));
     report.situations.clone_from(&context.shared.instruments.observed.lock().situations);
     if let Some(artifacts) = &mut report.artifacts {
         artifacts.keys = context.keys.take();

@@ -289,6 +289,21 @@ fn an_exact_gate_is_measured_whatever_the_tags_of_its_file() {
 }
 
 #[test]
+fn exact_values_do_not_depend_on_the_log_level_and_a_plain_run_names_it() {
+    let folder = project(&steady("gate = [{ metric = 'ask.allocations_per_message', exact = true }]"));
+    ends(&folder, "gate --accept", 0, &["accepted in"]);
+
+    let with_logs = |verb| {
+        let output = folder.command().arg(verb).env("RUST_LOG", "debug").output().expect("it starts");
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    with_logs("gate");
+    let text = with_logs("run");
+    assert!(text.contains("`RUST_LOG` is set, so the figures include"), "{text}");
+}
+
+#[test]
 fn a_gate_on_lost_requests_that_is_removed_is_noticed() {
     let requests = "{ metric = 'ask.requests', exact = true }";
     let folder = project(&steady(&format!("gate = [{requests}, {{ metric = 'ask.errors', exact = true }}]")));

@@ -58,6 +58,10 @@ impl Arm {
         if let Some(world) = self.world {
             command.args(["--world", world.name()]);
         }
+        if self.world == Some(World::Sim) {
+            // Exact values are compared between hosts, and each line of a log allocates.
+            command.env_remove("RUST_LOG");
+        }
         command.args(&self.program.containers);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command

@@ -20,6 +20,9 @@ use crate::run::verdict::{EXITED, RunReport};
 
 /// Keeps the simulations in the process of the command, for a debugger or a profiler.
 const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
+/// Variables that differ between hosts, and that libraries read without the user's doing. With backtraces, errors such as
+/// anyhow's allocate more, and print another text. The backtraces of panics still follow `RUST_BACKTRACE`.
+const FIXED_VARIABLES: [(&str, &str); 2] = [("RUST_LIB_BACKTRACE", "0"), ("TZ", "UTC0")];
 /// How often the parent looks whether the run has to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -92,6 +95,7 @@ fn start(socket: RawFd, live: Option<RawFd>) -> io::Result<Child> {
     command
         .arg0(arguments.next().unwrap_or_default())
         .args(arguments)
+        .envs(FIXED_VARIABLES)
         .env(SOCKET_VARIABLE, socket.to_string());
 
     let prepare = move || {

@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod glibc;
+#[cfg(target_os = "linux")]
+mod host;
 #[cfg(target_os = "macos")]
 mod macos;
 mod posix;

@@ -2,8 +2,10 @@
 
 mod suite {
     pub(crate) mod conformance;
+    pub(crate) mod inputs;
     pub(crate) mod ordinary;
     pub(crate) mod shop;
+    pub(crate) mod shutdown;
     pub(crate) mod sockets;
     pub(crate) mod waits;
 }
@@ -18,8 +20,10 @@ use regatta_harness::behaviour::message::{self, Kind, Message};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
 use suite::conformance::*;
+use suite::inputs::*;
 use suite::ordinary::*;
 use suite::shop::*;
+use suite::shutdown::*;
 use suite::sockets::*;
 use suite::waits::*;
 
@@ -61,6 +65,7 @@ fn main() -> ExitCode {
         the_clocks_of_the_system_are_those_of_the_node_with_its_faults,
         a_task_has_the_clock_and_the_log_of_the_node_whose_code_has_spawned_it,
         the_digest_covers_logs_and_findings_but_neither_the_log_level_nor_data_paths,
+        an_argument_is_read_as_it_was_meant_or_the_report_names_its_key,
         a_wait_for_a_server_in_another_os_process_has_its_label,
         code_that_holds_its_thread_until_a_time_or_an_answer_goes_on,
         a_run_that_does_not_repeat_names_the_thread_or_the_socket,
@@ -81,6 +86,11 @@ fn main() -> ExitCode {
         the_panic_of_a_task_is_reported_before_its_consequences,
         in_real_time_a_listener_ends_with_its_node_and_a_partition_does_not_count,
         the_packets_of_a_service_are_in_the_capture_and_the_diagram_and_no_quic_is,
+        stop_and_upgrade_wait_for_a_service_that_has_asked_in_every_world,
+        a_shutdown_that_hangs_or_fails_is_a_finding,
+        within_limits_the_shutdown_of_each_node_also_after_a_pause,
+        a_service_that_cannot_be_told_is_named_and_one_that_never_asks_is_ended,
+        a_digest_is_the_same_on_a_host_with_other_cores_variables_and_folders,
         a_fault_is_aimed_at_a_state_and_at_a_write,
         explore_draws_arguments_aims_at_writes_and_finds_a_service_that_stays_down,
     ];
@@ -88,7 +98,10 @@ fn main() -> ExitCode {
     trials.extend(with_machines.into_iter().map(|trial| trial.with_ignored_flag(!has_machines)));
     let without_machines = trials![a_simulation_that_needs_sockets_is_unsupported_where_it_has_none];
     trials.extend(without_machines.into_iter().map(|trial| trial.with_ignored_flag(has_machines)));
-    let with_engine = trials![a_node_in_a_container_keeps_its_data_and_reports_its_macros];
+    let with_engine = trials![
+        a_node_in_a_container_keeps_its_data_and_reports_its_macros,
+        a_service_in_a_container_gets_sigterm_and_is_waited_for
+    ];
     trials.extend(with_engine.into_iter().map(|trial| trial.with_ignored_flag(true)));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
@@ -112,6 +125,8 @@ fn behaviours() -> Behaviours {
     suite::ordinary::add(&mut behaviours);
     suite::conformance::add(&mut behaviours);
     suite::sockets::add(&mut behaviours);
+    suite::inputs::add(&mut behaviours);
+    suite::shutdown::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::waits::add(&mut behaviours);
     behaviours.add("diarist", diarist);
@@ -175,6 +190,14 @@ impl Project {
             fs::create_dir_all(path.parent().expect("a folder above")).expect("the folder is created");
             fs::write(path, text).expect("the file is written");
         }
+        project
+    }
+
+    /// With the one file `a/it`, which has these keys.
+    fn with_text(keys: &str) -> Self {
+        let project = Self::with(&[("a/it", "")]);
+        let text = format!("about = 'x'\n{keys}");
+        fs::write(project.0.path().join("scenarios/a/it.toml"), text).expect("the file is written");
         project
     }
 

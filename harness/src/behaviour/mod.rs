@@ -4,6 +4,7 @@
 //! an [`Inbox`] and the [`Setup`] of its process. The `SharedState` of a run has three parts: a registry of
 //! processes, tallies of what they received, and notices of ends.
 
+mod arguments;
 mod audits;
 mod basic;
 mod behaviours;
@@ -29,6 +30,7 @@ mod server;
 mod service;
 mod setup;
 mod shared;
+mod shutdown;
 mod supervisor;
 mod tally;
 mod waiting_sends;
@@ -50,6 +52,7 @@ pub use service::Host;
 pub use setup::{HARNESS_LABEL, Setup};
 pub(crate) use setup::{SpawnArgs, Workers};
 pub(crate) use shared::{SharedState, StateUpdate};
+pub(crate) use shutdown::{ShutdownState, StopSignal};
 pub use tally::Tally;
 pub(crate) use tally::{Tallies, TallyCounts};
 

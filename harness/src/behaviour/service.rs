@@ -47,7 +47,7 @@ impl Behaviours {
     /// Adds the entry function of a tokio service as a behaviour. It runs again whenever its node starts.
     ///
     /// The service may spawn tasks and use `tokio::net`. Its tasks and sockets end with the node. If it returns an error, the
-    /// run fails.
+    /// run fails. To test its graceful shutdown, let it wait for [`Setup::stopping`].
     ///
     /// ```
     /// use regatta_harness::behaviour::Behaviours;
@@ -73,6 +73,7 @@ impl Behaviours {
         let name = name.into();
         self.add(&name, move |inbox: Inbox, setup: Setup| {
             setup.shared.instruments.note_socket(&setup.node, SocketUse::Listen);
+            setup.shutdown.services.lock().insert(setup.label.clone());
             let service = run(setup.clone());
             async move {
                 // A service that is being killed in `inproc` may still see its tasks cancelled.

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 
 use super::service::States;
 use super::shared::SharedState;
+use super::shutdown::Shutdown;
 use crate::history::{BEGUN, DONE, EventKind};
 
 /// How the labels of the harness's own processes begin. Views leave those processes out.
@@ -39,6 +40,8 @@ pub struct Setup {
     pub(crate) workers: Option<Arc<dyn Workers>>,
     /// Those that this start of its node reports.
     pub(crate) states: Arc<States>,
+    /// That of this start of its node.
+    pub(crate) shutdown: Arc<Shutdown>,
     /// The state that the run shares.
     pub(crate) shared: Arc<SharedState>,
 }
@@ -57,18 +60,6 @@ pub(crate) struct SpawnArgs {
 }
 
 impl Setup {
-    /// An argument that is a number, or else `default`.
-    #[must_use]
-    pub fn number(&self, key: &str, default: u64) -> u64 {
-        self.args.get(key).and_then(Value::as_u64).unwrap_or(default)
-    }
-
-    /// An argument that is a text.
-    #[must_use]
-    pub fn text(&self, key: &str) -> Option<&str> {
-        self.args.get(key).and_then(Value::as_str)
-    }
-
     /// Adds an event to the history of the run. A checker reads the events of one kind with
     /// [`History::recorded`](crate::history::History::recorded).
     ///
@@ -161,7 +152,8 @@ impl Setup {
 
     /// The argument `to`, for [`resolve`](Self::resolve).
     pub(super) fn to(&self) -> &str {
-        self.text("to").unwrap_or_default()
+        // It is read for each message, and its type was checked with the file.
+        self.args["to"].as_str().unwrap_or_default()
     }
 
     /// A server by its pid if the text is a label, by node and name if it is one as in `name@node`, and otherwise by its

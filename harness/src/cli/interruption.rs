@@ -1,59 +1,46 @@
 //! Interruptions of a verb.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::io::{self, Read as _};
+use std::os::unix::net::UnixStream;
+use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use regatta_scenario::exit;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::load::allocation::uncounted;
+use crate::platform::signals;
 
 /// Signals that follow the first one this closely belong to it: `timeout` signals the process, and then its group.
 const SAME_INTERRUPTION: Duration = Duration::from_millis(500);
 
 /// Becomes true at the first SIGINT, SIGTERM or SIGHUP. The next one ends the process at once.
 pub(super) fn interruption() -> watch::Receiver<bool> {
+    static STOPPED: LazyLock<watch::Receiver<bool>> = LazyLock::new(listen);
+    STOPPED.clone()
+}
+
+fn listen() -> watch::Receiver<bool> {
     let (stop, stopped) = watch::channel(false);
-    let listen = move || {
-        // Without a listener the signals end the process, as they do by default.
-        let Ok(tokio) = tokio::runtime::Builder::new_current_thread().enable_io().build() else { return };
-        tokio.block_on(async {
-            let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
-            // `nohup` lets a command ignore the end of its terminal.
-            kinds.extend((!is_ignored(libc::SIGHUP)).then(SignalKind::hangup));
-            let mut signals: Vec<Signal> = kinds.into_iter().filter_map(|kind| signal(kind).ok()).collect();
-            next(&mut signals).await;
-            stop.send_replace(true);
-            let first = Instant::now();
-            while first.elapsed() < SAME_INTERRUPTION {
-                next(&mut signals).await;
-            }
-            std::process::exit(exit::INTERRUPTED.into());
-        });
-    };
+    let mut kinds = vec![libc::SIGINT, libc::SIGTERM];
+    // `nohup` lets a command ignore the end of its terminal.
+    kinds.extend((!signals::is_ignored(libc::SIGHUP)).then_some(libc::SIGHUP));
+
     // The thread lives as long as the process. On a busy machine it may start during a load.
-    let _ = thread::Builder::new().name("interruption".to_owned()).spawn(|| uncounted(listen));
+    let wait = move || uncounted(|| wait(signals::catch(&kinds)?, &stop));
+    // Without a listener the signals end the process, as they do by default.
+    let _ = thread::Builder::new().name("interruption".to_owned()).spawn(wait);
     stopped
 }
 
-/// Waits for any of the signals.
-async fn next(signals: &mut [Signal]) {
-    poll_fn(|context| {
-        let came = signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready());
-        if came { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
-}
+fn wait(mut caught: UnixStream, stop: &watch::Sender<bool>) -> io::Result<()> {
+    caught.read_exact(&mut [0])?;
+    stop.send_replace(true);
 
-/// Whether the process was started with this signal ignored.
-fn is_ignored(signal: libc::c_int) -> bool {
-    // SAFETY: an action of zeros is valid, and without a new action the call only writes the current one to `action`.
-    unsafe {
-        let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigaction(signal, std::ptr::null(), &raw mut action) == 0
-            && action.sa_sigaction == libc::SIG_IGN
+    let first = Instant::now();
+    while first.elapsed() < SAME_INTERRUPTION {
+        caught.read_exact(&mut [0])?;
     }
+    std::process::exit(exit::INTERRUPTED.into());
 }

@@ -3,6 +3,7 @@
 //! Each thread of a node has an observer, which writes into the `Instruments` of its run. In the world `process`, each
 //! node has its own, and reports what they have `Observed` with the rest of its state.
 
+mod arguments;
 mod declared;
 mod observed;
 mod observer;
@@ -11,6 +12,7 @@ mod sockets;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use arguments::{Misread, Wanted};
 pub use declared::{Situation, declared_situations};
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use regatta_scenario::document::{Finding, Outcome};
 use serde::{Deserialize, Serialize};
 
+use super::arguments::ArgumentReads;
+
 /// What `always!` and `sometimes!` have reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Observed {
@@ -15,6 +17,8 @@ pub(crate) struct Observed {
     /// The nodes whose code has sockets of its own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) own_sockets: BTreeSet<String>,
+    #[serde(default)]
+    pub(crate) arguments: ArgumentReads,
 }
 
 /// An `always!` whose condition did not hold.
@@ -41,6 +45,7 @@ impl Observed {
     /// Adds what another OS process has observed. Adding it again changes nothing.
     pub(crate) fn merge(&mut self, other: Self) {
         self.own_sockets.extend(other.own_sockets);
+        self.arguments.merge(other.arguments);
         for (name, held) in other.situations {
             self.evaluated(&name, held);
         }

@@ -9,6 +9,7 @@ mod heap;
 mod linux;
 #[cfg(any(not(target_os = "linux"), regatta_portable))]
 mod portable;
+pub(crate) mod signals;
 mod usage;
 
 #[cfg(all(target_os = "linux", not(regatta_portable)))]

@@ -84,6 +84,10 @@ pub(crate) enum NodeCommand {
     Clock { offset_ms: i64, drift: f64 },
     /// Replies why the node is not ready, an `Option<String>`.
     Readiness,
+    /// Replies a [`ShutdownState`](crate::behaviour::ShutdownState).
+    ShutdownState,
+    /// Tell the node's services to shut down. With `by_signal`, its OS process then gets a `SIGTERM` that is meant only for them.
+    BeginShutdown { by_signal: bool },
     /// Hand the node's work over and leave the cluster. [`Stop`](Self::Stop) has to follow.
     Drain { deadline: Duration },
     /// Shut down gracefully. Replies what was left, a `Vec<String>`.

@@ -50,6 +50,7 @@ impl RunContext {
             starts_before,
             workers: None,
             states: Arc::default(),
+            shutdown: Arc::default(),
             shared: self.shared.clone(),
         }
     }

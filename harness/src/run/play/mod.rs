@@ -6,6 +6,7 @@ mod loads;
 mod prompt;
 mod rest;
 mod runner;
+mod shutdown;
 mod standstill;
 mod steps;
 mod traffic;

@@ -21,8 +21,8 @@ use crate::run::observe::Monitor;
 use crate::run::session::{Session, StepOutcome, finding};
 use crate::run::verdict::timeline::{self, timeline};
 use crate::run::verdict::{
-    Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_exits,
-    judge_expectations, judge_violations, linear,
+    Artifacts, RunReport, blame, collect_history, failed_service, is_judged, judge_always, judge_arguments,
+    judge_exits, judge_expectations, judge_violations, linear,
 };
 use crate::system;
 use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
@@ -128,6 +128,7 @@ impl ScenarioRunner {
         judge_violations(&self.session);
         judge_builds(&self.session);
         judge_always(&self.session);
+        judge_arguments(&self.session);
 
         *self.stage.lock() = Stage::Shutdown;
         if !self.session.has_findings() {

@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::attach;
 use super::runner::ScenarioRunner;
+use super::shutdown::stop;
 use super::upgrade::upgrade;
 use crate::run::inject::{WRITE_WITHIN, when_due};
 use crate::run::observe::Unmet;
@@ -37,6 +38,7 @@ impl ScenarioRunner {
             // These have no deadline, or their own.
             Action::Sleep(duration) => sleep(*duration).await,
             Action::Load(loads) => self.run_loads(loads).await?,
+            Action::Stop(nodes) => stop(&self.session, &self.session.targets(nodes)?, step.within).await?,
             Action::Upgrade { nodes, to } => {
                 return Ok((StepOutcome::Ok, json!(upgrade(&self.session, nodes, *to, step.within).await?)));
             }
@@ -80,11 +82,6 @@ impl ScenarioRunner {
         let (session, cluster) = (&self.session, &self.session.cluster);
         match action {
             Action::Start(nodes) => cluster.start_all(nodes.iter().map(String::as_str)).await?,
-            Action::Stop(nodes) => {
-                for node in session.targets(nodes)? {
-                    cluster.stop(&node).await?;
-                }
-            }
             Action::Kill(nodes) => {
                 for node in session.targets(nodes)? {
                     session.kill(&node).await?;
@@ -166,6 +163,7 @@ impl ScenarioRunner {
             }
             Action::Sleep(_)
             | Action::Load(_)
+            | Action::Stop(_)
             | Action::Upgrade { .. }
             | Action::Await { .. }
             | Action::Snapshot(_)

@@ -8,6 +8,7 @@ use regatta_scenario::model::{Build, Target, Tolerance};
 use regatta_text::plural;
 use tokio::time::{sleep, timeout};
 
+use super::shutdown::shut_down_services;
 use crate::run::session::{Session, StepError, finding};
 use crate::world::{Cluster, NodeCommand, NodeError, NodeView};
 
@@ -22,8 +23,16 @@ pub(super) async fn upgrade(
     session.random.lock().shuffle(&mut nodes);
 
     for (done, node) in nodes.iter().enumerate() {
+        let cluster = &session.cluster;
+        // A service may leave the cluster when it shuts down.
+        let peers = cluster.node(node).map(|node| up(&node.control.membership())).unwrap_or_default();
+        let graceful = shut_down_services(session, node, within).await;
+
+        // A node whose shutdown hangs is replaced too, because the file may tolerate the failed step.
         let mut state = "it has not finished its restart".to_owned();
-        let why = match timeout(within, take_turn(&session.cluster, node, to, within, &mut state)).await {
+        let turn = timeout(within, take_turn(cluster, node, &peers, to, within, &mut state)).await;
+        graceful?;
+        let why = match turn {
             Ok(Ok(())) => continue,
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("after {} s, {state}", within.as_secs_f64()),
@@ -64,17 +73,17 @@ fn choose(session: &Session, target: &Target, to: Build) -> Result<Vec<String>, 
 async fn take_turn(
     cluster: &Cluster,
     node: &str,
+    peers: &[String],
     to: Build,
     within: Duration,
     state: &mut String,
 ) -> Result<(), NodeError> {
-    let peers = cluster.node(node).map(|node| up(&node.control.membership())).unwrap_or_default();
     // The other half of the turn is for the start.
     if !cluster.replace(node, to, within / 2).await? {
         return Ok(());
     }
 
-    while let Some(missing) = missing(cluster, node, &peers).await {
+    while let Some(missing) = missing(cluster, node, peers).await {
         *state = missing;
         sleep(LOOK_EVERY).await;
     }

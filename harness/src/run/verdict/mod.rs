@@ -1,5 +1,6 @@
 //! The end of a run: its final checks, and its report.
 
+mod arguments;
 mod artifacts;
 mod blame;
 mod judge;
@@ -8,6 +9,7 @@ mod reach;
 mod report;
 pub(super) mod timeline;
 
+pub(crate) use arguments::judge_arguments;
 pub(crate) use artifacts::{Artifacts, registries};
 pub(crate) use blame::blame;
 pub(crate) use judge::{

@@ -224,12 +224,22 @@ impl Agent {
                 let readiness = self.node.readiness();
                 reply((!readiness.is_ready()).then(|| readiness.to_string()))
             }
+            NodeCommand::ShutdownState => self.shutdown_state(),
+            NodeCommand::BeginShutdown { .. } => {
+                self.setup.shutdown.begin();
+                reply(())
+            }
             NodeCommand::Drain { deadline } => {
                 self.node.leave(deadline).await;
                 reply(())
             }
             NodeCommand::Stop => reply(self.stop().await),
         }
+    }
+
+    /// The reply to [`NodeCommand::ShutdownState`].
+    pub(crate) fn shutdown_state(&self) -> NodeReply {
+        reply(self.setup.shutdown_state(self.node.runtime()))
     }
 
     /// The reply to a command that either took effect or did not, because the process is in this state.

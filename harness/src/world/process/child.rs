@@ -24,7 +24,7 @@ use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
 use crate::world::backend::{Boxed, Capture, ContainerChange, LastWords, NodeControl};
 use crate::world::busy::Busy;
-use crate::world::command::{NodeCommand, NodeReply};
+use crate::world::command::{NodeCommand, NodeReply, reply};
 use crate::world::context::RunContext;
 use crate::world::error::NodeError;
 use crate::world::view::NodeView;
@@ -92,6 +92,8 @@ struct State {
     last_number: u64,
     log: Vec<u8>,
     paused: bool,
+    /// Whether its services have got a `SIGTERM`.
+    is_signalled: bool,
     /// While it runs a load: the label of the receiver, whose tally it needs.
     load: Option<String>,
 }
@@ -264,6 +266,25 @@ impl ChildProcess {
         }
     }
 
+    /// Stops the node as a service manager does, with one `SIGTERM`.
+    async fn stop(self: Arc<Self>) -> NodeReply {
+        let stopped = self.expect(STOPPED);
+        let is_signalled = self.state.lock().is_signalled;
+        if is_signalled {
+            // Many programs take a second signal as the order to abort.
+            self.write(&ToNode::Command { number: STOPPED, command: NodeCommand::Stop });
+        } else {
+            self.terminate();
+        }
+
+        match stopped.await {
+            Ok(reply) => reply,
+            // A service may finish its shutdown with `exit(0)`.
+            Err(_) if is_signalled && self.exited().await.success() => reply(Vec::<String>::new()),
+            Err(_) => Err(NodeError::gone()),
+        }
+    }
+
     /// Waits for the exit of the process.
     pub(super) async fn exited(&self) -> ExitStatus {
         let mut exit = self.exit.subscribe();
@@ -284,6 +305,11 @@ impl NodeControl for ChildProcess {
                 Err(error) => return Box::pin(std::future::ready(Err(error))),
             }
         }
+        if let NodeCommand::Stop = command {
+            return Box::pin(self.stop());
+        }
+        let signals = matches!(command, NodeCommand::BeginShutdown { by_signal: true });
+        self.state.lock().is_signalled |= signals;
         let is_load = matches!(command, NodeCommand::Load { .. });
         if let NodeCommand::Load { label, .. } = &command {
             // The receiver may be in another process. Its tally is passed on while the load runs.
@@ -291,16 +317,12 @@ impl NodeControl for ChildProcess {
             self.write(&ToNode::Tally { label: label.clone(), counts });
             self.state.lock().load = Some(label.clone());
         }
-        let reply = if let NodeCommand::Stop = command {
-            // As a service manager does.
-            let stopped = self.expect(STOPPED);
-            self.terminate();
-            stopped
-        } else {
-            self.request(|number| ToNode::Command { number, command })
-        };
+        let reply = self.request(|number| ToNode::Command { number, command });
         Box::pin(async move {
             let reply = reply.await.unwrap_or_else(|_| Err(NodeError::gone()));
+            if signals {
+                self.terminate();
+            }
             if is_load {
                 self.state.lock().load = None;
             }

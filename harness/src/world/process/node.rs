@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use regatta::{Identity, Runtime, SystemClock};
 use regatta_scenario::load_stored;
 use rustix::process::{Signal, getpid, getppid, kill_process};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::io::AsyncReadExt as _;
+use tokio::net::UnixStream;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -228,7 +229,11 @@ async fn serve(
     resumed: &Receiver<()>,
     output: &LineWriter,
 ) -> std::io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
+    let terminate = platform::signals::catch(&[libc::SIGTERM])?;
+    terminate.set_nonblocking(true)?;
+    let mut terminate = UnixStream::from_std(terminate)?;
+    let mut is_signal_for_services = false;
+
     let (replies, mut replied) = unbounded_channel();
     let mut changes = context.shared.changes();
     let mut tick = interval(context.settings.poll_every);
@@ -239,9 +244,11 @@ async fn serve(
     loop {
         tokio::select! {
             biased;
-            _ = terminate.recv() => break,
+            _ = terminate.read_u8(), if !is_signal_for_services => break,
             Some(line) = lines.recv() => match line {
+                ToNode::Command { command: NodeCommand::Stop, .. } => break,
                 ToNode::Command { number, command } => {
+                    is_signal_for_services |= matches!(command, NodeCommand::BeginShutdown { by_signal: true });
                     let (agent, replies) = (node.agent.clone(), replies.clone());
                     tokio::spawn(async move {
                         let _ended = replies.send((number, agent.perform(command).await));

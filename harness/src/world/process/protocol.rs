@@ -44,7 +44,7 @@ pub(in crate::world) const VERSION: u32 = 1;
 
 /// The number of the first reply, an `(Pid, SocketAddr)`: the node has started.
 pub(super) const STARTED: u64 = 0;
-/// The number of the reply to a `SIGTERM`, a `Vec<String>`: the node has shut down, and left this.
+/// The number of the reply to a `SIGTERM` or to `Stop`, a `Vec<String>`: the node has shut down, and left this.
 pub(super) const STOPPED: u64 = 1;
 
 /// The answer to [`ASK_VERSION`]. Its shape is the same in every version.

@@ -251,6 +251,10 @@ impl NodeControl for SimControl {
         if matches!(command, NodeCommand::Stop) {
             self.platform.workers.release();
         }
+        // Without a task, the question takes no choice from the seed, and cannot wait behind a blocked worker.
+        if let (NodeCommand::ShutdownState, Some(agent)) = (&command, self.agent()) {
+            return Box::pin(ready(agent.shutdown_state()));
+        }
 
         let (done, reply) = oneshot::channel();
         if let Some(agent) = self.agent() {

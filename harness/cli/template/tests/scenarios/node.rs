@@ -48,7 +48,14 @@ pub async fn web(setup: Setup) -> anyhow::Result<()> {
 
     let service = tested_service(&setup);
     let address = address.to_string();
-    serve(&node, service, store(&setup), &address, |routes| routes).await
+    let served = serve(&node, service, store(&setup), &address, |routes| routes);
+    // The steps `stop` and `upgrade` do here what SIGTERM does in `main`.
+    let left = async {
+        setup.stopping().await;
+        Ok(node.leave(Duration::from_secs(25)).await)
+    };
+    tokio::try_join!(served, left)?;
+    Ok(())
 }
 
 pub fn front(setup: &Setup) -> SocketAddr {

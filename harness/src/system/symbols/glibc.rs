@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use libc::{clockid_t, timespec};
 
-use super::posix::{clock_gettime, fill, note_allocation, original, simulated, to_duration, to_timespec};
+use super::posix::{clock_gettime, fill, original, simulated, to_duration, to_timespec};
 use crate::system::Simulated;
 
 #[unsafe(no_mangle)]
@@ -115,6 +115,8 @@ fn wait(
 }
 
 /// Defines `posix_memalign` as a jump to [`allocate_aligned`]. The symbol is weak, because an allocator may define it too.
+/// It is needed only where all nodes share one tokio runtime.
+#[cfg(regatta_portable)]
 macro_rules! weak_posix_memalign {
     ($jump:literal) => {
         std::arch::global_asm!(
@@ -128,16 +130,17 @@ macro_rules! weak_posix_memalign {
     };
 }
 
-#[cfg(target_arch = "x86_64")]
+#[cfg(all(regatta_portable, target_arch = "x86_64"))]
 weak_posix_memalign!("jmp {}");
-#[cfg(target_arch = "aarch64")]
+#[cfg(all(regatta_portable, target_arch = "aarch64"))]
 weak_posix_memalign!("b {}");
 
+#[cfg(regatta_portable)]
 unsafe extern "C" fn allocate_aligned(result: *mut *mut c_void, alignment: usize, size: usize) -> c_int {
     if !alignment.is_power_of_two() || alignment < size_of::<usize>() {
         return libc::EINVAL;
     }
-    note_allocation(alignment);
+    super::posix::note_allocation(alignment);
 
     // SAFETY: the alignment is valid, and the caller gives room for a pointer.
     unsafe {

@@ -116,12 +116,16 @@ unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int
 }
 
 /// Reports an allocation that may be a task.
+#[cfg_attr(
+    not(any(target_os = "macos", regatta_portable)),
+    expect(dead_code, reason = "each node has a runtime of its own")
+)]
 #[inline]
 pub(super) fn note_allocation(alignment: usize) {
     /// Tokio gives its tasks this alignment, and little else has it.
     const TASK_ALIGNMENT: usize = 128;
 
-    if !crate::system::HAS_SOCKETS && alignment >= TASK_ALIGNMENT {
+    if alignment >= TASK_ALIGNMENT {
         simulated(|system| system.may_spawn());
     }
 }

@@ -168,6 +168,14 @@ impl NetworkEmulator {
             .map(|it| it.key)
     }
 
+    /// Whether a fault `mtu` drops a packet of this size from one node to another.
+    pub(crate) fn exceeds_mtu(&self, from: NodeIndex, to: NodeIndex, bytes: usize) -> bool {
+        let mut rules = self.rules.iter().map(|(rule, _)| rule);
+        rules.any(|rule| {
+            matches!(rule.effect, Effect::Mtu(mtu) if bytes as u64 > mtu) && rule.pairs.hold(from, to)
+        })
+    }
+
     /// What the faults have done.
     pub(crate) const fn counts(&self) -> &BTreeMap<Key, Counts> {
         &self.counts

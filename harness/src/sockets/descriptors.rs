@@ -14,8 +14,9 @@ use std::os::fd::RawFd;
 use rustix::io::Errno;
 
 use super::options::{Options, SocketKind};
+use super::owners::Owner;
 use super::pollers::PollerId;
-use super::stack::SocketId;
+use super::stack::{Binding, SocketId};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Descriptor {
@@ -33,8 +34,7 @@ pub(crate) struct Undecided {
     pub(crate) options: Options,
     /// The names of the options that it has set and that are not simulated.
     pub(crate) unknown_options: Vec<String>,
-    /// Each call of `setsockopt`: level, name and value.
-    pub(crate) option_calls: Vec<(i32, i32, Vec<u8>)>,
+    pub(crate) option_calls: Vec<OptionCall>,
     pub(crate) steps: Vec<Step>,
     /// How many of the steps the kernel has seen. A blocking socket does each at once, and the others put them off.
     pub(crate) steps_done: usize,
@@ -43,6 +43,27 @@ pub(crate) struct Undecided {
     /// Whether the program has read a port that the kernel chose.
     pub(crate) has_real_port: bool,
 }
+
+impl Undecided {
+    pub(crate) fn binding(&self) -> Option<Binding<'_>> {
+        let Some(&Step::Bind(address)) = self.steps.first() else { return None };
+        Some(Binding { address, options: &self.options, listens: self.listens() })
+    }
+
+    pub(crate) fn listens(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Listen(_)))
+    }
+
+    pub(crate) fn peer(&self) -> Option<SocketAddr> {
+        self.steps
+            .iter()
+            .rev()
+            .find_map(|step| if let Step::Connect(peer) = step { Some(*peer) } else { None })
+    }
+}
+
+/// A call of `setsockopt`: level, name and value.
+pub(crate) type OptionCall = (i32, i32, Vec<u8>);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Step {
@@ -55,11 +76,12 @@ pub(crate) enum Step {
 pub(crate) struct Descriptors {
     all: BTreeMap<RawFd, Descriptor>,
     pub(crate) undecided: BTreeMap<u64, Undecided>,
+    /// The options of each simulated listener, which the sockets that it accepts get too.
+    pub(crate) inherited: BTreeMap<SocketId, Vec<OptionCall>>,
     opened: u64,
     /// Until there is a duplicate, no call has to look for one.
     has_duplicates: bool,
-    /// Whether the service has threads of its own. The table does not learn of the sockets that those close.
-    pub(crate) may_be_stale: bool,
+    owner: Owner,
 }
 
 impl Descriptors {
@@ -68,6 +90,7 @@ impl Descriptors {
     }
 
     pub(crate) fn insert(&mut self, number: RawFd, descriptor: Descriptor) {
+        self.owner.take(number);
         self.all.insert(number, descriptor);
     }
 
@@ -101,7 +124,27 @@ impl Descriptors {
         self.all.iter().filter(|(_, other)| Some(**other) == descriptor).map(|(number, _)| *number).collect()
     }
 
+    pub(super) fn has_duplicate(&self, number: RawFd) -> bool {
+        self.has_duplicates && self.with_duplicates(number).len() > 1
+    }
+
+    /// The first descriptor from this number on that another thread has closed.
+    pub(super) fn first_lost(&self, lowest: RawFd) -> Option<(RawFd, Descriptor)> {
+        let mut all = self.all.range(lowest..).map(|(number, descriptor)| (*number, *descriptor));
+        all.find(|(number, _)| self.owner.has_lost(*number))
+    }
+
+    /// Whether an undecided socket keeps such a socket from binding this address.
+    pub(crate) fn prevent_bind(&self, kind: SocketKind, options: &Options, address: SocketAddr) -> bool {
+        let rivals = self
+            .undecided
+            .values()
+            .filter(|it| (it.kind.host, it.kind.protocol) == (kind.host, kind.protocol));
+        rivals.filter_map(Undecided::binding).any(|other| other.prevents(options, address))
+    }
+
     pub(crate) fn remove(&mut self, number: RawFd) {
+        self.owner.give_up(number);
         self.all.remove(&number);
     }
 

@@ -37,6 +37,10 @@ impl Hosts {
         self.by_name.get(name).copied()
     }
 
+    pub(super) fn name(&self, host: NodeIndex) -> Option<&str> {
+        self.by_name.iter().find(|(_, index)| **index == host).map(|(name, _)| name.as_str())
+    }
+
     pub(super) fn has_power(&self, host: NodeIndex) -> bool {
         self.has_power[host]
     }
@@ -52,7 +56,7 @@ impl Hosts {
     }
 
     /// Whether every host has this address, as it has 127.0.0.1.
-    fn is_local(&self, ip: IpAddr) -> bool {
+    pub(super) fn is_local(&self, ip: IpAddr) -> bool {
         ip.is_loopback() && self.at(ip).is_none()
     }
 
@@ -67,6 +71,13 @@ impl Hosts {
             hosts.retain(|other| *other != host);
             hosts.push(host);
         }
+    }
+
+    /// Whether any host has ever bound an address such as `127.0.0.1:7001`, or a wildcard with its port.
+    pub(super) fn was_bound(&self, protocol: Protocol, address: SocketAddr) -> bool {
+        let ips = [address.ip(), Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+        ips.into_iter()
+            .any(|ip| self.local_ports.contains_key(&(protocol, SocketAddr::new(ip, address.port()))))
     }
 
     /// The host that gets a packet. `is_bound_here` tells whether the sender's own host has a socket for the address.
@@ -119,4 +130,4 @@ impl Hosts {
 
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
 /// The default of `net.ipv4.ip_local_port_range`.
-const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;
+pub(super) const EPHEMERAL_PORTS: RangeInclusive<u16> = 32_768..=60_999;

@@ -6,28 +6,37 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `descriptors` | which descriptors are simulated, and what a socket has done before that is known |
+//! | `owners` | which of them another thread has closed |
 //! | `pollers` | which sockets the event loop of a node must be told about |
 //! | `stack` | the calls on a socket, and the arrival of a packet |
 //! | `hosts` | names, addresses and ports |
 //! | `tcp` | one end of a connection |
 //! | `udp` | the datagrams that wait in a socket |
+//! | `remarks` | what the report says about the network |
 //! | `packet`, `options` | plain data |
 
 mod descriptors;
 mod hosts;
 mod options;
+mod owners;
 mod packet;
 mod pollers;
+mod remarks;
 mod stack;
 mod tcp;
 mod udp;
 
-pub(crate) use descriptors::{Descriptor, Step, Undecided};
+use std::os::fd::RawFd;
+
+pub(crate) use descriptors::{Descriptor, OptionCall, Step, Undecided};
 pub(crate) use hosts::address_of;
 pub(crate) use options::{Options, Protocol, SocketKind};
+pub(crate) use owners::{disown, losses};
 pub(crate) use packet::{Body, Packet, TcpHeader};
 pub(crate) use pollers::{EventLoop, PollerId, Readiness, Registration};
+pub(crate) use remarks::Remark;
 pub(crate) use stack::{Output, ReceiveMode, SocketId};
+pub(crate) use tcp::{BUFFER_BYTES, LinuxState, SEGMENT_BYTES};
 
 /// The sockets of all nodes of a simulation.
 #[derive(Default)]
@@ -38,6 +47,39 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
+    /// Forgets a descriptor, and closes its socket unless it has a duplicate. Returns that socket if it was undecided.
+    pub(crate) fn close(&mut self, number: RawFd) -> Option<Undecided> {
+        let descriptor = self.descriptors.get(number)?;
+        let is_last = !self.descriptors.has_duplicate(number);
+        self.descriptors.remove(number);
+        match descriptor {
+            Descriptor::Simulated(id) => {
+                self.pollers.deregister(id, number);
+                if is_last {
+                    self.descriptors.inherited.remove(&id);
+                    self.stack.close(id);
+                }
+                None
+            }
+            Descriptor::Undecided(key) if is_last => self.descriptors.undecided.remove(&key),
+            Descriptor::Undecided(_) | Descriptor::Poller(_) => None,
+        }
+    }
+
+    /// Closes what other threads have closed. `note` gets the name of each socket's host.
+    pub(crate) fn close_lost(&mut self, note: impl Fn(&str)) {
+        let mut lowest = 0;
+        while let Some((number, descriptor)) = self.descriptors.first_lost(lowest) {
+            let simulated =
+                if let Descriptor::Simulated(id) = descriptor { self.stack.kind(id).ok() } else { None };
+            let kind = self.close(number).map(|undecided| undecided.kind).or(simulated);
+            if let Some(name) = kind.and_then(|kind| self.stack.hosts.name(kind.host)) {
+                note(name);
+            }
+            lowest = number;
+        }
+    }
+
     /// Tells the event loops which of their sockets have changed.
     pub(crate) fn notify(&mut self) {
         for socket in self.stack.changed.drain(..) {

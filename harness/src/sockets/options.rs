@@ -1,10 +1,10 @@
 //! What a socket is, and the options that change what it does.
 //!
-//! `SO_REUSEADDR`, `TCP_USER_TIMEOUT`, `IPV6_V6ONLY`, and `SO_KEEPALIVE` with its timing options take effect. So do
-//! `SO_LINGER` if it is zero, and `SO_RCVBUF` for UDP. `SO_REUSEPORT` allows a second `bind`, but one socket gets all
-//! the traffic. Tuning options such as `TCP_NODELAY`, `SO_SNDBUF` and `IP_TTL` are ignored. Any other option is ignored
-//! too, and the report names it.
+//! `SO_REUSEADDR`, `SO_REUSEPORT`, `TCP_USER_TIMEOUT`, `IPV6_V6ONLY`, and `SO_KEEPALIVE` with its timing options take
+//! effect. So do `SO_LINGER` if it is zero, and `SO_RCVBUF` for UDP. Tuning options such as `TCP_NODELAY`, `SO_SNDBUF` and
+//! `IP_TTL` are ignored. The report names any other option.
 
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use crate::fault::network::NodeIndex;
@@ -23,12 +23,21 @@ pub(crate) struct SocketKind {
     pub(crate) is_v6: bool,
 }
 
+impl SocketKind {
+    /// The address of such a socket before it is bound.
+    pub(crate) fn any_address(self) -> SocketAddr {
+        if self.is_v6 { (Ipv6Addr::UNSPECIFIED, 0).into() } else { (Ipv4Addr::UNSPECIFIED, 0).into() }
+    }
+}
+
 /// The options of `setsockopt` that are simulated.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
     pub(crate) reuses_address: bool,
     pub(crate) reuses_port: bool,
     pub(crate) is_v6_only: bool,
+    /// `SO_BROADCAST`. It only lifts the ban: no broadcast reaches another host.
+    pub(crate) may_broadcast: bool,
     /// What a UDP socket holds unread.
     pub(crate) datagram_buffer_bytes: usize,
     /// `SO_LINGER` with a time of zero.
@@ -48,6 +57,7 @@ impl Default for Options {
             reuses_address: false,
             reuses_port: false,
             is_v6_only: false,
+            may_broadcast: false,
             datagram_buffer_bytes: 212_992,
             resets_on_close: false,
             keeps_alive: false,

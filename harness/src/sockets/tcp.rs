@@ -40,6 +40,20 @@ pub(super) enum State {
     Closed,
 }
 
+/// The state of a socket, with its number in `TCP_INFO`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LinuxState {
+    Established = 1,
+    SynSent = 2,
+    SynReceived = 3,
+    FinWait1 = 4,
+    FinWait2 = 5,
+    Close = 7,
+    CloseWait = 8,
+    LastAck = 9,
+    Listen = 10,
+}
+
 #[derive(Default)]
 struct Sender {
     /// What was written and is not acknowledged.
@@ -125,6 +139,26 @@ impl Connection {
             is_closed: is_read_closed && is_write_closed,
             has_error: self.error.is_some(),
         }
+    }
+
+    pub(super) const fn linux_state(&self) -> LinuxState {
+        match self.state {
+            State::SynSent => LinuxState::SynSent,
+            State::SynReceived => LinuxState::SynReceived,
+            State::Closed => LinuxState::Close,
+            State::Established => match (self.sender.is_shut, self.receiver.has_fin) {
+                (false, false) => LinuxState::Established,
+                (false, true) => LinuxState::CloseWait,
+                (true, true) => LinuxState::LastAck,
+                (true, false) if self.sender.is_fin_acknowledged => LinuxState::FinWait2,
+                (true, false) => LinuxState::FinWait1,
+            },
+        }
+    }
+
+    /// Whether a write would have to wait for room.
+    pub(super) fn is_full(&self) -> bool {
+        self.sender.buffer.len() == BUFFER_BYTES
     }
 
     pub(super) fn unread(&self) -> usize {
@@ -228,8 +262,10 @@ impl Connection {
             }
             self.receiver.expected = segment.end();
         }
-        if self.orphaned_ns.is_some() && !segment.data.is_empty() && segment.end() > self.receiver.expected {
-            return self.reset(None);
+        // Linux still takes data if only the reading half is shut.
+        let refuses_data = self.orphaned_ns.is_some() || self.receiver.is_shut && self.sender.is_shut;
+        if refuses_data && !segment.data.is_empty() && segment.end() > self.receiver.expected {
+            return self.reset(Some(Errno::CONNRESET));
         }
 
         self.heard_ns = now_ns;
@@ -523,10 +559,10 @@ fn nanos(time: Duration) -> u64 {
     time.as_nanos() as u64
 }
 
-/// What every path carries, so that the fault `mtu` needs no discovery.
-const SEGMENT_BYTES: usize = 1_200;
+/// What every path carries that QUIC can use, so the fault `mtu` needs no discovery.
+pub(crate) const SEGMENT_BYTES: usize = 1_200;
 /// Each direction buffers so much at each end. Linux begins with half of that, and grows to megabytes.
-const BUFFER_BYTES: usize = 256 << 10;
+pub(crate) const BUFFER_BYTES: usize = 256 << 10;
 /// RFC 6928.
 const FIRST_WINDOW_BYTES: usize = 10 * SEGMENT_BYTES;
 /// So many repeated acknowledgements mean a loss (RFC 5681).

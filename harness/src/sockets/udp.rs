@@ -1,12 +1,19 @@
 //! The datagrams that wait in a UDP socket.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 
-/// The largest datagram that IPv4 carries.
-pub(super) const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// The largest datagram for an address. The 16 bits of the length include the header of IPv4, but not that of IPv6.
+pub(super) const fn datagram_bytes_max(to: IpAddr) -> usize {
+    if to.is_ipv4() { 65_507 } else { 65_527 }
+}
+
+/// Whether it is the broadcast address of any network, or of the loopback range.
+pub(super) const fn is_broadcast(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V4(ip) if matches!(ip.octets(), [127 | 255, 255, 255, 255]))
+}
 
 #[derive(Default)]
 pub(super) struct Datagrams {
@@ -17,11 +24,11 @@ pub(super) struct Datagrams {
 }
 
 impl Datagrams {
-    /// Returns whether there was room.
+    /// Returns whether there was room. An empty socket takes any datagram.
     pub(super) fn push(&mut self, from: SocketAddr, data: Bytes, bytes_max: usize) -> bool {
-        let has_room = self.bytes < bytes_max;
+        let has_room = self.waiting.is_empty() || self.bytes + charged_bytes(data.len()) <= bytes_max;
         if has_room {
-            self.bytes += data.len() + OVERHEAD_BYTES;
+            self.bytes += charged_bytes(data.len());
             self.waiting.push_back((from, data));
         }
         has_room
@@ -33,10 +40,24 @@ impl Datagrams {
 
     pub(super) fn remove_first(&mut self) {
         if let Some((_, data)) = self.waiting.pop_front() {
-            self.bytes -= data.len() + OVERHEAD_BYTES;
+            self.bytes -= charged_bytes(data.len());
         }
     }
 }
 
-/// About what Linux counts for a datagram beside its data.
-const OVERHEAD_BYTES: usize = 768;
+/// What Linux counts for a datagram of this length, as `SO_MEMINFO` shows it on the loopback interface of x86-64.
+const fn charged_bytes(length: usize) -> usize {
+    /// The kernel's record of a packet.
+    const RECORD: usize = 256;
+    /// What a block of memory holds beside the data.
+    const HEADERS: usize = 379;
+    const SMALLEST_BLOCK: usize = 576;
+    /// The data of a larger datagram lies in pages of its own.
+    const LARGEST_BLOCK: usize = 16 << 10;
+
+    match length + HEADERS {
+        ..=SMALLEST_BLOCK => RECORD + SMALLEST_BLOCK,
+        LARGEST_BLOCK.. => RECORD + SMALLEST_BLOCK + length,
+        block => RECORD + block.next_power_of_two(),
+    }
+}

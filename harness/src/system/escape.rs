@@ -1,5 +1,8 @@
 //! What a service can use that a simulation does not control.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
 /// A way out of a simulation.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Escape {
@@ -15,6 +18,12 @@ pub(crate) enum Escape {
     RefusedPort(String),
     /// A simulated socket is waited for without tokio.
     BlockingCall,
+    /// A thread outside of the simulation has closed a socket of a node.
+    ClosedElsewhere,
+    /// The kernel has refused a descriptor. With the limit of the program.
+    NoDescriptor(u64),
+    /// With the name of a call on a simulated socket, or of its flag.
+    SocketCall(&'static str),
     /// With the name of the option.
     SocketOption(String),
     /// With the name that the real resolver is asked for.
@@ -23,7 +32,7 @@ pub(crate) enum Escape {
 
 impl Escape {
     /// What a node has done, as the rest of a sentence.
-    pub(crate) fn describe(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Self::Socket => "has opened a real socket".to_owned(),
             Self::Thread => "has started a thread".to_owned(),
@@ -34,13 +43,73 @@ impl Escape {
             Self::RealPort => "has read the port that the kernel chose for a blocking socket".to_owned(),
             Self::RefusedPort(error) => format!("has a real socket that is not bound: {error}"),
             Self::BlockingCall => "has tried to block on a simulated socket, which cannot wait".to_owned(),
+            Self::ClosedElsewhere => "has let a thread outside of the simulation close a socket".to_owned(),
+            Self::NoDescriptor(limit) => format!("has reached the limit of {limit} open files"),
+            Self::SocketCall(name) => format!("has used {name}, which is not simulated"),
             Self::SocketOption(name) => format!("has set the socket option {name}, which is not simulated"),
             Self::Lookup(name) => format!("has asked the real resolver for {name:?}"),
         }
     }
 
-    /// Whether a run that passes mentions it: the faults of the network may have missed the service.
-    pub(crate) const fn is_of_network(&self) -> bool {
-        !matches!(self, Self::Thread | Self::BlockingTask)
+    /// What follows for the run, if that is not plain.
+    const fn consequence(&self) -> Option<&'static str> {
+        match self {
+            Self::Thread => Some(
+                "virtual time does not wait for a thread, and simulated sockets do not reach it; \
+                 use `spawn_blocking` or the world `process`",
+            ),
+            Self::BlockingTask | Self::ClosedElsewhere => Some("the run may not repeat"),
+            Self::NoDescriptor(_) => {
+                Some("the sockets of all nodes count towards it, and `ulimit -Hn` sets it")
+            }
+            _ => None,
+        }
     }
 }
+
+/// The nodes whose code has taken a way out. `None` stands for a task of no node.
+type Nodes = BTreeSet<Option<Arc<str>>>;
+
+/// The ways out that a run has used.
+#[derive(Default)]
+pub(crate) struct Escapes(BTreeMap<Escape, Nodes>);
+
+impl Escapes {
+    pub(crate) fn add(&mut self, escape: Escape, node: Option<Arc<str>>) {
+        if self.0.len() < ESCAPES_MAX || !matches!(escape, Escape::Lookup(_)) {
+            self.0.entry(escape).or_default().insert(node);
+        }
+    }
+
+    /// A sentence for each way out.
+    pub(crate) fn causes(&self) -> Vec<String> {
+        self.0.iter().map(|(escape, nodes)| format!("{} {}", subject(nodes), escape.describe())).collect()
+    }
+
+    /// The same sentences, with what follows from each.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let note = |(cause, escape): (String, &Escape)| match escape.consequence() {
+            Some(consequence) => format!("{cause}: {consequence}"),
+            None => cause,
+        };
+        self.causes().into_iter().zip(self.0.keys()).map(note).collect()
+    }
+}
+
+/// Nodes as the subject of a verb in the singular.
+fn subject(nodes: &Nodes) -> String {
+    let name = |node: &Option<Arc<str>>| {
+        node.as_ref().map_or_else(|| "a task".to_owned(), |node| format!("`{node}`"))
+    };
+    let mut names: Vec<_> = nodes.iter().take(NAMES_MAX).map(name).collect();
+    let last = match nodes.len() - names.len() {
+        0 => names.pop().unwrap_or_default(),
+        more => format!("{more} more"),
+    };
+    if names.is_empty() { last } else { format!("each of {} and {last}", names.join(", ")) }
+}
+
+/// Beyond so many ways out, no further lookup is kept. A service may look up any number of names; the other kinds are few.
+const ESCAPES_MAX: usize = 1_000;
+/// So many nodes fit into the line of a note.
+const NAMES_MAX: usize = 5;

@@ -1,8 +1,10 @@
 //! The clocks, the randomness and the sockets of the operating system, which a simulation replaces on its own threads.
 //!
-//! A program that contains the harness defines a few functions of the C library itself, so the standard library and every
-//! crate get those. On a thread that has not [entered](enter) a simulation, they only pass the call on:
-//! glibc's `posix_memalign` to `memalign`, the others to their originals.
+//! A program that contains the harness defines functions of the C library itself, so the standard library and every crate get
+//! those. With glibc they are more than forty, among them `read`, `write`, `close`, `ioctl` and `syscall`. On a thread that has
+//! not [entered](enter) a simulation, they pass the call on. A call that closes a simulated socket also tells its simulation.
+//!
+//! The step `memcheck` of CI runs them under Valgrind.
 //!
 //! | File | Its one job |
 //! |---|---|
@@ -37,7 +39,7 @@ use std::time::Duration;
 use parking_lot::MutexGuard;
 use regatta_scenario::random::Random;
 
-pub(crate) use self::escape::Escape;
+pub(crate) use self::escape::{Escape, Escapes};
 use crate::sockets::Sockets;
 
 /// Whether `epoll` and sockets are defined again. Only then does each simulated node have a tokio runtime and sockets of its own.

@@ -1,8 +1,12 @@
 //! The sockets of `sim` answer as those of the kernel do. One behaviour makes its calls in both, and records each result.
 
+#[cfg(target_os = "linux")]
+mod linux;
+
 use std::fmt::Debug;
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::process::Command;
 use std::time::Duration;
 
 use regatta_harness::behaviour::{Behaviours, Setup};
@@ -12,38 +16,106 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::time::sleep;
 
 use super::sockets::{project, recorded};
+use crate::{Project, ended};
+
+/// Set for the suites that make these calls. Only they start a thread before their runs.
+const WITH_CALLS: &str = "REGATTA_TEST_WITH_CALLS";
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
+    #[cfg(target_os = "linux")]
+    if std::env::var_os(WITH_CALLS).is_some() {
+        linux::start_early_thread();
+    }
     behaviours.add_service("conformance", async |setup| {
         let calls = Calls { ip: setup.host().ip, setup };
-        calls.binding().await?;
-        calls.connecting().await?;
-        calls.closing().await?;
-        calls.resetting().await?;
-        calls.filling().await?;
-        calls.converting().await?;
-        calls.datagrams().await?;
+        match calls.setup.text("calls").unwrap_or_default() {
+            "common" => calls.common().await?,
+            #[cfg(target_os = "linux")]
+            "rare" => calls.rare().await?,
+            #[cfg(target_os = "linux")]
+            "named" => calls.named().await?,
+            #[cfg(target_os = "linux")]
+            "overrun" => calls.overrun().await?,
+            other => panic!("there are no calls `{other}`"),
+        }
         calls.setup.report_state("done", true);
         io::Result::Ok(())
     });
 }
 
 pub(crate) fn the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_the_kernel() {
-    let project = project(
-        "worlds = ['sim', 'inproc']\nnode = [{ name = 'n', cluster = false }]\n\
-         process = [{ on = 'n', behaviour = 'conformance' }]\n\
-         step = [{ await = \"'done' in nodes[0].states\", within = '50s' }]",
-    );
-    let [simulated, real] = ["sim", "inproc"].map(|world| {
-        let text = project.suite(&format!("regatta run --explain --report out --world {world}"), 0);
-        assert!(!text.contains("real"), "no call of the simulation has reached the kernel: {text}");
-        recorded(&project, world, "result")
-    });
+    for calls in ["common", "rare"] {
+        let report = compare(calls, 60);
+        assert!(!report.contains("real"), "no call of the simulation has reached the kernel: {report}");
+    }
 
-    assert!(real.len() > 60, "{real:#?}");
+    let report = compare("named", 10);
+    for named in [
+        "`n` has let a thread outside of the simulation close a socket",
+        "`n` has reached the limit of 3 open files",
+        "MSG_OOB, which is not simulated",
+        "TCP_INFO, which is not simulated",
+        "`splice` on a socket, which is not simulated",
+        "other than FIONREAD on a socket, which is not simulated",
+        "AF_UNSPEC on a TCP socket, which is not simulated",
+        "MSG_MORE on a UDP socket, which is not simulated",
+        "`shutdown` on a UDP socket, which is not simulated",
+    ] {
+        assert!(report.contains(named), "{named}: {report}");
+    }
+}
+
+pub(crate) fn memcheck_finds_no_error_in_the_redefined_functions() {
+    /// No command ends with this code by itself.
+    const HAS_ERRORS: i32 = 99;
+
+    let check = |project: Project, code| {
+        let suite = run(&project, "sim");
+        let mut valgrind = Command::new("valgrind");
+        valgrind.args(["--quiet", "--trace-children=yes", &format!("--error-exitcode={HAS_ERRORS}")]);
+        valgrind.arg(suite.get_program()).args(suite.get_args()).args(["--time-factor", "20"]);
+        valgrind.envs(suite.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        ended(valgrind.current_dir(project.0.path()), code)
+    };
+
+    // Only a simulated `read` makes this error, so Valgrind watches the OS process that simulates.
+    let text = check(with_calls("overrun", ""), HAS_ERRORS);
+    assert!(text.contains("Invalid write") && text.contains("sockets::transfer"), "{text}");
+
+    // These use the futexes, the randomness, the host names and the real sockets.
+    let tricks = ["worker", "name", "blocking", "pipe"].map(|what| {
+        format!("{{ on = 'n', behaviour = 'trick', label = '{what}', args = {{ what = '{what}' }} }}")
+    });
+    check(with_calls("common", &tricks.join(", ")), 0);
+    check(with_calls("rare", ""), 0);
+    check(with_calls("named", ""), 0);
+}
+
+/// Makes these calls in both worlds, where they must have the same results. Returns the report of the simulation.
+fn compare(calls: &str, results_min: usize) -> String {
+    let project = with_calls(calls, "");
+    let [(report, simulated), (_, real)] = ["sim", "inproc"]
+        .map(|world| (ended(&mut run(&project, world), 0), recorded(&project, world, "result")));
+
+    assert!(real.len() > results_min, "{real:#?}");
     let differing: Vec<_> =
         simulated.iter().zip(&real).filter(|(simulated, real)| simulated != real).collect();
     assert!(differing.is_empty() && simulated.len() == real.len(), "simulated and real: {differing:#?}");
+    report
+}
+
+fn with_calls(calls: &str, other_processes: &str) -> Project {
+    project(&format!(
+        "worlds = ['sim', 'inproc']\nnode = [{{ name = 'n', cluster = false }}]\n\
+         process = [{{ on = 'n', behaviour = 'conformance', args = {{ calls = '{calls}' }} }}, {other_processes}]\n\
+         step = [{{ await = \"'done' in nodes[0].states\", within = '50s' }}]",
+    ))
+}
+
+fn run(project: &Project, world: &str) -> Command {
+    let mut command = project.command(&format!("regatta run --explain --report out --world {world}"));
+    command.env(WITH_CALLS, "1");
+    command
 }
 
 struct Calls {
@@ -76,6 +148,16 @@ impl Calls {
         let mut buffer = [0; 16];
         let read = stream.read(&mut buffer).await;
         self.note(what, read.map(|length| buffer[..length].escape_ascii().to_string()));
+    }
+
+    async fn common(&self) -> io::Result<()> {
+        self.binding().await?;
+        self.connecting().await?;
+        self.closing().await?;
+        self.resetting().await?;
+        self.filling().await?;
+        self.converting().await?;
+        self.datagrams().await
     }
 
     async fn binding(&self) -> io::Result<()> {

@@ -2,20 +2,22 @@
 
 use std::fs;
 use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
 use regatta::disk::Journal;
 use regatta_harness::behaviour::{Behaviours, Failure, Inbox, Setup};
 use regatta_harness::http::Request;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use crate::Project;
+use crate::{Project, ended};
 
 const PORT: u16 = 7001;
 
@@ -181,6 +183,39 @@ async fn trick(setup: Setup) -> io::Result<()> {
             client.write_all(b"x")?;
             listener.accept()?.0.read_exact(&mut [0])?;
         }
+        "thread" => std::thread::spawn(|| ()).join().expect("it ends"),
+        "database" => drop(TcpStream::connect("localhost:5432").await),
+        "limit" => note(&setup, getrlimit(Resource::Nofile).current.unwrap_or(0)),
+        "flood" => {
+            let socket = UdpSocket::bind(setup.host().port(PORT)).await?;
+            for _ in 0..5 {
+                socket.send_to(&[0; 60_000], socket.local_addr()?).await?;
+            }
+            let listener = TcpListener::bind(setup.host().port(PORT)).await?;
+            TcpStream::connect(listener.local_addr()?).await?.write_all(&vec![0; 1 << 20]).await?;
+        }
+        "bulk" => {
+            sleep(Duration::from_millis(100)).await;
+            let mut stream = TcpStream::connect(("n2", PORT)).await?;
+            stream.write_all(&[0; 5_000]).await?;
+            note(&setup, stream.read_exact(&mut [0; 5_000]).await?);
+        }
+        "crowd" => {
+            sleep(Duration::from_millis(100)).await;
+            let address = setup.hosts("n")[1].port(PORT);
+            let _streams =
+                futures_util::future::try_join_all((0..5).map(|_| TcpStream::connect(address))).await?;
+            std::future::pending::<()>().await;
+        }
+        "late" => {
+            let socket = TcpSocket::new_v4()?;
+            socket.bind(setup.host().port(PORT))?;
+            let listener = socket.listen(2)?;
+            sleep(Duration::from_millis(500)).await;
+            while listener.accept().await.is_ok() {
+                note(&setup, "accepts");
+            }
+        }
         "option" => UdpSocket::bind("0.0.0.0:0").await?.set_broadcast(true)?,
         "pipe" => {
             let (mut one, mut other) = tokio::net::UnixStream::pair()?;
@@ -287,7 +322,7 @@ pub(crate) fn faults_reach_the_sockets_of_a_service_by_any_of_its_addresses() {
         .chain([("[::1]:7001", "[::1]:7001")])
         .filter(|(bind, _)| has_ipv6 || !bind.starts_with('['));
     for (bind, to) in ways {
-        let (_, notes) = simulate(&format!(
+        let (output, notes) = simulate(&format!(
             "process = [{{ on = 'n1', behaviour = 'echo-port', args = {{ bind = '{bind}' }} }},\n\
                         {{ on = 'n2', behaviour = 'prober', args = {{ to = '{to}' }} }}]\n{EACH_FAULT}"
         ));
@@ -302,6 +337,10 @@ pub(crate) fn faults_reach_the_sockets_of_a_service_by_any_of_its_addresses() {
             "connection refused, false",
         ];
         assert_eq!(notes, wanted, "{bind} {to}");
+
+        let needs_one_machine = !["n1:7001", "127.77.0.1:7001"].contains(&to);
+        assert_eq!(output.contains(":7001 for another node"), needs_one_machine, "{output}");
+        assert!(!output.contains("no node has bound"), "{output}");
     }
 }
 
@@ -352,15 +391,71 @@ pub(crate) fn what_escapes_a_simulation_works_and_is_named() {
         ("blocking", "`n1` has opened a real socket"),
         ("option", "`n1` has set the socket option SO_BROADCAST, which is not simulated"),
         ("pipe", "`n1` has let tokio wait for a real socket, pipe or program"),
+        ("database", "`n1` has tried to reach 127.0.0.1:5432, which no node has bound"),
+        ("flood", "`n1` has dropped datagrams for 127.77.0.1:7001"),
+        ("flood", "`n1` has filled the send buffer of a connection to 127.77.0.1:7001"),
     ] {
         let (output, notes) = simulate(&with_trick(what));
         assert!(output.contains(named) && (what != "pipe" || notes == ["0 7"]), "{output} {notes:?}");
     }
 }
 
+pub(crate) fn a_thread_is_named_once_for_all_nodes_whether_the_run_passes_or_not() {
+    for (count, holds, code, nodes) in
+        [(2, true, 0, "each of `n1` and `n2`"), (7, false, 1, "`n5` and 2 more")]
+    {
+        let project = project(&format!(
+            "worlds = ['sim']\nnode = [{{ name = 'n', count = {count}, cluster = false }}]\n\
+             process = [{{ on = 'n', behaviour = 'trick', args = {{ what = 'thread' }} }}]\n\
+             step = [{{ sleep = '1s' }}, {{ await = 'nodes[0].running == {holds}', within = '1s' }}]"
+        ));
+        let output = project.suite("regatta run", code);
+        assert!(
+            output.contains(&format!("{nodes} has started a thread: virtual time does not wait")),
+            "{output}"
+        );
+    }
+}
+
+pub(crate) fn the_limit_on_open_files_does_not_depend_on_the_soft_limit_of_the_shell() {
+    let project = project(&format!("{WEB}\n{}", with_trick("limit")));
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let [low, high] = [Some(256), maximum].map(|current| {
+        let mut command = project.command("regatta run --explain --report out");
+        // SAFETY: it only makes a system call.
+        unsafe { command.pre_exec(move || Ok(setrlimit(Resource::Nofile, Rlimit { current, maximum })?)) };
+        ended(&mut command, 0);
+        recorded(&project, "sim", "note")
+    });
+    assert!(low.len() == 1 && low == high, "{low:?} {high:?}");
+}
+
+pub(crate) fn tcp_passes_the_smallest_mtu_of_quic_and_a_smaller_one_is_named() {
+    let run = |mtu: u32| {
+        simulate(&format!(
+            "tolerate = ['idle-faults']\nstep = [{{ fault = {{ mtu = {mtu} }} }}, {{ sleep = '1s' }}]\n\
+             process = [{{ on = 'n1', behaviour = 'trick', args = {{ what = 'bulk' }} }}, {{ on = 'n2', behaviour = 'echo-port' }}]"
+        ))
+    };
+    assert_eq!(run(1_200).1, ["100 5000"]);
+    let (output, notes) = run(1_199);
+    assert!(notes.is_empty() && output.contains("`n1` has lost TCP segments"), "{output}");
+}
+
+pub(crate) fn handshakes_beyond_the_backlog_wait_until_their_syn_is_repeated() {
+    let (output, notes) = simulate(
+        "process = [{ on = 'n1', behaviour = 'trick', label = 'crowd', args = { what = 'crowd' } },\n\
+                    { on = 'n2', behaviour = 'trick', label = 'late', args = { what = 'late' } }]\n\
+         step = [{ sleep = '2s' }]",
+    );
+    assert_eq!(notes, [500, 500, 500, 1_100, 1_100].map(|ms| format!("{ms} accepts")));
+    assert!(output.contains("the backlog of the listener was full"), "{output}");
+}
+
 pub(crate) fn neither_a_retry_without_a_pause_nor_a_lasting_worker_stops_virtual_time() {
     let (output, _) = simulate(&with_trick("retry"));
     assert!(output.contains("a task on `n1` ran without ever waiting"), "{output}");
+    assert!(output.contains("192.0.2.1:1, which is outside of the simulated network"), "{output}");
 
     let (_, notes) = simulate(&with_trick("worker"));
     assert_eq!(notes, (1..=20).map(|job| format!("{} true", job * 10)).collect::<Vec<_>>());

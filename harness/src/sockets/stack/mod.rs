@@ -1,17 +1,24 @@
-//! The calls on a socket, and the arrival of a packet. Errors are those of Linux.
+//! The calls on a socket. Errors are those of Linux.
+//!
+//! `ports` decides which socket has which address, and `arrival` gives a packet to its socket.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+mod arrival;
+mod ports;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bytes::Bytes;
 use rustix::io::Errno;
 
+pub(crate) use self::ports::Binding;
 use super::hosts::Hosts;
 use super::options::{Options, Protocol, SocketKind};
-use super::packet::{Body, Packet, Segment};
+use super::packet::{Body, Packet};
 use super::pollers::Readiness;
-use super::tcp::{Connection, State};
-use super::udp::{DATAGRAM_BYTES_MAX, Datagrams};
+use super::remarks::{Remark, Remarks};
+use super::tcp::{Connection, LinuxState, State};
+use super::udp::{Datagrams, datagram_bytes_max, is_broadcast};
 use crate::fault::network::NodeIndex;
 
 /// The sockets of all hosts. An IPv4 address never has the form of IPv6 here.
@@ -20,6 +27,7 @@ pub(crate) struct Stack {
     /// The time of the calls that follow.
     pub(crate) now_ns: u64,
     pub(crate) hosts: Hosts,
+    pub(crate) remarks: Remarks,
     /// What the simulation has to do.
     pub(crate) output: Vec<Output>,
     /// The sockets whose event loops have to be told.
@@ -52,6 +60,8 @@ pub(crate) enum ReceiveMode {
 struct Socket {
     kind: SocketKind,
     options: Options,
+    /// What `bind` was given. In `local`, the port is chosen, and `connect` replaces a wildcard.
+    requested: Option<SocketAddr>,
     local: Option<SocketAddr>,
     role: Role,
 }
@@ -62,6 +72,8 @@ enum Role {
     Listener {
         backlog: usize,
         established: VecDeque<SocketId>,
+        /// The handshakes with sockets of the same host. Linux completes those within `connect`, so they fill the backlog.
+        opening: BTreeSet<SocketId>,
     },
     Stream(Box<Stream>),
     Datagrams {
@@ -90,7 +102,8 @@ impl Stack {
             Protocol::Udp => Role::Datagrams { datagrams: Datagrams::default(), error: None },
         };
         self.opened += 1;
-        self.sockets.insert(SocketId(self.opened), Socket { kind, options, local: None, role });
+        self.sockets
+            .insert(SocketId(self.opened), Socket { kind, options, requested: None, local: None, role });
         Ok(SocketId(self.opened))
     }
 
@@ -113,64 +126,6 @@ impl Stack {
         Ok(result)
     }
 
-    /// Why such a socket could not bind this address now.
-    pub(crate) fn check_bind(
-        &self,
-        kind: SocketKind,
-        options: &Options,
-        address: SocketAddr,
-    ) -> Result<(), Errno> {
-        if !self.hosts.can_bind(kind.host, address.ip()) {
-            return Err(Errno::ADDRNOTAVAIL);
-        }
-        let is_in_the_way = |other: &Socket| {
-            let overlaps = other.receives_at(address.ip())
-                || other.local.is_some_and(|local| covers(address.ip(), options, local.ip()));
-            let shares_address = options.reuses_address
-                && other.options.reuses_address
-                && !matches!(other.role, Role::Listener { .. });
-            overlaps && !shares_address && !(options.reuses_port && other.options.reuses_port)
-        };
-        let mut others = self.bound(kind.host, kind.protocol, address.port());
-        if others.any(|(_, other)| is_in_the_way(other)) { Err(Errno::ADDRINUSE) } else { Ok(()) }
-    }
-
-    pub(crate) fn choose_port(&mut self, kind: SocketKind) -> Result<u16, Errno> {
-        self.hosts.choose_port(|port| !self.ports.contains_key(&(kind.host, kind.protocol, port)))
-    }
-
-    pub(crate) fn bind(&mut self, id: SocketId, mut address: SocketAddr) -> Result<(), Errno> {
-        let &mut Socket { kind, options, local, .. } = self.socket(id)?;
-        if local.is_some() {
-            return Err(Errno::INVAL);
-        }
-        self.check_bind(kind, &options, address)?;
-        if address.port() == 0 {
-            address.set_port(self.choose_port(kind)?);
-        }
-
-        self.socket(id)?.local = Some(address);
-        self.ports.entry((kind.host, kind.protocol, address.port())).or_default().push(id);
-        self.hosts.has_bound(kind.host, kind.protocol, address);
-        Ok(())
-    }
-
-    /// The address of a socket, which gets any port if it has none.
-    fn bind_if_needed(&mut self, id: SocketId) -> Result<SocketAddr, Errno> {
-        if self.socket(id)?.local.is_none() {
-            let any = self.local_address(id)?;
-            self.bind(id, any)?;
-        }
-        self.local_address(id)
-    }
-
-    pub(crate) fn local_address(&mut self, id: SocketId) -> Result<SocketAddr, Errno> {
-        let socket = self.socket(id)?;
-        let any: IpAddr =
-            if socket.kind.is_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
-        Ok(socket.local.unwrap_or(SocketAddr::new(any, 0)))
-    }
-
     pub(crate) fn peer_address(&mut self, id: SocketId) -> Result<SocketAddr, Errno> {
         match &self.socket(id)?.role {
             Role::Stream(stream) if stream.connection.state == State::Established => Ok(stream.peer),
@@ -183,7 +138,10 @@ impl Stack {
         self.bind_if_needed(id)?;
         let wanted = usize::try_from(backlog).map_or(BACKLOG_MAX, |backlog| backlog.min(BACKLOG_MAX));
         match &mut self.socket(id)?.role {
-            role @ Role::Unused => *role = Role::Listener { backlog: wanted, established: VecDeque::new() },
+            role @ Role::Unused => {
+                *role =
+                    Role::Listener { backlog: wanted, established: VecDeque::new(), opening: BTreeSet::new() }
+            }
             Role::Listener { backlog, .. } => *backlog = wanted,
             Role::Stream(_) => return Err(Errno::INVAL),
             Role::Datagrams { .. } => return Err(Errno::OPNOTSUPP),
@@ -222,14 +180,38 @@ impl Stack {
         Ok(())
     }
 
+    /// A UDP socket forgets its peer, and whatever was chosen for its own address.
+    pub(crate) fn disconnect(&mut self, id: SocketId) -> Result<(), Errno> {
+        let socket = self.socket(id)?;
+        let Role::Datagrams { datagrams, .. } = &mut socket.role else { return Err(Errno::OPNOTSUPP) };
+        datagrams.peer = None;
+        match socket.requested {
+            Some(requested) if requested.port() != 0 => socket.local = Some(requested),
+            _ => self.release_port(id),
+        }
+        Ok(())
+    }
+
     /// Makes a packet from a socket to an address.
     fn address(&mut self, id: SocketId, mut to: SocketAddr, body: Body) -> Result<Packet, Errno> {
-        let SocketKind { host, protocol, .. } = self.kind(id)?;
+        let &mut Socket { kind: SocketKind { host, protocol, .. }, options, .. } = self.socket(id)?;
+        if options.is_v6_only && to.is_ipv4() {
+            return Err(Errno::NETUNREACH);
+        }
+        if protocol == Protocol::Udp && is_broadcast(to.ip()) && !options.may_broadcast {
+            return Err(Errno::ACCESS);
+        }
+
         if to.ip().is_unspecified() {
             to.set_ip(if to.is_ipv6() { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() });
         }
         let is_bound_here = self.bound(host, protocol, to.port()).any(|(_, it)| it.receives_at(to.ip()));
-        let to_host = self.hosts.route(host, protocol, to, is_bound_here)?;
+        let route = self.hosts.route(host, protocol, to, is_bound_here);
+        let to_host = route.inspect_err(|_| self.remarks.add(Remark::Unreachable, host, to))?;
+        if self.hosts.is_local(to.ip()) && !is_bound_here {
+            let remark = if to_host == host { Remark::Unbound(protocol) } else { Remark::ForeignLoopback };
+            self.remarks.add(remark, host, to);
+        }
 
         let mut from = self.bind_if_needed(id)?;
         if from.ip().is_unspecified() {
@@ -250,18 +232,25 @@ impl Stack {
         to: Option<SocketAddr>,
     ) -> Result<usize, Errno> {
         let now_ns = self.now_ns;
-        match &mut self.socket(id)?.role {
+        let Socket { kind, role, .. } = self.sockets.get_mut(&id).ok_or(Errno::NETDOWN)?;
+        match role {
             Role::Unused | Role::Listener { .. } => Err(Errno::PIPE),
             Role::Stream(stream) => {
                 let written = stream.connection.write(now_ns, parts);
+                if stream.connection.is_full() {
+                    self.remarks.add(Remark::FullStream, kind.host, stream.peer);
+                }
                 self.flush(id);
                 written
             }
             Role::Datagrams { datagrams, error } => {
+                if to.is_some_and(|to| to.port() == 0) {
+                    return Err(Errno::INVAL);
+                }
                 let to = to.or(datagrams.peer).ok_or(Errno::DESTADDRREQ)?;
                 let data = parts.concat();
                 let bytes = data.len();
-                if bytes > DATAGRAM_BYTES_MAX {
+                if bytes > datagram_bytes_max(to.ip()) {
                     return Err(Errno::MSGSIZE);
                 }
                 if let Some(error) = error.take() {
@@ -307,10 +296,36 @@ impl Stack {
 
     pub(crate) fn shut_down(&mut self, id: SocketId, reads: bool, writes: bool) -> Result<(), Errno> {
         let now_ns = self.now_ns;
-        self.stream(id)?.connection.shut_down(now_ns, reads, writes)?;
+        match &mut self.socket(id)?.role {
+            Role::Stream(stream) => stream.connection.shut_down(now_ns, reads, writes)?,
+            role @ Role::Listener { .. } if reads => {
+                *role = Role::Unused;
+                self.reset_unaccepted(id);
+            }
+            Role::Listener { .. } => {}
+            Role::Unused | Role::Datagrams { .. } => return Err(Errno::NOTCONN),
+        }
         self.changed.push(id);
         self.flush(id);
         Ok(())
+    }
+
+    /// What `FIONREAD` returns: the unread bytes of a stream, or the length of the next datagram.
+    pub(crate) fn unread(&mut self, id: SocketId) -> Result<usize, Errno> {
+        match &self.socket(id)?.role {
+            Role::Unused => Ok(0),
+            Role::Listener { .. } => Err(Errno::INVAL),
+            Role::Stream(stream) => Ok(stream.connection.unread()),
+            Role::Datagrams { datagrams, .. } => Ok(datagrams.first().map_or(0, |(_, data)| data.len())),
+        }
+    }
+
+    pub(crate) fn linux_state(&mut self, id: SocketId) -> Result<LinuxState, Errno> {
+        Ok(match &self.socket(id)?.role {
+            Role::Listener { .. } => LinuxState::Listen,
+            Role::Stream(stream) => stream.connection.linux_state(),
+            Role::Unused | Role::Datagrams { .. } => LinuxState::Close,
+        })
     }
 
     /// What `SO_ERROR` returns.
@@ -350,12 +365,16 @@ impl Stack {
             }
             Role::Listener { .. } => {
                 self.remove(id);
-                let is_child =
-                    |socket: &Socket| matches!(&socket.role, Role::Stream(it) if it.listener == Some(id));
-                self.select(is_child).into_iter().for_each(|child| self.close(child));
+                self.reset_unaccepted(id);
             }
             Role::Unused | Role::Datagrams { .. } => self.remove(id),
         }
+    }
+
+    fn reset_unaccepted(&mut self, listener: SocketId) {
+        let is_child =
+            |socket: &Socket| matches!(&socket.role, Role::Stream(it) if it.listener == Some(listener));
+        self.select(is_child).into_iter().for_each(|child| self.close(child));
     }
 
     /// The program of a host ends, and the kernel closes what it has left open.
@@ -377,105 +396,6 @@ impl Stack {
             stream.timer_ns.take_if(|timer_ns| *timer_ns <= now_ns);
             stream.connection.handle_timeout(now_ns, options);
         });
-    }
-
-    pub(crate) fn handle_packet(&mut self, packet: &Packet) {
-        match &packet.body {
-            _ if !self.hosts.has_power(packet.to_host) => {}
-            Body::Tcp(segment) => self.handle_segment(packet, segment),
-            Body::Udp(_) | Body::PortUnreachable => self.handle_datagram(packet),
-        }
-    }
-
-    fn handle_segment(&mut self, packet: &Packet, segment: &Segment) {
-        let header = &segment.header;
-        let is_first = header.is_syn && header.acknowledged.is_none();
-        let now_ns = self.now_ns;
-
-        if let Some(&id) = self.connections.get(&(packet.to_host, packet.to, packet.from)) {
-            if self.stream(id).is_ok_and(|stream| stream.connection.owns(header)) {
-                return self.change_stream(id, |it, _| it.connection.handle_segment(now_ns, segment.clone()));
-            }
-            // The peer has restarted, and uses the port of a connection that is half open.
-            if is_first {
-                self.change_stream(id, |stream, _| stream.connection.handle_reset());
-            }
-        }
-
-        let listener = self.receiver(packet, Protocol::Tcp, |role| matches!(role, Role::Listener { .. }));
-        match listener.filter(|_| is_first) {
-            Some(listener) => self.answer_syn(listener, packet, segment),
-            None if header.is_reset => {}
-            None => self.output.push(Output::Send(packet.reply(Body::Tcp(segment.reset())))),
-        }
-    }
-
-    fn answer_syn(&mut self, listener: SocketId, packet: &Packet, syn: &Segment) {
-        let Socket { kind, options, role, .. } = &self.sockets[&listener];
-        // The peer repeats its SYN. Linux holds one more connection than the backlog says.
-        if matches!(role, Role::Listener { backlog, established } if established.len() > *backlog) {
-            return;
-        }
-
-        self.opened += 1;
-        let id = SocketId(self.opened);
-        let stream = Stream {
-            connection: Connection::open(self.now_ns, id.0, Some(syn)),
-            peer: packet.from,
-            peer_host: packet.from_host,
-            listener: Some(listener),
-            timer_ns: None,
-        };
-        let role = Role::Stream(Box::new(stream));
-        self.sockets.insert(id, Socket { kind: *kind, options: *options, local: Some(packet.to), role });
-        self.connections.insert((packet.to_host, packet.to, packet.from), id);
-        self.flush(id);
-    }
-
-    fn handle_datagram(&mut self, packet: &Packet) {
-        let wants_it = |role: &Role| match role {
-            Role::Datagrams { datagrams, .. } => datagrams.peer.is_none_or(|peer| peer == packet.from),
-            _ => false,
-        };
-        let id = self.receiver(packet, Protocol::Udp, wants_it);
-        let socket = id.and_then(|id| self.sockets.get_mut(&id));
-        let bytes_max = socket.as_ref().map_or(0, |socket| socket.options.datagram_buffer_bytes);
-
-        match (&packet.body, socket.map(|socket| &mut socket.role)) {
-            (Body::Udp(data), Some(Role::Datagrams { datagrams, .. })) => {
-                if !datagrams.push(packet.from, data.clone(), bytes_max) {
-                    self.output.push(Output::Overflow(packet.to));
-                }
-            }
-            (Body::Udp(_), _) => self.output.push(Output::Send(packet.reply(Body::PortUnreachable))),
-            // Only a connected socket learns of it.
-            (_, Some(Role::Datagrams { datagrams, error })) if datagrams.peer.is_some() => {
-                *error = Some(Errno::CONNREFUSED);
-            }
-            _ => return,
-        }
-        self.changed.extend(id);
-    }
-
-    /// The bound socket that gets a packet. One with the exact address comes before one with any address.
-    fn receiver(
-        &self,
-        packet: &Packet,
-        protocol: Protocol,
-        wants: impl Fn(&Role) -> bool,
-    ) -> Option<SocketId> {
-        let bound = self.bound(packet.to_host, protocol, packet.to.port());
-        let willing = bound.filter(|(_, socket)| socket.receives_at(packet.to.ip()) && wants(&socket.role));
-        willing.max_by_key(|(_, socket)| socket.local == Some(packet.to)).map(|(id, _)| id)
-    }
-
-    fn bound(
-        &self,
-        host: NodeIndex,
-        protocol: Protocol,
-        port: u16,
-    ) -> impl Iterator<Item = (SocketId, &Socket)> {
-        self.ports.get(&(host, protocol, port)).into_iter().flatten().map(|id| (*id, &self.sockets[id]))
     }
 
     fn select(&self, is_wanted: impl Fn(&Socket) -> bool) -> Vec<SocketId> {
@@ -503,22 +423,19 @@ impl Stack {
             self.changed.push(id);
         }
 
-        match (stream.listener.filter(|_| was_opening), stream.connection.state) {
-            (Some(_), State::Closed) => stream.connection.close(self.now_ns, true),
-            (Some(listener), State::Established) => {
-                if let Ok(Socket { role: Role::Listener { established, .. }, .. }) = self.socket(listener) {
-                    established.push_back(id);
-                }
-                self.changed.push(listener);
+        let state = stream.connection.state;
+        if let Some(listener) = stream.listener.filter(|_| was_opening && state != State::SynReceived) {
+            if state == State::Closed {
+                stream.connection.close(self.now_ns, true);
             }
-            _ => {}
+            self.end_handshake(listener, id, state);
         }
         self.flush(id);
     }
 
     /// Passes on the segments and the timer of a connection, and forgets a connection that has ended.
     fn flush(&mut self, id: SocketId) {
-        let Some(Socket { kind, options, local: Some(from), role: Role::Stream(stream) }) =
+        let Some(Socket { kind, options, local: Some(from), role: Role::Stream(stream), .. }) =
             self.sockets.get_mut(&id)
         else {
             return;
@@ -548,28 +465,8 @@ impl Stack {
     }
 
     fn remove(&mut self, id: SocketId) {
-        let Some(Socket { kind, local: Some(local), .. }) = self.sockets.remove(&id) else { return };
-        let key = (kind.host, kind.protocol, local.port());
-        let Some(bound) = self.ports.get_mut(&key) else { return };
-        bound.retain(|other| *other != id);
-        if bound.is_empty() {
-            self.ports.remove(&key);
-        }
-    }
-}
-
-impl Socket {
-    fn receives_at(&self, ip: IpAddr) -> bool {
-        self.local.is_some_and(|local| covers(local.ip(), &self.options, ip))
-    }
-}
-
-/// Whether a socket that is bound to the first address receives what goes to the second one.
-fn covers(bound: IpAddr, options: &Options, ip: IpAddr) -> bool {
-    match bound {
-        _ if !bound.is_unspecified() => bound == ip,
-        IpAddr::V4(_) => ip.is_ipv4(),
-        IpAddr::V6(_) => ip.is_ipv6() || !options.is_v6_only,
+        self.release_port(id);
+        self.sockets.remove(&id);
     }
 }
 

@@ -23,8 +23,8 @@ use super::system::{SimSystem, TICK_NS};
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
-use crate::sockets::Output;
-use crate::system::{self, Escape};
+use crate::sockets::{Output, Remark};
+use crate::system;
 use crate::world::pulse::Pulse;
 
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
@@ -74,12 +74,14 @@ impl Sim {
 
     /// What the run has used that a simulation cannot repeat, each as a sentence.
     pub(crate) fn escapes(&self) -> Vec<String> {
-        self.system.causes(|_| true)
+        self.system.escaped().causes()
     }
 
     /// What limits the worth of the run, each as a sentence.
     pub(crate) fn notes(&self) -> Vec<String> {
-        [self.system.causes(Escape::is_of_network), self.machines.notes()].concat()
+        let remarks = self.system.with_sockets(|sockets| sockets.stack.remarks.notes(&sockets.stack.hosts));
+        let escapes = self.system.escaped().notes();
+        [escapes, remarks, self.machines.notes()].concat()
     }
 
     /// Makes [`run`](Self::run) return as soon as the task that it polls yields. Any thread may call this.
@@ -233,6 +235,11 @@ impl Sim {
             match output {
                 Output::Send(packet) => {
                     let arrivals = self.network.lock().carry(self.now_ns(), &packet);
+                    if arrivals.is_empty() && self.network.lock().is_oversized_segment(&packet) {
+                        self.system.with_sockets(|sockets| {
+                            sockets.stack.remarks.add(Remark::SmallMtu, packet.from_host, packet.to);
+                        });
+                    }
                     for at_ns in arrivals {
                         self.queue.lock().add(at_ns, SimEvent::Packet(Box::new(packet.clone())));
                     }

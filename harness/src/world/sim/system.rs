@@ -2,8 +2,8 @@
 //!
 //! Checkers and cost measurements use the real clocks and the real randomness.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, Weak};
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use regatta_scenario::random::Random;
 use super::ahead;
 use super::blocking::{self, BlockingPool};
 use crate::history::{Spawners, current_node};
-use crate::sockets::{Output, Sockets};
-use crate::system::{self, Escape, Simulated};
+use crate::sockets::{Output, Sockets, losses};
+use crate::system::{self, Escape, Escapes, Simulated};
 use crate::world::clock::NodeClock;
 
 /// When every simulation starts, in microseconds since 1970: 2026-01-01.
@@ -25,12 +25,6 @@ pub(super) const TICK_NS: u64 = 1_000_000;
 /// Code that reads a clock more often within one turn waits for it. Each further reading then takes [`READING_NS`].
 const READINGS_FREE: u64 = 10_000;
 const READING_NS: u64 = 1_000;
-
-/// How many different ways out are kept. A service may look up any number of names.
-const ESCAPES_MAX: usize = 1_000;
-
-/// A way out, and the node whose code has taken it.
-type Used = (Escape, Option<Arc<str>>);
 
 /// The system of one simulation.
 pub(super) struct SimSystem {
@@ -49,8 +43,10 @@ pub(super) struct SimSystem {
     sockets: Mutex<Sockets>,
     /// Whether the sockets were used since their output was last taken.
     has_output: AtomicBool,
+    /// The [`losses`] that the sockets know of.
+    losses: AtomicU32,
     /// A lock of the standard library, because this is noted from within the waits of `parking_lot`.
-    escapes: std::sync::Mutex<BTreeSet<Used>>,
+    escapes: std::sync::Mutex<Escapes>,
     pub(super) blocking: BlockingPool,
 }
 
@@ -67,6 +63,7 @@ impl SimSystem {
             random: Mutex::new(random),
             sockets: Mutex::default(),
             has_output: false.into(),
+            losses: losses().into(),
             escapes: std::sync::Mutex::default(),
             blocking: BlockingPool::default(),
         }
@@ -113,26 +110,22 @@ impl SimSystem {
     /// What the sockets have sent and scheduled since the last call.
     #[inline]
     pub(super) fn take_output(&self) -> Option<Vec<Output>> {
+        if self.losses.load(Relaxed) != losses() {
+            // Any use of the sockets closes those that another thread has dropped.
+            self.with_sockets(|_| ());
+        }
         let has_output = self.has_output.load(Relaxed) && self.has_output.swap(false, Relaxed);
         has_output.then(|| system::real(|| std::mem::take(&mut self.sockets.lock().stack.output)))
     }
 
     /// Notes a way out that the code of this node has used.
     pub(super) fn note(&self, escape: Escape, node: Option<Arc<str>>) {
-        let mut escapes = self.escapes.lock().unwrap_or_else(PoisonError::into_inner);
-        if escapes.len() < ESCAPES_MAX {
-            escapes.insert((escape, node));
-        }
+        self.escaped().add(escape, node);
     }
 
-    /// The ways out that were used and are wanted, each as a sentence.
-    pub(super) fn causes(&self, is_wanted: impl Fn(&Escape) -> bool) -> Vec<String> {
-        let describe = |(escape, node): &Used| {
-            let who = node.as_ref().map_or_else(|| "a task".to_owned(), |node| format!("`{node}`"));
-            format!("{who} {}", escape.describe())
-        };
-        let escapes = self.escapes.lock().unwrap_or_else(PoisonError::into_inner);
-        escapes.iter().filter(|(escape, _)| is_wanted(escape)).map(describe).collect()
+    /// The ways out that were used.
+    pub(super) fn escaped(&self) -> std::sync::MutexGuard<'_, Escapes> {
+        self.escapes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Moves the clocks of this thread ahead.
@@ -182,6 +175,13 @@ impl Simulated for SimSystem {
         let mut sockets = self.sockets.lock();
         sockets.stack.now_ns = self.now_ns();
         self.has_output.store(true, Relaxed);
+
+        // The kernel may have given the number of a lost descriptor to a file, so this comes before any call.
+        let losses = losses();
+        if self.losses.load(Relaxed) != losses {
+            self.losses.store(losses, Relaxed);
+            sockets.close_lost(|node| self.note(Escape::ClosedElsewhere, Some(node.into())));
+        }
         sockets
     }
 

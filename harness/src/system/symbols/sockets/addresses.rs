@@ -27,6 +27,20 @@ impl AddressIn {
         self.0.is_null() || self.1 == 0
     }
 
+    /// Whether its family is `AF_UNSPEC`, with which `connect` disconnects.
+    pub(super) fn has_no_family(self) -> bool {
+        if self.is_none() || self.1 < size_of::<libc::sa_family_t>() {
+            return false;
+        }
+        // SAFETY: every form begins with its family.
+        i32::from(unsafe { self.0.cast::<libc::sa_family_t>().read_unaligned() }) == libc::AF_UNSPEC
+    }
+
+    /// The address, which must have the length of the socket's own form. Only the peer of a UDP socket need not.
+    pub(super) fn read_strictly(self, is_v6: bool) -> Result<SocketAddr, Errno> {
+        if is_v6 && self.1 < size_of::<sockaddr_in6>() { Err(Errno::INVAL) } else { self.read(is_v6) }
+    }
+
     /// The address, for a socket of IPv4 or IPv6. One of IPv4 in the form of IPv6 loses that form.
     pub(super) fn read(self, is_v6: bool) -> Result<SocketAddr, Errno> {
         if self.is_none() || self.1 < size_of::<sockaddr_in>() {

@@ -6,9 +6,9 @@ use std::os::fd::BorrowedFd;
 use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
-use super::undecided::{add_step, is_blocking, placeholder, undo_steps};
-use super::{Answer, Call, checked, done};
-use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step};
+use super::undecided::{add_step, is_blocking, placeholder, set_options, undo_steps};
+use super::{Answer, Call, in_simulation};
+use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step, disown};
 use crate::system::Escape;
 
 impl Call<'_> {
@@ -33,13 +33,20 @@ impl Call<'_> {
     pub(super) fn bind(&mut self, number: c_int, address: AddressIn) -> Answer {
         let Some(socket) = self.undecided(number) else {
             return self.with_socket(number, |call, id, kind| {
-                call.sockets.stack.bind(id, address.read(kind.is_v6)?).map(|()| 0)
+                call.sockets.stack.bind(id, address.read_strictly(kind.is_v6)?).map(|()| 0)
             });
         };
+        if !socket.steps.is_empty() {
+            return Some(Err(Errno::INVAL));
+        }
 
         let (kind, options) = (socket.kind, socket.options);
-        let check = |address| self.sockets.stack.check_bind(kind, &options, address).map(|()| address);
-        match address.read(kind.is_v6).and_then(check) {
+        let check = |address| {
+            self.sockets.stack.check_bind(kind, &options, address)?;
+            let is_taken = self.sockets.descriptors.prevent_bind(kind, &options, address);
+            if is_taken { Err(Errno::ADDRINUSE) } else { Ok(address) }
+        };
+        match address.read_strictly(kind.is_v6).and_then(check) {
             Ok(address) => add_step(number, self.undecided(number)?, Step::Bind(address)),
             // The real machine may have this address.
             Err(Errno::ADDRNOTAVAIL) if is_blocking(number) => return self.make_real(number).map(Err),
@@ -58,25 +65,53 @@ impl Call<'_> {
     }
 
     pub(super) fn connect(&mut self, number: c_int, peer: AddressIn) -> Answer {
+        if peer.has_no_family() {
+            return self.disconnect(number);
+        }
         let begun = |protocol| if protocol == Protocol::Tcp { Err(Errno::INPROGRESS) } else { Ok(0) };
-        if let Some(socket) = self.undecided(number)
-            && let Ok(peer) = peer.read(socket.kind.is_v6)
-            && (!is_blocking(number) || socket.kind.protocol == Protocol::Udp && peer.ip().is_loopback())
-        {
-            add_step(number, socket, Step::Connect(peer));
-            return Some(begun(socket.kind.protocol));
+        let read = |kind: SocketKind| match kind.protocol {
+            Protocol::Tcp => peer.read_strictly(kind.is_v6),
+            Protocol::Udp => peer.read(kind.is_v6),
+        };
+
+        if let Some(socket) = self.undecided(number) {
+            let peer = match read(socket.kind) {
+                Ok(peer) => peer,
+                Err(error) => return Some(Err(error)),
+            };
+            if !is_blocking(number) || socket.kind.protocol == Protocol::Udp && peer.ip().is_loopback() {
+                add_step(number, socket, Step::Connect(peer));
+                return Some(begun(socket.kind.protocol));
+            }
         }
 
         self.with_socket(number, |call, id, kind| {
-            call.sockets.stack.connect(id, peer.read(kind.is_v6)?)?;
+            call.sockets.stack.connect(id, read(kind)?)?;
             begun(kind.protocol)
+        })
+    }
+
+    fn disconnect(&mut self, number: c_int) -> Answer {
+        self.with_socket(number, |call, id, kind| {
+            if kind.protocol == Protocol::Tcp {
+                call.lacks("AF_UNSPEC on a TCP socket");
+            }
+            call.sockets.stack.disconnect(id).map(|()| 0)
         })
     }
 
     pub(super) fn accept(&mut self, number: c_int, peer: AddressOut, flags: c_int) -> Answer {
         self.with_socket(number, |call, listener, kind| {
-            let (id, address) = call.sockets.stack.accept(listener)?;
-            let accepted = placeholder(kind, flags).inspect_err(|_| call.sockets.stack.close(id))?;
+            // First, so that the connection goes on waiting if there is no descriptor for it.
+            let accepted = call.new_number(placeholder(kind, flags))?;
+            let (id, address) = call.sockets.stack.accept(listener).inspect_err(|_| {
+                // SAFETY: nothing else knows this number.
+                unsafe { libc::close(accepted) };
+            })?;
+
+            if let Some(options) = call.sockets.descriptors.inherited.get(&listener) {
+                set_options(accepted, options);
+            }
             call.sockets.descriptors.insert(accepted, Descriptor::Simulated(id));
             peer.write(Some(address), kind.is_v6);
             Ok(accepted as isize)
@@ -98,12 +133,12 @@ impl Call<'_> {
         let numbers = self.sockets.descriptors.with_duplicates(number);
         let socket = self.undecided(number)?;
         let kind = socket.kind;
-        let peer = socket
-            .steps
-            .iter()
-            .rev()
-            .find_map(|step| if let Step::Connect(peer) = step { Some(*peer) } else { None });
-        let Some(&Step::Bind(mut address)) = socket.steps.first() else { return None };
+        let peer = socket.peer();
+        // `connect` and `listen` bind a socket that has no address. The kernel has not seen them yet.
+        if socket.steps_done == 0 && matches!(socket.steps.first()?, Step::Connect(_) | Step::Listen(_)) {
+            socket.steps.insert(0, Step::Bind(kind.any_address()));
+        }
+        let mut address = socket.binding()?.address;
 
         if address.port() == 0 {
             // A socket that no longer blocks is on its way to tokio, and its port must follow from the seed.
@@ -124,6 +159,9 @@ impl Call<'_> {
     }
 
     pub(super) fn peer_address(&mut self, number: c_int, place: AddressOut) -> Answer {
+        if self.undecided(number).is_some_and(|socket| socket.peer().is_none()) {
+            return Some(Err(Errno::NOTCONN));
+        }
         self.with_socket(number, |call, id, kind| {
             place.write(Some(call.sockets.stack.peer_address(id)?), kind.is_v6);
             Ok(0)
@@ -131,45 +169,22 @@ impl Call<'_> {
     }
 
     pub(super) fn shut_down(&mut self, number: c_int, how: c_int) -> Answer {
-        let id = self.simulated_socket(number)?;
-        done(id.and_then(|id| self.sockets.stack.shut_down(id, how != libc::SHUT_WR, how != libc::SHUT_RD)))
+        self.with_socket(number, |call, id, kind| {
+            if kind.protocol == Protocol::Udp {
+                call.lacks("`shutdown` on a UDP socket");
+            }
+            call.sockets.stack.shut_down(id, how != libc::SHUT_WR, how != libc::SHUT_RD).map(|()| 0)
+        })
     }
 
-    /// Forgets a descriptor. The C library then closes the real one.
-    pub(super) fn closes(&mut self, number: c_int) -> Answer {
-        let descriptor = self.sockets.descriptors.get(number)?;
-        let is_last = self.sockets.descriptors.with_duplicates(number).len() == 1;
-        match descriptor {
-            Descriptor::Simulated(id) => {
-                self.sockets.pollers.deregister(id, number);
-                if is_last {
-                    self.sockets.stack.close(id);
-                }
-            }
-            Descriptor::Undecided(_) if is_last => {
-                let (socket, _) = self.take_undecided(number)?;
-                // quinn binds a socket only to find out whether the kernel has an option of UDP.
-                let is_probe = socket.option_calls.iter().any(|(level, ..)| *level == libc::SOL_UDP);
-                if socket.steps_done > 0 && !is_probe {
-                    self.system.escapes(Escape::Socket);
-                }
-            }
-            Descriptor::Undecided(_) | Descriptor::Poller(_) => {}
+    /// Forgets a descriptor of this simulation.
+    pub(super) fn closes(&mut self, number: c_int) {
+        let Some(socket) = self.sockets.close(number) else { return };
+        // quinn binds a socket only to find out whether the kernel has an option of UDP.
+        let is_probe = socket.option_calls.iter().any(|(level, ..)| *level == libc::SOL_UDP);
+        if socket.steps_done > 0 && !is_probe {
+            self.system.escapes(Escape::Socket);
         }
-        self.sockets.descriptors.remove(number);
-        None
-    }
-
-    /// Answers the commands of `fcntl` that duplicate a descriptor.
-    pub(super) fn duplicate(&mut self, number: c_int, command: c_int, lowest: c_int) -> Answer {
-        let duplicates = [libc::F_DUPFD, libc::F_DUPFD_CLOEXEC].contains(&command);
-        let descriptor = self.sockets.descriptors.get(number).filter(|_| duplicates)?;
-        // SAFETY: these commands take a number.
-        let duplicate = checked(unsafe { libc::fcntl(number, command, lowest) });
-        Some(duplicate.map(|duplicate| {
-            self.sockets.descriptors.insert_duplicate(duplicate, descriptor);
-            duplicate as isize
-        }))
     }
 
     /// Answers a call if its socket is simulated.
@@ -187,6 +202,15 @@ impl Call<'_> {
             result
         }))
     }
+}
+
+/// A thread closes a descriptor. The simulation of this thread forgets it now, and any other before its next call.
+pub(super) fn forget(number: c_int) {
+    in_simulation(|call| {
+        call.closes(number);
+        Some(())
+    });
+    disown(number);
 }
 
 fn real_port(number: c_int) -> Option<u16> {

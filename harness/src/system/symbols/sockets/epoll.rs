@@ -13,7 +13,8 @@ impl Call<'_> {
     pub(super) fn create_poller(&mut self, flags: c_int) -> Answer {
         let poller = self.sockets.pollers.building?;
         // SAFETY: it takes no pointer.
-        Some(checked(unsafe { libc::epoll_create1(flags) }).map(|number| {
+        let number = self.new_number(checked(unsafe { libc::epoll_create1(flags) }));
+        Some(number.map(|number| {
             self.sockets.descriptors.insert(number, Descriptor::Poller(poller));
             number as isize
         }))
@@ -104,7 +105,7 @@ impl Call<'_> {
         None
     }
 
-    pub(super) fn poller(&self, number: c_int) -> Option<PollerId> {
+    fn poller(&self, number: c_int) -> Option<PollerId> {
         if let Descriptor::Poller(id) = self.sockets.descriptors.get(number)? { Some(id) } else { None }
     }
 }

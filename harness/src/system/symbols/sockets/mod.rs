@@ -3,8 +3,9 @@
 //! | File | Its one job |
 //! |---|---|
 //! | `connections` | opens, binds, connects and closes |
+//! | `duplicates` | gives a socket another number |
 //! | `transfer` | sends and receives |
-//! | `options` | `setsockopt` and `getsockopt` |
+//! | `options` | `setsockopt`, `getsockopt` and `ioctl` |
 //! | `epoll` | the event loop of a node |
 //! | `names` | host names |
 //! | `undecided` | makes a new socket simulated, or real for good |
@@ -12,18 +13,22 @@
 
 mod addresses;
 mod connections;
+mod duplicates;
 mod epoll;
 mod names;
 mod options;
 mod transfer;
 mod undecided;
 
-use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_ulong, c_void};
 use std::sync::atomic::AtomicPtr;
 
-use libc::{addrinfo, epoll_event, iovec, mmsghdr, msghdr, nfds_t, pollfd, sockaddr, socklen_t, timespec};
+use libc::{
+    addrinfo, epoll_event, iovec, mmsghdr, msghdr, nfds_t, off_t, pollfd, sockaddr, socklen_t, timespec,
+};
 use parking_lot::MutexGuard;
 use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 
 use self::addresses::{AddressIn, AddressOut};
 use super::posix::{look_up, real_socket, simulated};
@@ -39,6 +44,27 @@ struct Call<'a> {
     sockets: MutexGuard<'a, Sockets>,
 }
 
+impl Call<'_> {
+    /// Takes the kernel's answer to a request for a descriptor.
+    fn new_number(&mut self, answer: Result<c_int, Errno>) -> Result<c_int, Errno> {
+        match answer {
+            // If the table still has the number, it was closed a moment ago, or without the C library.
+            Ok(number) => self.closes(number),
+            Err(Errno::MFILE) => {
+                let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+                self.system.escapes(Escape::NoDescriptor(limit));
+            }
+            Err(_) => {}
+        }
+        answer
+    }
+
+    /// Lets the report name something that works otherwise on Linux.
+    fn lacks(&self, what: &'static str) {
+        self.system.escapes(Escape::SocketCall(what));
+    }
+}
+
 fn in_simulation<T>(act: impl FnOnce(&mut Call<'_>) -> Option<T>) -> Option<T> {
     simulated(|system| {
         let mut call = Call { system, sockets: system.sockets() };
@@ -51,7 +77,6 @@ fn in_simulation<T>(act: impl FnOnce(&mut Call<'_>) -> Option<T>) -> Option<T> {
 /// A blocking socket of this node may be on its way to the new thread, whose calls are not simulated.
 pub(super) fn before_new_thread() {
     in_simulation(|call| {
-        call.sockets.descriptors.may_be_stale = true;
         let host = call.sockets.stack.hosts.named(&call.system.node()?)?;
         for number in call.sockets.descriptors.undecided_numbers() {
             let is_meant = call.undecided(number).is_some_and(|it| it.kind.host == host && it.steps_done > 0);
@@ -66,11 +91,12 @@ pub(super) fn before_new_thread() {
 /// The one symbol of this module that is not weak. It makes the linker take the object file that has the others.
 #[unsafe(no_mangle)]
 extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
-    let number = real_socket(domain, kind, protocol);
-    if number >= 0 {
-        in_simulation(|call| call.opened(number, domain, kind));
-    }
-    number
+    let answer = checked(real_socket(domain, kind, protocol));
+    in_simulation(|call| {
+        let number = call.new_number(answer).ok()?;
+        call.opened(number, domain, kind)
+    });
+    answer.unwrap_or_else(fail)
 }
 
 /// Defines functions of the C library again. Each body gives an [`Answer`]. The symbols are weak, so a program that defines one
@@ -97,10 +123,7 @@ macro_rules! redefine {
                 let answer: Answer = $body;
                 match answer {
                     Some(Ok(result)) => result as $result,
-                    Some(Err(error)) => {
-                        *libc::__errno_location() = error.raw_os_error();
-                        -1
-                    }
+                    Some(Err(error)) => fail(error) as $result,
                     None => std::mem::transmute::<*mut c_void, Original>(look_up(NAME, &ORIGINAL))($($argument),*),
                 }
             }
@@ -145,13 +168,30 @@ redefine! {
         in_simulation(|call| call.shut_down(number, how))
     }
     fn close(number: c_int) -> c_int {
-        in_simulation(|call| call.closes(number))
+        connections::forget(number);
+        None
     }
-    // The original has variable arguments, which Linux passes like these.
+
+    fn dup(number: c_int) -> c_int {
+        in_simulation(|call| call.duplicate(number, libc::F_DUPFD, 0))
+    }
+    fn dup2(number: c_int, target: c_int) -> c_int {
+        (number != target).then(|| duplicates::replace(number, target, 0))
+    }
+    fn dup3(number: c_int, target: c_int, flags: c_int) -> c_int {
+        Some(duplicates::replace(number, target, flags))
+    }
+    // The next three originals have variable arguments, which Linux passes like these.
     fn fcntl(number: c_int, command: c_int, argument: c_long) -> c_int {
         in_simulation(|call| call.duplicate(number, command, argument as c_int))
     }
+    fn fcntl64(number: c_int, command: c_int, argument: c_long) -> c_int {
+        in_simulation(|call| call.duplicate(number, command, argument as c_int))
+    }
 
+    fn ioctl(number: c_int, request: c_ulong, argument: *mut c_void) -> c_int {
+        in_simulation(|call| call.control(number, request, argument))
+    }
     fn setsockopt(number: c_int, level: c_int, name: c_int, value: *const c_void, length: socklen_t) -> c_int {
         in_simulation(|call| call.set_option(number, level, name, transfer::bytes(value, length as usize)))
     }
@@ -160,29 +200,38 @@ redefine! {
     }
 
     fn write(number: c_int, data: *const c_void, length: usize) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE))
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], 0, AddressIn::NONE))
     }
     fn writev(number: c_int, parts: *const iovec, count: c_int) -> isize {
-        in_simulation(|call| call.send(number, transfer::list(parts, count as usize), AddressIn::NONE))
+        in_simulation(|call| call.send(number, transfer::list(parts, count as usize), 0, AddressIn::NONE))
     }
     fn send(number: c_int, data: *const c_void, length: usize, flags: c_int) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::NONE))
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], flags, AddressIn::NONE))
     }
     fn sendto(number: c_int, data: *const c_void, length: usize, flags: c_int, to: *const sockaddr, to_length: socklen_t) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], AddressIn::new(to, to_length)))
+        in_simulation(|call| call.send(number, &[transfer::part(data, length)], flags, AddressIn::new(to, to_length)))
     }
     fn sendmsg(number: c_int, message: *const msghdr, flags: c_int) -> isize {
-        in_simulation(|call| call.send_message(number, message.as_ref()?))
+        in_simulation(|call| call.send_message(number, message.as_ref()?, flags))
     }
     fn sendmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int {
-        in_simulation(|call| transfer::each(messages, count, |message| call.send_message(number, message)))
+        in_simulation(|call| transfer::each(messages, count, |message| call.send_message(number, message, flags)))
+    }
+    fn sendfile(number: c_int, file: c_int, offset: *mut off_t, length: usize) -> isize {
+        in_simulation(|call| call.send_file(number, file, offset.as_mut(), length))
+    }
+    fn sendfile64(number: c_int, file: c_int, offset: *mut off_t, length: usize) -> isize {
+        in_simulation(|call| call.send_file(number, file, offset.as_mut(), length))
+    }
+    fn splice(from: c_int, from_offset: *mut off_t, to: c_int, to_offset: *mut off_t, length: usize, flags: c_uint) -> isize {
+        in_simulation(|call| call.splice(from).or_else(|| call.splice(to)))
     }
 
     fn read(number: c_int, data: *mut c_void, length: usize) -> isize {
-        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], 0, AddressOut::NONE))
+        in_simulation(|call| call.read(number, &[transfer::part(data, length)]))
     }
     fn readv(number: c_int, parts: *const iovec, count: c_int) -> isize {
-        in_simulation(|call| call.receive(number, transfer::list(parts, count as usize), 0, AddressOut::NONE))
+        in_simulation(|call| call.read(number, transfer::list(parts, count as usize)))
     }
     fn recv(number: c_int, data: *mut c_void, length: usize, flags: c_int) -> isize {
         in_simulation(|call| call.receive(number, &[transfer::part(data, length)], flags, AddressOut::NONE))
@@ -226,6 +275,13 @@ fn checked(result: c_int) -> Result<c_int, Errno> {
         return Ok(result);
     }
     Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+}
+
+/// Sets `errno`, and returns what a function of the C library returns then.
+fn fail(error: Errno) -> c_int {
+    // SAFETY: each thread has this variable.
+    unsafe { *libc::__errno_location() = error.raw_os_error() };
+    -1
 }
 
 /// The answer of a call that returns zero.

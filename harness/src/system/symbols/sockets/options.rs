@@ -1,12 +1,13 @@
 //! Socket options. The real socket checks and keeps each of them, and the simulation follows those that change what a peer sees.
 
-use std::ffi::{c_int, c_void};
+use std::ffi::{c_int, c_ulong, c_void};
 use std::time::Duration;
 
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET, SOL_UDP, socklen_t};
+use rustix::io::Errno;
 
 use super::{Answer, Call, checked};
-use crate::sockets::{Descriptor, Options};
+use crate::sockets::{Descriptor, LinuxState, Options, Protocol};
 use crate::system::Escape;
 
 impl Call<'_> {
@@ -23,40 +24,91 @@ impl Call<'_> {
             let unknown = apply(&mut socket.options);
             socket.unknown_options.extend(unknown);
             socket.option_calls.push((level, name, value.to_vec()));
-        } else if let Descriptor::Simulated(id) = descriptor
-            && let Ok(Some(unknown)) = self.sockets.stack.change_options(id, apply)
-        {
-            self.system.escapes(Escape::SocketOption(unknown));
+        } else if let Descriptor::Simulated(id) = descriptor {
+            if let Ok(Some(unknown)) = self.sockets.stack.change_options(id, apply) {
+                self.system.escapes(Escape::SocketOption(unknown));
+            }
+            if let Some(calls) = self.sockets.descriptors.inherited.get_mut(&id) {
+                calls.retain(|call| (call.0, call.1) != (level, name));
+                calls.push((level, name, value.to_vec()));
+            }
         }
         Some(Ok(0))
     }
 
-    /// Answers `SO_ERROR`.
+    /// Lets the real socket answer, and corrects what only the simulation knows. An undecided socket stays undecided.
     ///
     /// # Safety
     /// The pointers are those of `getsockopt`.
     pub(super) unsafe fn get_option(
         &mut self,
         number: c_int,
-        option: (c_int, c_int),
+        (level, name): (c_int, c_int),
         value: *mut c_void,
         length: *mut socklen_t,
     ) -> Answer {
+        self.sockets.descriptors.get(number)?;
         // SAFETY: as the caller says.
-        let length = unsafe { length.as_mut() }?;
-        if option != (SOL_SOCKET, libc::SO_ERROR)
-            || value.is_null()
-            || (*length as usize) < size_of::<c_int>()
-        {
-            return None;
-        }
-        self.with_socket(number, |call, id, _| {
-            let error = call.sockets.stack.take_error(id)?.map_or(0, |error| error.raw_os_error());
-            // SAFETY: the place has room for it.
-            unsafe { value.cast::<c_int>().write_unaligned(error) };
-            *length = size_of::<c_int>() as socklen_t;
+        let real = checked(unsafe { libc::getsockopt(number, level, name, value, length) });
+        Some(real.and_then(|_| {
+            let Some(known) = self.known_option(number, (level, name))? else { return Ok(0) };
+            if !value.is_null() {
+                // SAFETY: the kernel has just written the length, and so many bytes.
+                unsafe { value.cast::<u8>().copy_from(known.as_ptr(), known.len().min(*length as usize)) };
+            }
             Ok(0)
-        })
+        }))
+    }
+
+    /// The first bytes of an option, if those of the real socket are wrong.
+    fn known_option(&mut self, number: c_int, option: (c_int, c_int)) -> Result<Option<[u8; 4]>, Errno> {
+        let Some(Descriptor::Simulated(id)) = self.sockets.descriptors.get(number) else {
+            let socket = self.undecided(number).filter(|_| option == (SOL_SOCKET, libc::SO_ACCEPTCONN));
+            return Ok(socket.map(|socket| c_int::from(socket.listens()).to_ne_bytes()));
+        };
+
+        let stack = &mut self.sockets.stack;
+        let value = match option {
+            (SOL_SOCKET, libc::SO_ERROR) => stack.take_error(id)?.map_or(0, Errno::raw_os_error),
+            (SOL_SOCKET, libc::SO_ACCEPTCONN) => (stack.linux_state(id)? == LinuxState::Listen).into(),
+            (SOL_SOCKET, libc::SO_RCVBUF) if stack.kind(id)?.protocol == Protocol::Udp => {
+                stack.change_options(id, |options| options.datagram_buffer_bytes as c_int)?
+            }
+            (IPPROTO_TCP, libc::TCP_INFO) => {
+                let state = stack.linux_state(id)?;
+                self.lacks("TCP_INFO");
+                return Ok(Some([state as u8, 0, 0, 0]));
+            }
+            _ => return Ok(None),
+        };
+        Ok(Some(value.to_ne_bytes()))
+    }
+
+    /// Answers `ioctl`.
+    ///
+    /// # Safety
+    /// The argument is one for this request.
+    pub(super) unsafe fn control(
+        &mut self,
+        number: c_int,
+        request: c_ulong,
+        argument: *mut c_void,
+    ) -> Answer {
+        let Descriptor::Simulated(id) = self.sockets.descriptors.get(number)? else { return None };
+        match request {
+            libc::FIONREAD if argument.is_null() => Some(Err(Errno::FAULT)),
+            libc::FIONREAD => Some(self.sockets.stack.unread(id).map(|bytes| {
+                // SAFETY: as the caller says.
+                unsafe { argument.cast::<c_int>().write_unaligned(bytes as c_int) };
+                0
+            })),
+            // The real socket keeps these flags.
+            libc::FIONBIO | libc::FIOCLEX | libc::FIONCLEX => None,
+            _ => {
+                self.lacks("an `ioctl` other than FIONREAD on a socket");
+                None
+            }
+        }
     }
 }
 
@@ -71,7 +123,13 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
         (SOL_SOCKET, libc::SO_KEEPALIVE) => options.keeps_alive = is_on,
         (SOL_SOCKET, libc::SO_LINGER) => options.resets_on_close = is_on && numbers.next() == Some(0),
         // Linux doubles it, to leave room for its own records.
-        (SOL_SOCKET, libc::SO_RCVBUF) => options.datagram_buffer_bytes = 2 * first as usize,
+        (SOL_SOCKET, libc::SO_RCVBUF) => {
+            options.datagram_buffer_bytes = (2 * first as usize).clamp(RECEIVE_BYTES_MIN, RECEIVE_BYTES_MAX)
+        }
+        (SOL_SOCKET, libc::SO_BROADCAST) => {
+            options.may_broadcast = is_on;
+            return is_on.then(|| "SO_BROADCAST".to_owned());
+        }
         (IPPROTO_IPV6, libc::IPV6_V6ONLY) => options.is_v6_only = is_on,
         (IPPROTO_TCP, libc::TCP_KEEPIDLE) => options.keepalive_idle = Duration::from_secs(first.into()),
         (IPPROTO_TCP, libc::TCP_KEEPINTVL) => options.keepalive_interval = Duration::from_secs(first.into()),
@@ -87,6 +145,11 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
     }
     None
 }
+
+/// The smallest receive buffer of Linux on x86-64.
+const RECEIVE_BYTES_MIN: usize = 2_304;
+/// The largest one if `net.core.rmem_max` is 4 MiB. The setting of the real machine must not change a run.
+const RECEIVE_BYTES_MAX: usize = 8 << 20;
 
 /// Options that only change speed, or that no simulated path looks at.
 const TUNING: [(c_int, c_int); 8] = [
@@ -106,9 +169,9 @@ macro_rules! named {
 
 /// The other options that libraries for tokio set.
 const NAMES: &[((c_int, c_int), &str)] = named! {
-    SOL_SOCKET: SO_BROADCAST SO_BINDTODEVICE SO_MARK SO_RCVTIMEO SO_SNDTIMEO SO_TIMESTAMP;
+    SOL_SOCKET: SO_BINDTODEVICE SO_MARK SO_RCVTIMEO SO_SNDTIMEO SO_TIMESTAMP;
     IPPROTO_TCP: TCP_CONGESTION TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_MAXSEG;
     SOL_UDP: UDP_SEGMENT;
-    IPPROTO_IP: IP_ADD_MEMBERSHIP IP_MULTICAST_LOOP IP_MULTICAST_TTL IP_MTU_DISCOVER IP_PKTINFO IP_RECVTOS;
+    IPPROTO_IP: IP_ADD_MEMBERSHIP IP_MULTICAST_IF IP_MULTICAST_LOOP IP_MULTICAST_TTL IP_MTU_DISCOVER IP_PKTINFO IP_RECVTOS;
     IPPROTO_IPV6: IPV6_ADD_MEMBERSHIP IPV6_DONTFRAG IPV6_MTU_DISCOVER IPV6_RECVPKTINFO IPV6_RECVTCLASS;
 };

@@ -3,46 +3,119 @@
 use std::ffi::{c_int, c_uint, c_void};
 use std::{ptr, slice};
 
-use libc::{iovec, mmsghdr, msghdr};
+use libc::{iovec, mmsghdr, msghdr, off_t};
+use rustix::io::Errno;
 
 use super::addresses::{AddressIn, AddressOut};
-use super::{Answer, Call};
-use crate::sockets::{Protocol, ReceiveMode};
+use super::{Answer, Call, checked};
+use crate::sockets::{BUFFER_BYTES, Protocol, ReceiveMode, SocketId};
 
 impl Call<'_> {
     /// # Safety
     /// Each part can be read.
-    pub(super) unsafe fn send(&mut self, number: c_int, parts: &[iovec], to: AddressIn) -> Answer {
+    pub(super) unsafe fn send(
+        &mut self,
+        number: c_int,
+        parts: &[iovec],
+        flags: c_int,
+        to: AddressIn,
+    ) -> Answer {
         self.with_socket(number, |call, id, kind| {
+            check_pointers(parts)?;
             // SAFETY: as the caller says.
-            let parts = parts.iter().map(|part| unsafe { bytes(part.iov_base, part.iov_len) });
-            let has_address = kind.protocol == Protocol::Udp && !to.is_none();
-            let to = has_address.then(|| to.read(kind.is_v6)).transpose()?;
-            call.sockets.stack.send(id, &parts.collect::<Vec<_>>(), to).map(|sent| sent as isize)
+            let parts: Vec<_> =
+                parts.iter().map(|part| unsafe { bytes(part.iov_base, part.iov_len) }).collect();
+            let is_udp = kind.protocol == Protocol::Udp;
+            if flags & libc::MSG_OOB != 0 {
+                return if is_udp { Err(Errno::OPNOTSUPP) } else { call.send_urgent(id, &parts.concat()) };
+            }
+            if is_udp && flags & libc::MSG_MORE != 0 {
+                call.lacks("MSG_MORE on a UDP socket");
+            }
+
+            let to = (is_udp && !to.is_none()).then(|| to.read(kind.is_v6)).transpose()?;
+            call.sockets.stack.send(id, &parts, to).map(|sent| sent as isize)
+        })
+    }
+
+    /// The last byte is not a part of the stream. Here it is lost, as it is for a peer that never asks for it.
+    fn send_urgent(&mut self, id: SocketId, data: &[u8]) -> Result<isize, Errno> {
+        self.lacks("MSG_OOB");
+        let ordinary = &data[..data.len().saturating_sub(1)];
+        let sent = self.sockets.stack.send(id, &[ordinary], None)?;
+        Ok(if sent == ordinary.len() { data.len() } else { sent } as isize)
+    }
+
+    /// Advances the offset, or else the position of the file, by what the socket has taken.
+    pub(super) fn send_file(
+        &mut self,
+        number: c_int,
+        file: c_int,
+        offset: Option<&mut off_t>,
+        length: usize,
+    ) -> Answer {
+        self.with_socket(number, |call, id, _| {
+            // SAFETY: it takes no pointer.
+            let advance = |bytes| unsafe { libc::lseek(file, bytes, libc::SEEK_CUR) };
+            let start = offset.as_deref().copied().unwrap_or_else(|| advance(0));
+            let mut data = vec![0_u8; length.min(BUFFER_BYTES)];
+            // SAFETY: the buffer has that length.
+            let read =
+                checked(unsafe { libc::pread(file, data.as_mut_ptr().cast(), data.len(), start) } as c_int)?;
+            if read == 0 {
+                return Ok(0);
+            }
+
+            let sent = call.sockets.stack.send(id, &[&data[..read as usize]], None)?;
+            match offset {
+                Some(offset) => *offset += sent as off_t,
+                None => _ = advance(sent as off_t),
+            }
+            Ok(sent as isize)
+        })
+    }
+
+    /// Fails as `splice` does for a descriptor that does not support it. `io::copy` then reads and writes.
+    pub(super) fn splice(&mut self, number: c_int) -> Answer {
+        self.with_socket(number, |call, _, _| {
+            call.lacks("`splice` on a socket");
+            Err(Errno::INVAL)
         })
     }
 
     /// # Safety
     /// The message is one for `sendmsg`.
-    pub(super) unsafe fn send_message(&mut self, number: c_int, message: &msghdr) -> Answer {
+    pub(super) unsafe fn send_message(&mut self, number: c_int, message: &msghdr, flags: c_int) -> Answer {
         // SAFETY: as the caller says.
         unsafe {
             let parts = list(message.msg_iov, message.msg_iovlen);
             let to = AddressIn::new(message.msg_name.cast(), message.msg_namelen);
             let (Some(size), [whole]) = (segment_size(message), parts) else {
-                return self.send(number, parts, to);
+                return self.send(number, parts, flags, to);
             };
 
             // QUIC libraries hand over many datagrams in one buffer.
             for datagram in bytes(whole.iov_base, whole.iov_len).chunks(size) {
                 if let Err(error) =
-                    self.send(number, &[part(datagram.as_ptr().cast(), datagram.len())], to)?
+                    self.send(number, &[part(datagram.as_ptr().cast(), datagram.len())], flags, to)?
                 {
                     return Some(Err(error));
                 }
             }
             Some(Ok(whole.iov_len as isize))
         }
+    }
+
+    /// Unlike `recv`, a `read` of no bytes returns at once. The real socket does that.
+    ///
+    /// # Safety
+    /// Each part can be written.
+    pub(super) unsafe fn read(&mut self, number: c_int, parts: &[iovec]) -> Answer {
+        if room(parts) == 0 {
+            return None;
+        }
+        // SAFETY: as the caller says.
+        unsafe { self.receive(number, parts, 0, AddressOut::NONE) }
     }
 
     /// # Safety
@@ -54,22 +127,9 @@ impl Call<'_> {
         flags: c_int,
         from: AddressOut,
     ) -> Answer {
-        self.with_socket(number, |call, id, kind| {
-            let room = parts.iter().map(|part| part.iov_len).sum();
-            let mode = if flags & libc::MSG_PEEK == 0 { ReceiveMode::Take } else { ReceiveMode::Peek };
-            let (data, sender) = call.sockets.stack.receive(id, room, mode)?;
-            from.write(sender, kind.is_v6);
-
-            let mut rest = &data[..];
-            for part in parts.iter().filter(|part| part.iov_len > 0) {
-                let (fits, later) = rest.split_at(part.iov_len.min(rest.len()));
-                // SAFETY: as the caller says.
-                unsafe { ptr::copy_nonoverlapping(fits.as_ptr(), part.iov_base.cast(), fits.len()) };
-                rest = later;
-            }
-            let wants_whole_length = flags & libc::MSG_TRUNC != 0;
-            Ok(if wants_whole_length { data.len() } else { data.len().min(room) } as isize)
-        })
+        // SAFETY: as the caller says.
+        let whole = unsafe { self.fill(number, parts, flags, from) }?;
+        Some(whole.map(|whole| received_length(whole, parts, flags)))
     }
 
     /// No message has ancillary data.
@@ -86,15 +146,48 @@ impl Call<'_> {
         let (parts, whole) = unsafe {
             let parts = list(message.msg_iov, message.msg_iovlen);
             let from = AddressOut::new(message.msg_name.cast(), &raw mut message.msg_namelen);
-            (parts, self.receive(number, parts, flags | libc::MSG_TRUNC, from)?)
+            (parts, self.fill(number, parts, flags, from)?)
         };
 
-        let room: usize = parts.iter().map(|part| part.iov_len).sum();
         Some(whole.map(|whole| {
             message.msg_controllen = 0;
-            message.msg_flags = if whole as usize > room { libc::MSG_TRUNC } else { 0 };
-            if flags & libc::MSG_TRUNC != 0 { whole } else { whole.min(room as isize) }
+            message.msg_flags = if whole as usize > room(parts) { libc::MSG_TRUNC } else { 0 };
+            received_length(whole, parts, flags)
         }))
+    }
+
+    /// Receives into the parts. Returns the whole length of a datagram, also if it does not fit.
+    ///
+    /// # Safety
+    /// Each part can be written.
+    unsafe fn fill(&mut self, number: c_int, parts: &[iovec], flags: c_int, from: AddressOut) -> Answer {
+        self.with_socket(number, |call, id, kind| {
+            let is_tcp = kind.protocol == Protocol::Tcp;
+            // Only options that are not simulated put something into that queue.
+            if flags & libc::MSG_ERRQUEUE != 0 {
+                return Err(Errno::AGAIN);
+            }
+            if is_tcp && flags & libc::MSG_OOB != 0 {
+                call.lacks("MSG_OOB");
+                return Err(Errno::INVAL);
+            }
+            // With this flag, TCP discards the bytes and needs no buffer: see tcp(7).
+            let places = if is_tcp && flags & libc::MSG_TRUNC != 0 { &[] } else { parts };
+            check_pointers(places)?;
+
+            let mode = if flags & libc::MSG_PEEK == 0 { ReceiveMode::Take } else { ReceiveMode::Peek };
+            let (data, sender) = call.sockets.stack.receive(id, room(parts), mode)?;
+            from.write(sender, kind.is_v6);
+
+            let mut rest = &data[..];
+            for part in places.iter().filter(|part| part.iov_len > 0) {
+                let (fits, later) = rest.split_at(part.iov_len.min(rest.len()));
+                // SAFETY: as the caller says.
+                unsafe { ptr::copy_nonoverlapping(fits.as_ptr(), part.iov_base.cast(), fits.len()) };
+                rest = later;
+            }
+            Ok(data.len() as isize)
+        })
     }
 }
 
@@ -109,7 +202,7 @@ pub(super) unsafe fn each(
 ) -> Answer {
     for index in 0..count as usize {
         // SAFETY: as the caller says.
-        let message = unsafe { &mut *messages.add(index) };
+        let message = unsafe { messages.add(index).as_mut() }?;
         match transfer(&mut message.msg_hdr)? {
             Ok(length) => message.msg_len = length as c_uint,
             Err(error) if index == 0 => return Some(Err(error)),
@@ -140,6 +233,20 @@ pub(super) const unsafe fn list<'a, T>(first: *const T, count: usize) -> &'a [T]
 pub(super) unsafe fn bytes<'a>(data: *const c_void, length: usize) -> &'a [u8] {
     // SAFETY: as the caller says. Linux too transfers less than 2 GiB in one call.
     unsafe { list(data.cast(), length.min(c_int::MAX as usize)) }
+}
+
+fn room(parts: &[iovec]) -> usize {
+    parts.iter().fold(0, |sum, part| sum.saturating_add(part.iov_len))
+}
+
+/// What a call with these flags returns for data of this length.
+fn received_length(whole: isize, parts: &[iovec], flags: c_int) -> isize {
+    if flags & libc::MSG_TRUNC == 0 { room(parts).min(whole as usize) as isize } else { whole }
+}
+
+fn check_pointers(parts: &[iovec]) -> Result<(), Errno> {
+    let has_null = parts.iter().any(|part| part.iov_base.is_null() && part.iov_len > 0);
+    if has_null { Err(Errno::FAULT) } else { Ok(()) }
 }
 
 /// The value of `UDP_SEGMENT`, if the message has one.

@@ -5,27 +5,19 @@ use std::ffi::c_int;
 use rustix::io::Errno;
 
 use super::addresses::encode;
+use super::duplicates::replace_in_kernel;
 use super::{Call, checked};
-use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step, Undecided};
+use crate::sockets::{Descriptor, OptionCall, Protocol, SocketId, SocketKind, Step, Undecided};
 use crate::system::Escape;
 
 impl Call<'_> {
     /// The simulated socket with this number. An undecided one becomes real, because only tokio's sockets get this far unregistered.
     pub(super) fn simulated_socket(&mut self, number: c_int) -> Option<Result<SocketId, Errno>> {
         match self.sockets.descriptors.get(number)? {
-            // Another thread has closed it, and a file has got its number.
-            _ if self.sockets.descriptors.may_be_stale && !is_socket(number) => self.forget_stale(number),
             Descriptor::Simulated(id) => Some(Ok(id)),
             Descriptor::Undecided(_) => self.make_real(number).map(Err),
             Descriptor::Poller(_) => None,
         }
-    }
-
-    fn forget_stale<T>(&mut self, number: c_int) -> Option<T> {
-        if self.poller(number).is_none() {
-            self.closes(number);
-        }
-        None
     }
 
     pub(super) fn undecided(&mut self, number: c_int) -> Option<&mut Undecided> {
@@ -50,11 +42,14 @@ impl Call<'_> {
         if socket.has_real_port {
             self.system.escapes(Escape::RealPort);
         }
-        socket.unknown_options.into_iter().for_each(|name| self.system.escapes(Escape::SocketOption(name)));
+        socket.unknown_options.drain(..).for_each(|name| self.system.escapes(Escape::SocketOption(name)));
 
         let sockets = &mut *self.sockets;
         let id = sockets.stack.open(socket.kind, socket.options)?;
         numbers.into_iter().for_each(|number| sockets.descriptors.insert(number, Descriptor::Simulated(id)));
+        if socket.listens() {
+            sockets.descriptors.inherited.insert(id, socket.option_calls);
+        }
         for step in socket.steps {
             match step {
                 Step::Bind(address) => sockets.stack.bind(id, address)?,
@@ -66,7 +61,7 @@ impl Call<'_> {
     }
 
     /// Returns the notes of a socket, and all of its numbers.
-    pub(super) fn take_undecided(&mut self, number: c_int) -> Option<(Undecided, Vec<c_int>)> {
+    fn take_undecided(&mut self, number: c_int) -> Option<(Undecided, Vec<c_int>)> {
         let descriptors = &mut self.sockets.descriptors;
         let Descriptor::Undecided(key) = descriptors.get(number)? else { return None };
         Some((descriptors.undecided.remove(&key)?, descriptors.with_duplicates(number)))
@@ -86,30 +81,18 @@ pub(super) fn is_blocking(number: c_int) -> bool {
     unsafe { libc::fcntl(number, libc::F_GETFL) & libc::O_NONBLOCK == 0 }
 }
 
-fn is_socket(number: c_int) -> bool {
-    // SAFETY: all zeros are a valid status, which `fstat` only fills in.
-    unsafe {
-        let mut status: libc::stat = std::mem::zeroed();
-        libc::fstat(number, &raw mut status) == 0 && status.st_mode & libc::S_IFMT == libc::S_IFSOCK
-    }
-}
-
 /// Gives the real port of a non-blocking socket back, by putting a new socket with the same options in its place.
 pub(super) fn undo_steps(numbers: &[c_int], socket: &mut Undecided) -> Result<(), Errno> {
     if socket.steps_done == 0 {
         return Ok(());
     }
     let blank = placeholder(socket.kind, libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC)?;
-    // SAFETY: each value has that length, and the descriptors of the program stay open.
-    unsafe {
-        for (level, name, value) in &socket.option_calls {
-            libc::setsockopt(blank, *level, *name, value.as_ptr().cast(), value.len() as _);
-        }
-        for number in numbers {
-            libc::dup3(blank, *number, libc::O_CLOEXEC);
-        }
-        libc::close(blank);
-    }
+    set_options(blank, &socket.option_calls);
+    let replaced = numbers.iter().try_for_each(|number| replace_in_kernel(blank, *number, libc::O_CLOEXEC));
+    // SAFETY: nothing else knows this number.
+    unsafe { libc::close(blank) };
+    replaced?;
+
     socket.steps_done = 0;
     socket.refusal = None;
     Ok(())
@@ -121,6 +104,14 @@ pub(super) fn placeholder(kind: SocketKind, flags: c_int) -> Result<c_int, Errno
     let style = if kind.protocol == Protocol::Tcp { libc::SOCK_STREAM } else { libc::SOCK_DGRAM };
     // SAFETY: it takes no pointer.
     checked(unsafe { libc::socket(domain, style | flags, 0) })
+}
+
+/// Gives a placeholder the options that the kernel has accepted for another socket of its kind.
+pub(super) fn set_options(number: c_int, calls: &[OptionCall]) {
+    for (level, name, value) in calls {
+        // SAFETY: the value has that length.
+        unsafe { libc::setsockopt(number, *level, *name, value.as_ptr().cast(), value.len() as _) };
+    }
 }
 
 /// Lets the kernel do the steps that it has not seen, up to the first one that it refuses.

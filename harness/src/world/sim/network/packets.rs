@@ -6,7 +6,7 @@ use super::datagrams::{DATAGRAM_BYTES_MAX, LATENCY_NS, Network};
 use crate::fault::capture::{Captured, ServicePacket};
 use crate::fault::emulator::PacketFate;
 use crate::fault::network::{Key, OWN};
-use crate::sockets::{Body, Packet};
+use crate::sockets::{Body, Packet, SEGMENT_BYTES};
 
 /// About the bytes of a TCP header with timestamps, beyond those of a UDP header.
 const TCP_HEADER_BYTES: usize = 24;
@@ -19,7 +19,7 @@ impl Network {
             Body::Udp(data) => (&data[..], None),
             Body::PortUnreachable => (&[][..], None),
         };
-        let bytes = data.len() + tcp.map_or(0, |_| TCP_HEADER_BYTES);
+        let bytes = if tcp.is_some() { segment_bytes(data) } else { data.len() };
         let delays = self.delays(now_ns, packet, bytes);
         let arrival_ns = |late: &Duration| now_ns + LATENCY_NS + late.as_nanos() as u64;
         let arrivals: Vec<u64> = delays.iter().flatten().map(arrival_ns).collect();
@@ -42,6 +42,12 @@ impl Network {
             });
         }
         arrivals
+    }
+
+    /// Whether this is a TCP segment that is too large for its path, however often it is repeated.
+    pub(crate) fn is_oversized_segment(&self, packet: &Packet) -> bool {
+        let Body::Tcp(segment) = &packet.body else { return false };
+        self.emulator.exceeds_mtu(packet.from_host, packet.to_host, segment_bytes(&segment.data))
     }
 
     /// How late each copy is, or the fault that drops the packet. A large datagram travels in fragments, and needs all of them.
@@ -70,4 +76,9 @@ impl Network {
         }
         Ok(delays)
     }
+}
+
+/// The size that faults see. A full segment stands for the largest packet that every path carries, with its header.
+fn segment_bytes(data: &[u8]) -> usize {
+    (data.len() + TCP_HEADER_BYTES).min(SEGMENT_BYTES)
 }

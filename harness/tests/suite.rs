@@ -80,6 +80,10 @@ fn main() -> ExitCode {
         a_half_open_connection_ends_when_and_how_it_does_on_linux,
         a_node_has_a_host_name_and_an_address_in_the_loopback_range,
         what_escapes_a_simulation_works_and_is_named,
+        a_thread_is_named_once_for_all_nodes_whether_the_run_passes_or_not,
+        the_limit_on_open_files_does_not_depend_on_the_soft_limit_of_the_shell,
+        tcp_passes_the_smallest_mtu_of_quic_and_a_smaller_one_is_named,
+        handshakes_beyond_the_backlog_wait_until_their_syn_is_repeated,
         neither_a_retry_without_a_pause_nor_a_lasting_worker_stops_virtual_time,
         a_task_that_never_yields_is_named_with_its_node_long_before_the_timeout,
         a_service_that_ends_with_an_error_fails_its_run_in_every_world,
@@ -98,11 +102,12 @@ fn main() -> ExitCode {
     trials.extend(with_machines.into_iter().map(|trial| trial.with_ignored_flag(!has_machines)));
     let without_machines = trials![a_simulation_that_needs_sockets_is_unsupported_where_it_has_none];
     trials.extend(without_machines.into_iter().map(|trial| trial.with_ignored_flag(has_machines)));
-    let with_engine = trials![
+    let with_tools = trials![
         a_node_in_a_container_keeps_its_data_and_reports_its_macros,
-        a_service_in_a_container_gets_sigterm_and_is_waited_for
+        a_service_in_a_container_gets_sigterm_and_is_waited_for,
+        memcheck_finds_no_error_in_the_redefined_functions
     ];
-    trials.extend(with_engine.into_iter().map(|trial| trial.with_ignored_flag(true)));
+    trials.extend(with_tools.into_iter().map(|trial| trial.with_ignored_flag(true)));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 

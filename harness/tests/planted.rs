@@ -62,6 +62,7 @@ const DETECTED_BY: &[(Bug, &str, u64)] = &[
     (Bug::BacklogInLanes, "busy/slow-peer", 1),
     (Bug::OneWatermark, "busy/slow-peer", 1),
     (Bug::PathQueueFilled, "busy/slow-peer", 1),
+    (Bug::HandshakeIgnored, "smoke/two-nodes", 1),
 ];
 /// Only `explore` finds these.
 const WITHOUT_SCENARIO: [Bug; 2] = [Bug::AckOfAnother, Bug::OldestKept];

@@ -113,6 +113,8 @@ bugs! {
     OneWatermark = "one-watermark",
     /// Only losses limit the bytes in flight, so a flood fills the queue of the path.
     PathQueueFilled = "path-queue-filled",
+    /// A connection ignores packets until its handshake is complete, so no two nodes ever connect.
+    HandshakeIgnored = "handshake-ignored",
 }
 
 thread_local! {

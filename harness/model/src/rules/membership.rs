@@ -1,12 +1,16 @@
-//! Nodes and connections: the events of a node, and reconnecting.
+//! Nodes and connections: the events of a node, connecting, and reconnecting.
 
-use regatta_harness::scenario::model::NodeFault;
+use regatta_harness::scenario::model::{Connect, NodeFault};
 
 use super::{Rule, Verdict};
 use crate::facts::{Facts, Node, SECOND, Span, Time, shown};
 use crate::trace::Change;
 
+/// The time for a first dial, without its round trips. It includes an attempt over TCP that the peer does not take.
+const CONNECTS_WITHIN: Time = 3 * SECOND;
+
 pub(super) fn check(facts: &Facts<'_>, verdict: &mut Verdict) {
+    facts.nodes.iter().for_each(|here| check_connect(facts, here, verdict));
     for (here, peer) in facts.pairs() {
         check_status(here, peer, verdict);
         check_sequence(here, peer, verdict);
@@ -59,6 +63,35 @@ fn check_sequence(here: &Node<'_>, peer: &Node<'_>, verdict: &mut Verdict) {
             state = Some(event.change);
         }
     }
+}
+
+/// A node that starts for the first time is soon connected to the first node that it dials. Most other rules ask nothing of
+/// nodes that have never met.
+fn check_connect(facts: &Facts<'_>, here: &Node<'_>, verdict: &mut Verdict) {
+    let Some(peer) = first_dialled(facts, here) else { return };
+    let span = Span::new(here.life.from, here.life.from + CONNECTS_WITHIN + 8 * facts.round_trip());
+
+    // The harness does not repeat a dial that has failed, so any earlier fault between the two nodes is an excuse.
+    let is_unhindered = facts.is_clean(here, peer, Span::new(0, span.until))
+        && span.until < here.life.until.min(peer.life.until)
+        && here.file.trust == peer.file.trust;
+    if is_unhindered && !here.connections_to(peer.id).any(|it| it.from <= span.until) {
+        let dial = format!("{here} dialled {peer} at {}", shown(span.from));
+        verdict.broken(Rule::Connect, format!("{dial}, and was not connected by {}", shown(span.until)));
+    }
+}
+
+/// The running node that `here` dials first, if this is the first start of both.
+fn first_dialled<'f, 'a>(facts: &'f Facts<'a>, here: &Node<'_>) -> Option<&'f Node<'a>> {
+    let first_start = |name: &str| facts.nodes.iter().find(|it| it.file.name == name);
+    // A node without a role records nothing, and may have been the first to start.
+    let knows_all = facts.run.scenario.nodes.iter().all(|node| first_start(&node.name).is_some());
+    let peer = match &here.file.connect {
+        Connect::To(names) => first_start(names.first()?)?,
+        Connect::First if knows_all && !here.file.roster => facts.nodes.iter().find(|it| it.file.cluster)?,
+        Connect::First => return None,
+    };
+    (first_start(&here.file.name)?.id == here.id && peer.life.from < here.life.from).then_some(peer)
 }
 
 /// Two members are connected soon after the last fault between them, if one has lost the other or a third knows both.

@@ -59,6 +59,7 @@ rules! {
     HandOver = "a node that leaves gives up its groups, answers its calls and delivers its messages",
     Stages = "a node that leaves refuses spawns at once and calls after half a second, and ends when it is idle",
     Left = "all members learn that a node has left",
+    Connect = "nodes connect when nothing hinders them",
     Reconnect = "a lost node is dialled until it is connected",
     Idle = "an idle connection carries only heartbeats, and a far one has all lanes",
     Mesh = "members form a full mesh",

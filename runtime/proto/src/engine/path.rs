@@ -61,6 +61,9 @@ impl Sent {
 impl PeerConnection {
     /// Passes a datagram to QUIC, unless it is from an address that the peer may not move to now.
     pub(super) fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: ConnectionEvent) {
+        if planted!(HandshakeIgnored) && self.phase != Phase::Live {
+            return;
+        }
         if from == self.quic.remote_address() {
             self.arrived = Some(now);
             return self.quic.handle_event(datagram);

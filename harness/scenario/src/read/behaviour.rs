@@ -7,6 +7,7 @@ use super::limits::{
     ARGUMENT_MAX, BURST_MAX, MESSAGES_MAX, PAYLOAD_BYTES_MAX, WORK_ALLOCATIONS_MAX, WORK_SECONDS_MAX,
     WORK_TURNS_MAX,
 };
+use super::schema;
 use crate::diagnostic::suggestion;
 use crate::model::SendWay;
 
@@ -128,13 +129,14 @@ impl Fields<'_> {
     }
 
     /// The ranges from which `explore` draws arguments. A run of the file itself does not use them.
-    pub(super) fn ranges(&self, key: &'static str) {
+    pub(super) fn ranges(&self, key: &'static str, behaviour: &str) {
         let number = json!({ "type": "integer", "minimum": 0 });
         let range = json!({ "type": "array", "items": number, "minItems": 2, "maxItems": 2 });
         let schema = &|| json!({ "type": "object", "additionalProperties": range });
         let ranges = self.value(key, "{ every_ms = [1, 1000] }", schema, |given| {
             let table = given.node.as_table().or_else(|| given.wrong_type("a table of ranges"))?;
             for entry in &table.entries {
+                self.check_varied(key, behaviour, &entry.key);
                 let ends = serde_json::to_value(&entry.node).and_then(serde_json::from_value::<[u64; 2]>);
                 if !ends.is_ok_and(|[low, high]| low <= high) {
                     let message = format!("`{}` of `{key}` is not a range of whole numbers", entry.key);
@@ -146,10 +148,28 @@ impl Fields<'_> {
         ranges.about("The lowest and highest values that `explore` gives to arguments.").optional();
     }
 
+    /// Checks that a built-in behaviour takes a number under this name.
+    fn check_varied(&self, key: &str, behaviour: &str, argument: &str) {
+        let Some((_, read)) = self.built_in(behaviour) else { return };
+        let number = schema::integer(&(0..=ARGUMENT_MAX));
+        let arguments = describe(read).1.keys;
+        let numbers = arguments.iter().filter(|it| it.schema["anyOf"] == number["anyOf"]).map(|it| it.name);
+        if numbers.clone().all(|name| name != argument) {
+            let message =
+                format!("`{key}` names `{argument}`, which is no numeric argument of `{behaviour}`");
+            self.flaw(key, message, &suggestion(argument, numbers, "numeric arguments"));
+        }
+    }
+
+    /// The entry of a built-in behaviour, unless a user's own behaviour has taken its name.
+    fn built_in(&self, behaviour: &str) -> Option<&'static (&'static str, ReadArguments)> {
+        let is_registered = self.context.vocabulary.behaviours.contains(behaviour);
+        BEHAVIOURS.iter().find(|(name, _)| *name == behaviour && !is_registered)
+    }
+
     /// `args`: what a process with this behaviour is given.
     pub(super) fn args(&self, behaviour: &str) -> Option<Json> {
-        let is_registered = self.context.vocabulary.behaviours.contains(behaviour);
-        let built_in = BEHAVIOURS.iter().find(|(name, _)| *name == behaviour && !is_registered);
+        let built_in = self.built_in(behaviour);
         let args = self.value("args", "", &|| json!({ "type": "object" }), |given| {
             if let Some((_, read)) = built_in {
                 given.table_called(&format!("`args` of `{behaviour}`"), read)?;

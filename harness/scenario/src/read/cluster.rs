@@ -162,7 +162,7 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let mailbox = f.table("mailbox", mailbox).optional();
     let count = f.integer("count", 1..=PROCESS_COUNT_MAX).optional();
     let args = f.args(&behaviour);
-    f.ranges("vary");
+    f.ranges("vary", &behaviour);
     let base = label.as_ref().or(global.as_ref()).or(name.as_ref()).unwrap_or(&behaviour);
     let nth = |name: &Option<String>, index| name.as_ref().map(|name| numbered(name, count, index));
     let one = |Instance { label, node, index }| Process {

@@ -402,3 +402,20 @@ fn a_mesh_that_a_simulation_can_hardly_form_gets_a_warning() {
     assert!(warnings("count = 200").starts_with("200 nodes make 19900 connections"));
     assert_eq!([warnings("count = 128"), warnings("count = 200, connect_all = false")], ["", ""]);
 }
+
+#[test]
+fn vary_takes_only_the_numeric_arguments_of_a_built_in_behaviour() {
+    let varying = |key: &str| {
+        format!(
+            "[[process]]\non = 'n1'\nbehaviour = 'ticker'\nargs = {{ to = 'e' }}\nvary = {{ {key} = [1, 9] }}\n"
+        )
+    };
+    right(&varying("count"));
+    right("[[process]]\non = 'n1'\nbehaviour = 'register'\nvary = { replicas = [0, 2] }\n");
+    for key in ["cuont", "to"] {
+        assert_flaw(
+            &varying(key),
+            &format!("`vary` names `{key}`, which is no numeric argument of `ticker`"),
+        );
+    }
+}

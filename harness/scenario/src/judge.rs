@@ -196,6 +196,7 @@ mod tests {
             until: None,
             despite: None,
             answered: None,
+            except: Vec::new(),
         }
     }
 

@@ -59,7 +59,12 @@ pub(crate) fn keep(
             let next = || waiting.lock().next();
             let (examples, files) = (&examples, &files);
             scope.spawn(move || {
-                while let Some((index, discovery)) = next() {
+                while let Some((index, mut discovery)) = next() {
+                    if keeping.shrinks && index >= SHRUNK_MAX {
+                        discovery.note = Some(format!(
+                            "only the first {SHRUNK_MAX} findings are shrunk; use `shrink` on this file"
+                        ));
+                    }
                     let mut tell = |discovery: &Discovery| drop(sender.send((index, discovery.clone())));
                     let example = &examples[index];
                     let case = Case { discovery, example, file: &files[index], options, tell: &mut tell };
@@ -140,7 +145,7 @@ impl Case<'_> {
         let standstill_max = (self.discovery.finding.what == STANDSTILL).then_some(STANDSTILL_MIN);
         let job = Job { scenario, world: World::Sim, seed, twice: !repeats };
         let mut report = job.run(&RunOptions { standstill_max, ..self.options.clone() });
-        self.discovery.again = Some(commands::run(&report) + if repeats { "" } else { " --twice" });
+        self.discovery.again = Some(commands::run_with(&report, job.twice));
         self.discovery.file = Some(name_text(self.file));
         match failure(&report) {
             Some(finding) => self.discovery.finding = finding.clone(),

@@ -5,11 +5,17 @@
 //! | File | Job |
 //! |---|---|
 //! | `source` | from a seed to a scenario: by a generator, or by adding faults to a file |
+//! | `rehearsal` | the first run of a file, which decides what its seeds check |
+//! | `excuses` | which failures of that run the file itself explains |
 //! | `search` | runs seeds on all cores, until the time or the seeds are used up |
 //! | `tally` | counts runs and situations, and groups equal findings |
+//! | `coverage` | counts which checks the runs have judged |
 //! | `keep` | writes each finding as a file, shrunk, with the folder of its run |
 
+mod coverage;
+mod excuses;
 mod keep;
+mod rehearsal;
 mod search;
 mod source;
 mod tally;

@@ -20,8 +20,8 @@ use tokio::sync::watch;
 
 use super::TICK;
 use super::source::Source;
-use super::tally::{Tally, Trial};
-use crate::run::{Job, RunOptions};
+use super::tally::{Origin, Tally, Trial};
+use crate::run::{Job, RunOptions, RunReport};
 
 /// Of so many seeds, one runs twice. It is odd, so that files are repeated both as written and with added faults.
 const TWICE_EVERY: u64 = 25;
@@ -117,9 +117,7 @@ pub(crate) fn search(
         }
     }
 
-    for (shown, source) in tally.document.sources.iter_mut().zip(&work.sources) {
-        shown.only_as_written = source.only_as_written();
-    }
+    tally.close(&work.sources);
     Ok(tally)
 }
 
@@ -137,7 +135,7 @@ impl Work {
     fn run_all(&self, done: &SyncSender<Trial>) {
         while let Some((source, seed)) = self.next() {
             let started = Instant::now();
-            let trial = self.run(source, seed);
+            let trial = self.run(source, seed, done);
             {
                 let share = &mut self.shares.lock()[source];
                 share.spent = share.spent - UNDER_WAY + started.elapsed();
@@ -160,15 +158,29 @@ impl Work {
         Some((source, share.seeds.next()?))
     }
 
-    fn run(&self, source: usize, seed: u64) -> Trial {
+    fn run(&self, source: usize, seed: u64, done: &SyncSender<Trial>) -> Trial {
+        let failed_rehearsal = |mut report: RunReport| {
+            report.artifacts = None;
+            let trial = Trial {
+                source,
+                seed: report.seed,
+                origin: Origin::Rehearsal,
+                twice: false,
+                result: Ok(report),
+            };
+            let _search_is_over = done.send(trial);
+        };
+
+        let origin =
+            if self.sources[source].adds_faults(seed) { Origin::AddedFaults } else { Origin::AsWritten };
         let twice = seed % TWICE_EVERY == 1;
-        let result = self.sources[source].scenario(seed, &self.options).map(|scenario| {
+        let result = self.sources[source].scenario(seed, &self.options, failed_rehearsal).map(|scenario| {
             let seed = scenario.seed.unwrap_or(seed);
             let mut report =
                 Job { scenario: Arc::new(scenario), world: World::Sim, seed, twice }.run(&self.options);
             report.artifacts = None;
             report
         });
-        Trial { source, seed, twice, result }
+        Trial { source, seed, origin, twice, result }
     }
 }

@@ -9,15 +9,14 @@ use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
+use parking_lot::Mutex;
+use regatta_scenario::Scenario;
 use regatta_scenario::model::{FaultFamily, Tolerance};
-use regatta_scenario::swarm::Swarm;
-use regatta_scenario::{Scenario, World};
 
+use super::rehearsal::Rehearsal;
 use crate::behaviour::Generator;
-use crate::history::{EventKind, STATE_ENTERED};
-use crate::run::{Job, RunOptions, RunReport, panic_text};
+use crate::run::{RunOptions, RunReport, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
 const AS_WRITTEN_EVERY: u64 = 8;
@@ -27,6 +26,8 @@ pub(crate) struct Source {
     /// The name of the generator, or the title of the scenario.
     pub(crate) name: String,
     kind: Kind,
+    /// The snapshots of the file, or of the last generated scenario that had any.
+    snapshots: Mutex<Vec<String>>,
 }
 
 enum Kind {
@@ -35,46 +36,61 @@ enum Kind {
         scenario: Arc<Scenario>,
         families: Vec<FaultFamily>,
         /// Made by the first seed that needs it, because that takes a run.
-        swarm: Box<OnceLock<Swarm>>,
+        rehearsal: Box<OnceLock<Rehearsal>>,
     },
 }
 
 impl Source {
     pub(crate) const fn generator(name: String, generator: Generator) -> Self {
-        Self { name, kind: Kind::Generator(generator) }
+        Self { name, kind: Kind::Generator(generator), snapshots: Mutex::new(Vec::new()) }
     }
 
     /// A scenario, to which seeds add faults of these families.
     pub(crate) fn file(scenario: Scenario, families: &[FaultFamily]) -> Self {
         let name = scenario.full_title();
         let families = families.to_vec();
-        Self { name, kind: Kind::File { scenario: Arc::new(scenario), families, swarm: Box::default() } }
+        let snapshots = Mutex::new(snapshots_of(&scenario));
+        Self {
+            name,
+            kind: Kind::File { scenario: Arc::new(scenario), families, rehearsal: Box::default() },
+            snapshots,
+        }
     }
 
-    /// The scenario of a seed.
+    /// The scenario of a seed. The first call rehearses a file, and passes a run that fails then to `failed_rehearsal`.
     ///
     /// # Errors
     /// The mistakes in its text, or the panic of the generator.
-    pub(super) fn scenario(&self, seed: u64, options: &RunOptions) -> Result<Scenario, String> {
+    pub(super) fn scenario(
+        &self,
+        seed: u64,
+        options: &RunOptions,
+        failed_rehearsal: impl FnMut(RunReport),
+    ) -> Result<Scenario, String> {
         let mut scenario = match &self.kind {
             Kind::Generator(write) => {
                 let text = catch_unwind(AssertUnwindSafe(|| write(seed)))
                     .map_err(|panic| format!("the generator panicked: {}", panic_text(&*panic)))?;
                 read(Path::new(&format!("{}.toml", self.name)), &text, seed, options)?
             }
-            Kind::File { scenario, .. } if seed.is_multiple_of(AS_WRITTEN_EVERY) => {
-                Scenario { seed: Some(seed), ..Scenario::clone(scenario) }
-            }
-            Kind::File { scenario, families, swarm } => {
-                let swarm = swarm.get_or_init(|| rehearsed(scenario, options));
-                read(&scenario.file, &swarm.text(seed, families), seed, options)?
+            Kind::File { scenario, families, rehearsal } => {
+                let Rehearsal { swarm, .. } = rehearsal.get_or_init(|| {
+                    let (rehearsal, failed) = Rehearsal::of(scenario, options);
+                    failed.into_iter().for_each(failed_rehearsal);
+                    rehearsal
+                });
+                let text =
+                    if self.adds_faults(seed) { swarm.text(seed, families) } else { swarm.as_written(seed) };
+                read(&scenario.file, &text, seed, options)?
             }
         };
 
         // A fault that met nothing would make the run invalid, and skip its last checks.
         scenario.tolerate.push(Tolerance::IdleFaults);
         // The accepted texts are those of one seed.
-        if !scenario.snapshots.is_empty() || scenario.steps.iter().any(|step| step.verb == "snapshot") {
+        let snapshots = snapshots_of(&scenario);
+        if !snapshots.is_empty() {
+            *self.snapshots.lock() = snapshots;
             scenario = read(&scenario.file, &super::keep::draft(&scenario, seed).text(), seed, options)?;
         }
         Ok(scenario)
@@ -85,13 +101,28 @@ impl Source {
         matches!(self.kind, Kind::File { .. }) && seeds.start.next_multiple_of(AS_WRITTEN_EVERY) >= seeds.end
     }
 
-    /// The ids of the file's expectations that no run with added faults judges.
-    pub(super) fn only_as_written(&self) -> Vec<String> {
-        let Kind::File { scenario, swarm, .. } = &self.kind else { return Vec::new() };
-        let Some(swarm) = swarm.get() else { return Vec::new() };
-        let ids = scenario.expectations.iter().map(|expectation| expectation.id.clone());
-        ids.filter(|id| swarm.judged().all(|judged| judged != id)).collect()
+    /// Whether it is a file to which this seed adds faults.
+    pub(super) const fn adds_faults(&self, seed: u64) -> bool {
+        matches!(self.kind, Kind::File { .. }) && !seed.is_multiple_of(AS_WRITTEN_EVERY)
     }
+
+    /// The file and its rehearsal, if it is a file that has had one.
+    pub(super) fn rehearsed(&self) -> Option<(&Scenario, &Rehearsal)> {
+        let Kind::File { scenario, rehearsal, .. } = &self.kind else { return None };
+        Some((scenario, rehearsal.get()?))
+    }
+
+    /// The ids of the snapshots, which no run takes, each with the reason.
+    pub(super) fn snapshots(&self) -> Vec<(String, String)> {
+        let reason = "a snapshot is accepted for one seed, so only `run` judges it";
+        self.snapshots.lock().iter().map(|id| (id.clone(), reason.to_owned())).collect()
+    }
+}
+
+fn snapshots_of(scenario: &Scenario) -> Vec<String> {
+    let steps = (1..).zip(&scenario.steps).filter(|(_, step)| step.verb == "snapshot");
+    let steps = steps.map(|(number, step)| step.id.clone().unwrap_or_else(|| format!("step {number}")));
+    scenario.snapshots.iter().map(|snapshot| snapshot.id.clone()).chain(steps).collect()
 }
 
 /// The scenario of a text; of a matrix, the cell that the seed chooses.
@@ -99,37 +130,4 @@ pub(super) fn read(file: &Path, text: &str, seed: u64, options: &RunOptions) -> 
     let cells = regatta_scenario::load_str(file, text, &options.behaviours.vocabulary());
     let mut cells = cells.map_err(|mistakes| mistakes.render(false))?;
     Ok(cells.swap_remove((seed % cells.len() as u64) as usize))
-}
-
-/// The swarm of a scenario, which has learnt from a run without added faults.
-fn rehearsed(scenario: &Scenario, options: &RunOptions) -> Swarm {
-    let mut swarm = Swarm::new(scenario);
-    // The file of each seed has the same mistakes, and reports them.
-    let Ok(rehearsal) = read(&scenario.file, &swarm.rehearsal(), 0, options) else { return swarm };
-
-    let seed = rehearsal.seed.unwrap_or(1);
-    let job = Job { scenario: Arc::new(rehearsal), world: World::Sim, seed, twice: false };
-    let report = job.run(&RunOptions { explain: true, ..options.clone() });
-    let has_failed = |id: &str| report.findings.iter().any(|it| it.what == format!("expectation `{id}`"));
-    swarm.learn(moments(&report), has_failed);
-    if let Some(artifacts) = &report.artifacts {
-        let states = artifacts.events.iter().filter_map(|event| match &event.kind {
-            EventKind::Recorded { kind, value, .. } if kind == STATE_ENTERED => {
-                value.as_str().map(str::to_owned)
-            }
-            _ => None,
-        });
-        swarm.learn_aims(states.collect(), artifacts.written.clone());
-    }
-    swarm
-}
-
-/// When the steps of a run started, and when the last step or load ended, counted from the first step.
-fn moments(report: &RunReport) -> Vec<Duration> {
-    let Some(artifacts) = &report.artifacts else { return Vec::new() };
-    let is_end = |kind: &EventKind| matches!(kind, EventKind::StepEnded { .. } | EventKind::LoadEnded { .. });
-    let end = artifacts.events.iter().rfind(|event| is_end(&event.kind));
-
-    let moments = artifacts.steps.iter().copied().chain(end.map(|event| Duration::from_nanos(event.at_ns)));
-    moments.map(|at| at.saturating_sub(artifacts.first_step)).collect()
 }

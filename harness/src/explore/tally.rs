@@ -8,6 +8,7 @@ use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
 
+use super::coverage::Coverage;
 use super::source::Source;
 use crate::run::{DIGEST, RunReport, STANDSTILL, declared_situations};
 use crate::shrink::gist;
@@ -23,10 +24,21 @@ const NAMES_MAX: usize = 10_000;
 pub(super) struct Trial {
     pub(super) source: usize,
     pub(super) seed: u64,
+    pub(super) origin: Origin,
     /// Whether it was to run again if it passed.
     pub(super) twice: bool,
     /// The run, or why the seed has no scenario.
     pub(super) result: Result<RunReport, String>,
+}
+
+/// How the scenario of a run was made.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Before the seeds of a file, and with the file's own seed. Such a run is counted only if it fails.
+    Rehearsal,
+    /// As the file or the generator has it.
+    AsWritten,
+    AddedFaults,
 }
 
 /// The results so far.
@@ -38,6 +50,8 @@ pub(crate) struct Tally {
     pub(super) standstills: u64,
     /// The index of each finding.
     groups: BTreeMap<Group, usize>,
+    /// One for each source.
+    coverage: Vec<Coverage>,
 }
 
 /// A run with a finding.
@@ -79,18 +93,33 @@ impl Tally {
             document.sources.push(shown);
         }
         document.situations.extend(declared_situations().into_iter().map(|it| (it.name.to_owned(), 0)));
-        Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new() }
+        let coverage = vec![Coverage::default(); sources.len()];
+        Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new(), coverage }
     }
 
-    /// Counts a run. One that was interrupted does not count.
-    pub(super) fn add(&mut self, Trial { source, seed, twice, result }: Trial) {
+    /// Adds to the document what the runs of each source have not judged.
+    pub(super) fn close(&mut self, sources: &[Source]) {
+        for ((shown, source), coverage) in self.document.sources.iter_mut().zip(sources).zip(&self.coverage) {
+            coverage.report(source, shown);
+        }
+    }
+
+    /// Counts a run. A run that was interrupted is only named, because it may be one that never ends.
+    pub(super) fn add(&mut self, Trial { source, seed, origin, twice, result }: Trial) {
         let report = match result {
-            Ok(report) if report.outcome == Outcome::Interrupted => return,
+            Ok(report) if report.outcome == Outcome::Interrupted => {
+                let name = &self.document.sources[source].name;
+                let reason = format!("seed {seed} of {name} was still running when the search ended");
+                return add(&mut self.document.unjudged, &reason, 1);
+            }
             Ok(report) => report,
             Err(mistakes) => return self.add_mistakes(source, seed, mistakes),
         };
+        self.coverage[source].add(&report, origin == Origin::AddedFaults);
         let document = &mut self.document;
-        document.end_seed = document.end_seed.max(seed + 1);
+        if origin != Origin::Rehearsal {
+            document.end_seed = document.end_seed.max(seed + 1);
+        }
         document.virtual_ms += report.virtual_time.unwrap_or_default().as_millis() as u64;
         for (name, held) in report.situations() {
             add(&mut document.situations, name, u64::from(*held));

@@ -46,6 +46,13 @@ impl Bench {
         keep(tally, &keeping, &self.options, &mut |_| {})
     }
 
+    /// Explores a file cheaply: with crashes only, and no files of findings.
+    fn search(&self, rest: &str, seeds: std::ops::Range<u64>) -> Exploration {
+        let source = self.file(rest, &[FaultFamily::Crash]);
+        let plan = Plan { seeds, time: None, jobs: 1, ends_at_finding: false };
+        search(vec![source], &plan, &self.options, &mut |_| {}).expect("threads").document
+    }
+
     /// Runs the file of the only finding.
     fn run_finding(&self, exploration: &Exploration) -> RunReport {
         let [found] = &exploration.findings[..] else { panic!("{:#?}", exploration.findings) };
@@ -190,10 +197,16 @@ fn code_that_does_not_repeat_is_a_finding() {
     let file =
         "process = [{ on = 'n2', behaviour = 'moody' }]\nstep = [{ call = { from = 'n1', to = 'moody' } }]";
 
-    let exploration = Bench::new(behaviours).explore(generator(|_| file.to_owned()), 0..3);
+    let bench = Bench::new(behaviours);
+    let exploration = bench.explore(generator(|_| file.to_owned()), 0..3);
     let found = &exploration.findings[0];
     assert_eq!((&*found.finding.what, exploration.exit_code()), ("digest", exit::INVALID));
     assert!(found.again.as_ref().is_some_and(|again| again.ends_with("--twice")), "{found:?}");
+
+    let once = bench.run_finding(&exploration);
+    let twice = run::Job { scenario: once.scenario.clone(), world: World::Sim, seed: 1, twice: true };
+    let commands = [once, twice.run(&bench.options)].map(|report| crate::report::commands::run(&report));
+    assert_eq!(commands.map(|again| again.ends_with("--twice")), [false, true], "`run` prints it too");
 }
 
 #[test]
@@ -276,4 +289,156 @@ fn a_finding_about_recovery_keeps_the_steps_that_end_its_fault() {
     let bench = Bench::new(Behaviours::default());
     let file = bench.run_finding(&bench.explore(source, 0..1)).scenario.source.clone();
     assert!(file.contains("heal = \"all\"\n\n[[step]]\nsleep = \"5s\""), "{file}");
+}
+
+/// A suite whose `fragile` panics at its first message, and whose `flawed` has a task that panics from its start number
+/// `from_start` on.
+fn panicking() -> Bench {
+    let mut behaviours = Behaviours::default();
+    behaviours.add("fragile", async |mut inbox, setup| {
+        let patience = Duration::from_millis(setup.number("after_ms", 1_000_000));
+        let _message = tokio::time::timeout(patience, inbox.next()).await;
+        panic!("no paper at start {}", setup.starts_before());
+    });
+    behaviours.add("flawed", async |_, setup| {
+        if setup.starts_before() >= setup.number("from_start", 0) {
+            let _panicked = tokio::spawn(async { panic!("a real bug") }).await;
+        }
+    });
+    Bench::new(behaviours)
+}
+
+/// The checks that were not fully judged: id, reason, and the runs that judged them.
+fn unjudged(exploration: &Exploration) -> Vec<(&str, &str, u64)> {
+    let checks = exploration.sources[0].unjudged_checks.iter();
+    checks.map(|check| (&*check.id, &*check.reason, check.judged_runs)).collect()
+}
+
+#[track_caller]
+fn assert_finds(exploration: &Exploration, text: &str) {
+    let [found] = &exploration.findings[..] else { panic!("{:#?}", exploration.findings) };
+    assert!(found.finding.message.contains(text), "{found:#?}");
+    assert_eq!(exploration.exit_code(), Outcome::Fail.code());
+}
+
+#[test]
+fn a_panic_in_every_run_is_a_finding_with_and_without_added_faults() {
+    let bench = panicking();
+    for (process, message) in
+        [("'flawed'", "a real bug"), ("'fragile', args = { after_ms = 100 }", "no paper")]
+    {
+        // The step addresses another process, so it excuses nothing.
+        let file = format!(
+            "process = [{{ on = 'n1', behaviour = {process} }}, {{ on = 'n1', behaviour = 'sink' }}]\n\
+             step = [{{ send = {{ from = 'n1', to = 'sink' }} }}, {{ sleep = '1s' }}]"
+        );
+        let exploration = bench.search(&file, 7..9);
+        assert_finds(&exploration, message);
+        assert_eq!((&exploration.findings[0].seeds[..], exploration.end_seed), (&[1, 7, 8][..], 9));
+    }
+}
+
+#[test]
+fn a_panic_that_the_file_causes_or_expects_is_excused_and_no_other() {
+    let bench = panicking();
+    for (after_ms, rest) in [
+        (1_000_000, "step = [{ send = { from = 'n1', to = 'printer' } }, { sleep = '1s' }]"),
+        (500, "step = [{ monitor = { from = 'n1', to = 'printer' } }, { await = 'downs.size() == 1' }]"),
+        (500, "expect = [{ id = 'calm', history = 'no-panic', except = 'no paper at start 7' }]"),
+    ] {
+        let file = format!(
+            "process = [\n\
+             {{ on = 'n1', behaviour = 'fragile', label = 'p', global = 'printer', args = {{ after_ms = {after_ms} }} }},\n\
+             {{ on = 'n', behaviour = 'flawed', args = {{ from_start = 1 }} }}]\n{rest}"
+        );
+        // Only the seed 7 adds a crash, which the second panic needs.
+        let exploration = bench.search(&file, 7..9);
+        assert_finds(&exploration, "a real bug");
+        assert_eq!(exploration.findings[0].seeds, [7], "{rest}");
+
+        let is_named = unjudged(&exploration).iter().any(|(_, reason, _)| reason.contains("no paper"));
+        assert_eq!(is_named, !rest.contains("except"), "an excuse that the file does not state is reported");
+    }
+}
+
+#[test]
+fn a_run_mentions_the_panic_of_a_task_that_no_expectation_looks_for() {
+    let bench = panicking();
+    let run = |step: &str| {
+        let text = format!("{TWO_NODES}process = [{{ on = 'n1', behaviour = 'flawed' }}]\nstep = [{step}]");
+        let scenario = source::read(Path::new("f.toml"), &text, 0, &bench.options).expect("it is valid");
+        run::run(Arc::new(scenario), World::Sim, &bench.options)
+    };
+
+    let passed = run("{ sleep = '10ms' }");
+    assert!(passed.outcome == Outcome::Pass && passed.notes[0].contains("a real bug"), "{:?}", passed.notes);
+    let failed = run("{ await = 'names.size() == 1', within = '10ms' }").findings;
+    assert!(failed[0].values.as_ref().is_some_and(|values| values.ends_with("a real bug")), "{failed:?}");
+}
+
+#[test]
+fn a_step_or_an_end_state_that_fails_without_faults_is_a_finding_of_any_seed() {
+    let bench = Bench::new(Behaviours::default());
+    for rest in [
+        "step = [{ await = 'names.size() == 1', within = '10ms' }]",
+        "expect = [{ id = 'named', finally = 'names.size() == 1' }]",
+    ] {
+        assert_finds(&bench.search(&format!("calm = '12s'\n{rest}"), 2..3), "names.size() == 1");
+    }
+}
+
+#[test]
+fn a_file_that_ends_under_a_fault_passes_and_each_check_that_was_left_out_is_named() {
+    let file = r#"step = [{ id = "cut", fault = { isolate = "n2" } }, { sleep = "6s" }]
+        snapshot = [{ id = "view", after = "cut", view = "members" }]
+        expect = [
+            { id = "apart", finally = "nodes[0].members.size() == 1" },
+            { id = "up", always = "nodes.all(n, n.running)", despite = "loss" },
+            { id = "ordered", history = "order" },
+        ]"#;
+    let exploration = Bench::new(Behaviours::default()).search(file, 7..9);
+    assert_eq!(exploration.exit_code(), exit::PASS, "{:#?}", exploration.findings);
+    assert_eq!(
+        unjudged(&exploration),
+        [
+            ("view", "a snapshot is accepted for one seed, so only `run` judges it", 0),
+            ("apart", "false after a calm phase, even without added faults", 1),
+            ("up", "each run with added faults had a fault that `despite` does not list", 1),
+            ("ordered", "nothing to judge in 2 runs", 0),
+        ]
+    );
+}
+
+#[test]
+fn clients_must_get_answers_unless_the_file_leaves_a_node_down() {
+    let mut behaviours = Behaviours::default();
+    let model = regatta_linear::from_fn((), |(): &mut (), (): &()| ());
+    behaviours.add_client("asking", model, |_| (), async |_, ()| std::future::pending().await);
+    let bench = Bench::new(behaviours);
+    let file = "calm = '12s'\nprocess = [{ on = 'n1', behaviour = 'asking' }]\n";
+
+    assert_finds(&bench.search(&format!("{file}step = [{{ sleep = '1s' }}]"), 0..1), "gets an answer");
+    let excused = bench.search(&format!("{file}step = [{{ kill = {{ node = 'n2' }} }}]"), 0..1);
+    let reason = "false without added faults, and the file leaves a node down";
+    assert_eq!(
+        (excused.exit_code(), unjudged(&excused)),
+        (exit::PASS, vec![("explore-answers-again", reason, 0)])
+    );
+}
+
+#[test]
+fn nodes_need_not_converge_if_the_file_keeps_them_apart() {
+    let bench = Bench::new(Behaviours::default());
+    for (rest, cause) in [
+        ("network = { default = { loss = 1.0 } }\nstep = [{ sleep = '1s' }]", "hinders the nodes"),
+        ("step = [{ pause = { node = 'n2' } }]", "leaves a node paused"),
+    ] {
+        let exploration = bench.search(&format!("calm = '12s'\n{rest}"), 0..1);
+        assert_eq!(exploration.exit_code(), exit::PASS, "{:#?}", exploration.findings);
+        let checks = unjudged(&exploration);
+        assert!(
+            matches!(checks[..], [("explore-converges", reason, 0)] if reason.ends_with(cause)),
+            "{checks:?}"
+        );
+    }
 }

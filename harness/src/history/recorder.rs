@@ -13,10 +13,13 @@ use regatta::{Clock, SystemClock};
 use regatta_scenario::fnv;
 
 use super::event::{Event, EventKind};
+use super::panics;
 use crate::disk::without_temporary_names;
 
 /// Events that are kept; older ones are dropped and counted.
 pub(crate) const EVENTS_MAX: usize = 200_000;
+/// Panics that are kept beyond those events, so that a long run can still be checked for panics.
+const OLD_PANICS_MAX: usize = 1_000;
 
 /// Records events.
 pub(crate) struct Recorder {
@@ -34,6 +37,8 @@ pub(crate) struct Recorder {
 struct Kept {
     events: VecDeque<Event>,
     dropped: u64,
+    /// The first panics among the dropped events.
+    old_panics: Vec<Event>,
     digest: Digest,
 }
 
@@ -75,9 +80,21 @@ impl Recorder {
         let mut kept = self.kept.lock();
         kept.events.push_back(event);
         if kept.events.len() > EVENTS_MAX {
-            kept.events.pop_front();
+            let oldest = kept.events.pop_front();
             kept.dropped += 1;
+            if kept.old_panics.len() < OLD_PANICS_MAX {
+                kept.old_panics.extend(oldest.filter(|event| panics::message(event).is_some()));
+            }
         }
+    }
+
+    /// The panics of the whole run, ordered by time, and whether some may be missing.
+    pub(crate) fn panics(&self) -> (Vec<Event>, bool) {
+        let kept = self.kept.lock();
+        let recent = kept.events.iter().filter(|event| panics::message(event).is_some());
+        let mut all: Vec<Event> = kept.old_panics.iter().chain(recent).cloned().collect();
+        all.sort_by_key(|event| event.at_ns);
+        (all, kept.old_panics.len() == OLD_PANICS_MAX)
     }
 
     /// Adds words to the digest.

@@ -4,10 +4,16 @@ use std::path::Path;
 
 use regatta_text::shell::quoted;
 
-use crate::run::RunReport;
+use crate::run::{DIGEST, RunReport};
 
 /// The command that runs the same again.
 pub(crate) fn run(report: &RunReport) -> String {
+    run_with(report, report.findings.iter().any(|finding| finding.what == DIGEST))
+}
+
+/// The same, with or without a second run for comparison.
+pub(crate) fn run_with(report: &RunReport, twice: bool) -> String {
+    let twice = if twice { " --twice" } else { "" };
     let RunReport { command, scenario, world, .. } = report;
     let long = if scenario.is_long(*world) { " --long" } else { "" };
     let factor = report.time_factor.map_or(String::new(), |factor| format!(" --time-factor {factor}"));
@@ -16,7 +22,7 @@ pub(crate) fn run(report: &RunReport) -> String {
     let previous = report.previous.as_ref().map_or(String::new(), |previous| {
         format!(" --previous {}", previous.commit().map_or_else(|| quoted(previous.program()), quoted))
     });
-    format!("{command} run {file}{long} --world {world}{docker}{previous}{factor}{choice}")
+    format!("{command} run {file}{long} --world {world}{docker}{previous}{factor}{choice}{twice}")
 }
 
 /// The command that reduces a failure.

@@ -3,10 +3,11 @@
 //! The progress goes to the standard error. If that is not a terminal, there is one line every 10 s. With new seeds,
 //! the first line of the output names the first seed, so that the search can be repeated with `--seeds`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use owo_colors::Style;
-use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs};
+use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
@@ -19,7 +20,7 @@ const NARROW: usize = 72;
 /// How often the progress is redrawn on a terminal, and how often it is logged elsewhere.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
 const LOG_EVERY: Duration = Duration::from_secs(10);
-/// How many sources or expectations a list shows, and how many lines of values.
+/// How many sources a list shows, and how many lines of values.
 const LISTED_MAX: usize = 5;
 const VALUE_LINES_MAX: usize = 12;
 
@@ -136,11 +137,7 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
         if is_verbose {
             entry(out, "explored", dimmed, &format!("{}: {}", source.name, runs(source.runs)));
         }
-        if !source.only_as_written.is_empty() && (is_verbose || exploration.sources.len() <= LISTED_MAX) {
-            let ids = some_of(&source.only_as_written);
-            let text = format!("{}: {ids} judged only without added faults; see `despite`", source.name);
-            entry(out, "note", dimmed, &text);
-        }
+        unjudged_checks(out, source);
     }
     if is_verbose {
         for (name, runs) in exploration.situations.iter().filter(|(_, runs)| **runs > 0) {
@@ -156,6 +153,31 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
     totals(out, exploration);
 }
 
+/// Writes one entry for all checks of a source that have the same reason, and then its notes.
+fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
+    let mut groups: BTreeMap<(bool, &str), Vec<&str>> = BTreeMap::new();
+    for check in &source.unjudged_checks {
+        groups.entry((check.judged_runs > 0, &check.reason)).or_default().push(&check.id);
+    }
+    for ((was_judged, reason), ids) in groups {
+        let (word, style) = if was_judged {
+            ("limited", Style::new().dimmed())
+        } else {
+            ("not judged", Style::new().yellow())
+        };
+        entry(out, word, style, &format!("{} in {}: {reason}", ids.join(", "), source.name));
+    }
+    for note in &source.notes {
+        entry(out, "note", Style::new().dimmed(), &format!("{}: {note}", source.name));
+    }
+}
+
+/// The number of checks that no run of a source has judged.
+fn never_judged(source: &Source) -> usize {
+    let never = source.unjudged_checks.iter().filter(|check| check.judged_runs == 0);
+    never.map(|check| &check.id).collect::<BTreeSet<_>>().len()
+}
+
 fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     let Exploration { first_seed, end_seed, findings, situations, .. } = exploration;
     let simulated = time(exploration.virtual_ms);
@@ -167,12 +189,16 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         entry(out, "situations", Style::new().bold(), &format!("{reached} of {} reached", situations.len()));
     }
 
+    let never_judged: usize = exploration.sources.iter().map(never_judged).sum();
     let (verdict, colour) = match findings.len() {
         0 if exploration.runs.unjudged == exploration.runs.total => {
             ("no run was judged".to_owned(), Style::new().yellow())
         }
-        0 if exploration.unjudged_sources().next().is_some() => {
+        0 if exploration.sources.iter().any(|source| source.runs.unjudged == source.runs.total) => {
             ("no finding, but not every source was judged".to_owned(), Style::new().yellow())
+        }
+        0 if never_judged > 0 => {
+            (format!("no finding, but {} not judged", plural(never_judged, "check")), Style::new().yellow())
         }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),

@@ -1,6 +1,9 @@
 //! An exploration as JUnit tests, for build servers that show them.
 //!
 //! Each source is a test, which fails with its findings. Each situation is one too, and is skipped if it was never reached.
+//! So is each check that was not fully judged, and each scenario that was left out.
+
+use std::collections::BTreeMap;
 
 use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Source};
@@ -38,14 +41,33 @@ pub(crate) fn junit(exploration: &Exploration) -> String {
         name: name.clone(),
         problem: (*runs == 0).then(|| skipped("never reached")),
     });
+    let deselected = exploration
+        .deselected
+        .iter()
+        .map(|left| Case { name: left.name.clone(), problem: Some(skipped(&left.reason)) });
 
-    let suites = suite("explore", &sources.chain(wrong).collect::<Vec<_>>())
+    let suites = suite("explore", &sources.chain(wrong).chain(deselected).collect::<Vec<_>>())
+        + &suite("checks", &exploration.sources.iter().flat_map(unjudged_checks).collect::<Vec<_>>())
         + &suite("situations", &situations.collect::<Vec<_>>());
     let seconds = exploration.duration_ms as f64 / 1000.0;
     let name = format!("regatta explore --seeds {}..{}", exploration.first_seed, exploration.end_seed);
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{name}\" time=\"{seconds}\">\n{suites}</testsuites>\n"
     )
+}
+
+fn unjudged_checks(source: &Source) -> impl Iterator<Item = Case> {
+    let mut reasons: BTreeMap<(&str, u64), Vec<&str>> = BTreeMap::new();
+    for check in &source.unjudged_checks {
+        reasons.entry((&check.id, check.judged_runs)).or_default().push(&check.reason);
+    }
+    reasons.into_iter().map(|((id, judged_runs), reasons)| {
+        let details = format!("judged in {judged_runs} of {}", plural(source.runs.total, "run"));
+        Case {
+            name: format!("{}: {id}", source.name),
+            problem: Some(Problem { details, ..skipped(&reasons.join("; ")) }),
+        }
+    })
 }
 
 fn problem(source: &Source, findings: &[Discovery]) -> Option<Problem> {

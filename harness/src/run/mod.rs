@@ -26,6 +26,6 @@ pub use session::{Breakpoint, RunOptions};
 pub(crate) use session::{FaultOrigin, StepOutcome};
 pub use single::run;
 pub use verdict::RunReport;
-pub(crate) use verdict::{Artifacts, COMMAND};
+pub(crate) use verdict::{Artifacts, COMMAND, Skip, finding_about};
 
 pub use crate::instrument::{Situation, declared_situations};

@@ -5,6 +5,7 @@ use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::{Action, Rule, Tolerance};
 
+use crate::history::{ANSWERS_AGAIN, masked};
 use crate::run::STANDSTILL;
 
 /// A failure without its numbers, which differ from run to run.
@@ -54,8 +55,9 @@ pub(super) fn is_universal(finding: &Finding, scenario: &Scenario) -> bool {
     let expectation =
         scenario.expectations.iter().find(|it| finding.what == format!("expectation `{}`", it.id));
     match expectation {
-        Some(expectation) => match expectation.rule {
-            Rule::History(_) => true,
+        Some(expectation) => match &expectation.rule {
+            // Clients also get no answer if their server is missing.
+            Rule::History(checker) => checker != ANSWERS_AGAIN,
             Rule::Always(_) | Rule::Never(_) => expectation.since.is_none(),
             _ => false,
         },
@@ -107,31 +109,7 @@ fn without_names(text: &str) -> String {
     text.split('`').step_by(2).collect()
 }
 
-/// A text with `#` for each number.
-fn masked(message: &str) -> String {
-    let mut masked = String::new();
-    for character in message.chars() {
-        match character {
-            '0'..='9' | '.' if masked.ends_with('#') => {}
-            '0'..='9' => masked.push('#'),
-            other => masked.push(other),
-        }
-    }
-    masked
-}
-
 /// How the finding of a checker begins, unless the checker names a rule.
 const VIOLATES: &str = "the history violates";
 /// How many words of a checker's text tell its findings apart. Later ones tend to be data.
 const WORDS_OF_CHECKER: usize = 2;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_make_no_other_failure_and_words_do() {
-        assert_eq!(masked("did not hold 3.03 s into the run"), masked("did not hold 12.5 s into the run"));
-        assert_ne!(masked("held 3 s into the run"), masked("was never judged"));
-    }
-}

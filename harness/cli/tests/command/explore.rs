@@ -122,3 +122,32 @@ fn seeds_that_never_run_a_file_as_it_is_written_are_pointed_out() {
         as_written.text
     );
 }
+
+#[test]
+fn a_check_that_no_run_has_judged_is_in_the_summary_in_json_and_in_junit() {
+    let folder = Folder::new();
+    folder.write("s.toml", format!("{PASSES}expect = [{{ id = 'up', always = 'nodes.all(n, n.running)' }}]"));
+    let reason = "judged only without added faults; see `despite`";
+    let line = "explore s.toml --seeds 2 --faults crash --json out.json --junit out.xml";
+    ends(&folder, line, 0, &["not judged  up in ", reason, "no finding, but 1 check not judged"]);
+
+    let expected = serde_json::json!([{ "id": "up", "reason": reason, "judged_runs": 0 }]);
+    assert_eq!(json(&folder, "out.json")["sources"][0]["unjudged_checks"], expected);
+    let junit = fs::read_to_string(folder.path().join("out.xml")).expect("it is written");
+    assert!(junit.contains(&format!(r#"s: up" classname="checks"><skipped message="{reason}">"#)), "{junit}");
+}
+
+#[cfg(feature = "planted")]
+#[test]
+fn nodes_that_never_connect_are_a_finding_of_the_model_and_of_a_file_that_expects_nothing() {
+    let folder = Folder::new();
+    folder.write("s.toml", PASSES);
+    let options = "--plant handshake-ignored --no-shrink --fail-fast --jobs 1";
+    ends(
+        &folder,
+        &format!("explore --seeds 0..5 {options}"),
+        1,
+        &["nodes connect when nothing hinders them"],
+    );
+    ends(&folder, &format!("explore s.toml --seeds 0 {options}"), 1, &["expectation `explore-converges`"]);
+}

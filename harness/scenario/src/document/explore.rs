@@ -9,9 +9,9 @@ use super::{Deselected, Finding, Machine, WrongFile, revision};
 use crate::words::words;
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.explore/1";
+pub const SCHEMA: &str = "regatta.explore/2";
 
-/// Reads an [`Exploration`].
+/// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty.
 pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 
 /// The whole document.
@@ -19,7 +19,7 @@ pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Exploration {
-    /// The format and its version: `regatta.explore/1`.
+    /// The format and its version: `regatta.explore/2`.
     pub schema: String,
     /// The commit of the working tree, followed by `-dirty` if files differ from it.
     pub revision: String,
@@ -97,6 +97,25 @@ pub struct Source {
     pub runs: Runs,
     /// The ids of its expectations that are judged only in runs without added faults.
     pub only_as_written: Vec<String>,
+    /// The checks that some or all of its runs left out or weakened. A check has one entry for each reason.
+    #[serde(default)]
+    pub unjudged_checks: Vec<UnjudgedCheck>,
+    /// The notes that each of its passing runs had. They limit what these runs prove.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+/// A check that was not fully judged.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct UnjudgedCheck {
+    /// The id of the expectation or snapshot.
+    pub id: String,
+    /// What was left out, and why.
+    pub reason: String,
+    /// The number of runs that judged the check all the same, wholly or in part.
+    pub judged_runs: u64,
 }
 
 /// A finding, with the runs that had it.
@@ -197,6 +216,14 @@ impl Exploration {
         ];
         let others = others.into_iter().filter_map(|(applies, code)| applies.then_some(code));
         exit::combine(self.findings.iter().map(|found| found.finding.outcome.code()).chain(others))
+    }
+}
+
+impl UnjudgedCheck {
+    /// The check with this id.
+    #[must_use]
+    pub const fn new(id: String, reason: String, judged_runs: u64) -> Self {
+        Self { id, reason, judged_runs }
     }
 }
 

@@ -29,6 +29,8 @@ pub struct Expectation {
     pub despite: Option<Vec<FaultFamily>>,
     /// With a checker of linearizability: the least share of its ended operations that must have an answer.
     pub answered: Option<f64>,
+    /// With the checker `no-panic`: how the messages of intended panics begin. Any number matches any other.
+    pub except: Vec<String>,
 }
 
 /// When a condition must hold.

@@ -52,6 +52,9 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
     if !matches!(rule, Rule::History(_)) {
         f.ignores("answered", "only the clients of a `history` have operations");
     }
+    if !matches!(&rule, Rule::History(checker) if checker == "no-panic") {
+        f.ignores("except", "it lists the panics that the checker `no-panic` accepts");
+    }
 
     Expectation {
         id: f.text("id", "converges").required(),
@@ -63,6 +66,10 @@ pub(super) fn expectation(f: &Fields<'_>) -> Expectation {
             .share("answered")
             .about("The least share of the clients' operations with an answer.")
             .optional(),
+        except: f
+            .texts("except", "out of paper")
+            .about("How the messages of intended panics begin.")
+            .or_default(),
         kind,
         rule,
     }

@@ -3,7 +3,7 @@
 //! The key `despite` decides. Without it, a checker of the history must hold under all faults, and so must a condition on the
 //! end state that a cluster can [regain](is_regained). Any other expectation may be false only because of an added fault.
 
-use super::push;
+use super::{ANSWERS_AGAIN, CONVERGES, NO_PANIC, push};
 use crate::draft::{Draft, Part, words};
 use crate::model::{
     Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Process, Rule,
@@ -16,7 +16,7 @@ use crate::tree::{Node, Table};
 pub(super) struct Claim {
     pub(super) id: String,
     pub(super) despite: Vec<FaultFamily>,
-    /// Whether the file does not ask for it, so that it counts only if it holds without added faults.
+    /// Whether the file does not ask for it, so that it can be left out if the file keeps it from holding.
     pub(super) is_assumed: bool,
 }
 
@@ -68,16 +68,16 @@ fn claim(expectation: &Expectation, scenario: &Scenario) -> Option<Claim> {
 
 /// The expectations that every file gets: id, rule and value.
 fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
-    let mut added = vec![("explore-no-panic", "history", "no-panic".to_owned())];
+    let mut added = vec![(NO_PANIC, "history", "no-panic".to_owned())];
     if is_mesh(scenario) {
         // Only a suite's own behaviours can be clients. A crash undoes what a step did to a process.
         let is_own = |process: &Process| crate::behaviours().all(|known| known != process.behaviour);
         if scenario.processes.iter().any(is_own)
             && !scenario.steps.iter().any(|step| step.action.changes_processes())
         {
-            added.push(("explore-answers-again", "history", "answers-again".to_owned()));
+            added.push((ANSWERS_AGAIN, "history", "answers-again".to_owned()));
         }
-        added.extend(converges(scenario).map(|condition| ("explore-converges", "finally", condition)));
+        added.extend(converges(scenario).map(|condition| (CONVERGES, "finally", condition)));
     }
 
     let is_of_end = |it: &Expectation| matches!(it.rule, Rule::Finally { .. } | Rule::Eventually { .. });

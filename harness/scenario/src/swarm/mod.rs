@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use crate::Words;
 use crate::draft::{Draft, Part};
-use crate::model::{FaultFamily, Scenario, StartMode};
+use crate::model::{FaultFamily, Scenario, StartMode, Tolerance};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
@@ -36,10 +36,19 @@ use aims::Aims;
 use despite::Claim;
 use strikes::Storm;
 
+/// The id of the added expectation that no process or task panics.
+pub const NO_PANIC: &str = "explore-no-panic";
+/// The id of the added expectation that the nodes end up as one cluster.
+pub const CONVERGES: &str = "explore-converges";
+/// The id of the added expectation that clients get answers after the faults.
+pub const ANSWERS_AGAIN: &str = "explore-answers-again";
+
 /// A scenario to which seeds add faults.
 #[derive(Debug, Clone)]
 pub struct Swarm {
     title: String,
+    /// The file with all of its own expectations, and the added check for panics.
+    written: Draft,
     base: Draft,
     /// One for each expectation of `base`.
     claims: Vec<Claim>,
@@ -58,27 +67,62 @@ impl Swarm {
         let claims = despite::rewrite(scenario, &mut base);
         let first_nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
         let first_nodes = first_nodes.map(|node| node.name.clone()).collect();
-        Self {
+
+        let mut written = Draft::of(scenario, 0).tolerating(Tolerance::IdleFaults);
+        if scenario.point(NO_PANIC).is_none() {
+            push(written.tree_mut(), "expect", table(&format!("id = '{NO_PANIC}'\nhistory = 'no-panic'")));
+        }
+
+        let mut swarm = Self {
             title: scenario.title(),
+            written,
             base,
             claims,
             first_nodes,
             moments: Vec::new(),
             aims: Aims::default(),
+        };
+        let intended = scenario.expectations.iter().flat_map(|expectation| expectation.except.clone());
+        swarm.excuse_panics(&intended.collect::<Vec<_>>());
+        swarm
+    }
+
+    /// The file as it is written, for this seed and with a check for panics.
+    #[must_use]
+    pub fn as_written(&self, seed: u64) -> String {
+        let mut draft = self.written.clone();
+        draft.tree_mut().set("seed", seed);
+        draft.text()
+    }
+
+    /// Lets the added check for panics also accept the messages that begin with these texts.
+    pub fn excuse_panics(&mut self, messages: &[String]) {
+        // A file cannot contain `${` except for its matrix, so such a text ends after the `$`.
+        let messages: Vec<&str> =
+            messages.iter().map(|text| text.find("${").map_or(&**text, |at| &text[..=at])).collect();
+        for draft in [&mut self.base, &mut self.written] {
+            for check in draft.tree_mut().tables_mut("expect").filter(|it| it.text("id") == Some(NO_PANIC)) {
+                let mut all: BTreeSet<&str> = check.texts("except").collect();
+                all.extend(&messages);
+                if !all.is_empty() {
+                    let except: Node = all.into_iter().map(Node::text).collect();
+                    check.set("except", except);
+                }
+            }
         }
     }
 
     /// The file without added faults. A run of it tells [`learn`](Self::learn) what to expect.
     #[must_use]
     pub fn rehearsal(&self) -> String {
-        self.base.text()
+        self.judging(&[]).text()
     }
 
     /// Learns from a run of the rehearsal: when its steps started and ended, counted from the first one, and which
-    /// expectations failed. Those that the file does not ask for are dropped then.
-    pub fn learn(&mut self, moments: Vec<Duration>, has_failed: impl Fn(&str) -> bool) {
+    /// expectations failed for a reason that lies in the file. Those are left out, unless the file asks for them.
+    pub fn learn(&mut self, moments: Vec<Duration>, is_excused: impl Fn(&str) -> bool) {
         self.moments = moments;
-        for claim in self.claims.iter_mut().filter(|claim| claim.is_assumed && has_failed(&claim.id)) {
+        for claim in self.claims.iter_mut().filter(|claim| claim.is_assumed && is_excused(&claim.id)) {
             claim.despite.clear();
         }
     }
@@ -98,11 +142,7 @@ impl Swarm {
     pub fn text(&self, seed: u64, allowed: &[FaultFamily]) -> String {
         let mut random = Random::apart(seed, &format!("swarm {}", self.title));
         let families = some_of(allowed, &mut random);
-
-        let holds = |claim: &Claim| families.iter().all(|family| family.is_among(&claim.despite));
-        let claims = self.claims.iter().enumerate().filter(|(_, claim)| !claim.despite.is_empty());
-        let kept: Vec<usize> = claims.filter(|(_, claim)| holds(claim)).map(|(at, _)| at).collect();
-        let mut draft = self.base.keep(Part::Expect, &kept);
+        let mut draft = self.judging(&families);
 
         let tree = draft.tree_mut();
         tree.set("seed", seed);
@@ -114,6 +154,14 @@ impl Swarm {
         arguments::draw(tree, &mut random);
         storm.add_to(tree, &self.first_nodes);
         draft.text()
+    }
+
+    /// The file with the expectations that must hold under faults of all these families.
+    fn judging(&self, families: &[FaultFamily]) -> Draft {
+        let holds = |claim: &Claim| families.iter().all(|family| family.is_among(&claim.despite));
+        let claims = self.claims.iter().enumerate().filter(|(_, claim)| !claim.despite.is_empty());
+        let kept: Vec<usize> = claims.filter(|(_, claim)| holds(claim)).map(|(at, _)| at).collect();
+        self.base.keep(Part::Expect, &kept)
     }
 }
 

@@ -32,6 +32,7 @@ fn every_shipped_scenario_takes_added_faults() {
         let Ok(cells) = load(&file, &Vocabulary::default()) else { continue };
         let swarm = Swarm::new(&cells[0]);
         read(&swarm.rehearsal());
+        assert_eq!(read(&swarm.as_written(seed)).seed, Some(seed));
         assert_eq!(read(&swarm.text(seed, ALL)).seed, Some(seed), "{}", file.display());
     }
 }
@@ -96,7 +97,7 @@ fn an_expectation_is_left_out_of_runs_with_faults_that_it_does_not_list() {
 }
 
 #[test]
-fn only_what_the_file_does_not_ask_for_is_dropped_if_it_fails_without_faults() {
+fn only_what_the_file_does_not_ask_for_can_be_left_out() {
     let mut swarm = swarm(
         "step = [{ await = 'names.size() == 1' }]\n\
          expect = [{ id = 'asked', never = 'names.size() > 1', despite = 'all' }, { id = 'order', history = 'order' }]",
@@ -122,4 +123,14 @@ fn a_step_that_heals_all_leaves_the_added_faults_alone() {
 fn nodes_that_move_need_not_find_each_other_again() {
     let swarm = swarm("step = [{ fault = { rebind = 'n1' } }, { await = 'nodes[0].members.size() == 3' }]");
     assert_eq!(Vec::from_iter(swarm.judged()), ["explore-no-panic"]);
+}
+
+#[test]
+fn any_message_of_a_panic_can_be_excused() {
+    let start = "\"key\" is 'bad'\n\\ \u{1b} $";
+    let mut swarm = swarm("step = [{ sleep = '1s' }]");
+    swarm.excuse_panics(&[format!("{start}{{key}}")]);
+    for text in [swarm.as_written(8), swarm.text(1, ALL)] {
+        assert_eq!(read(&text).expectations[0].except, [start]);
+    }
 }

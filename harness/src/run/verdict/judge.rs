@@ -8,12 +8,11 @@ use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::judge::Verdict;
 use regatta_scenario::model::{Action, Expectation, Rule, Tolerance};
-use regatta_text::name_text;
 
-use super::{linear, reach};
+use super::{linear, reach, skipped};
 use crate::history::{
     AppliedFault, EVENTS_MAX, Event, EventKind, FinishedRun, History, NO_PANIC, Rules, SERVICE_FAILED,
-    Subject,
+    Subject, panics,
 };
 use crate::run::inject::rule_of;
 use crate::run::observe::{Monitor, Views};
@@ -34,8 +33,7 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     let mut history = None;
     for (expectation, mut verdict) in session.scenario.expectations.iter().zip(verdicts) {
         if !is_judged(session, expectation) {
-            let id = name_text(&expectation.id);
-            session.note(format!("expectation `{id}` was not judged, because a step has failed"));
+            session.note(skipped::failed_step(expectation));
             continue;
         }
         if complete {
@@ -44,8 +42,12 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
         if let Rule::History(checker) = &expectation.rule
             && (complete || checker == NO_PANIC)
         {
-            let history = history.get_or_insert_with(|| collect_history(session, until));
-            let found = match (session.options.behaviours.rules.get(checker), &history) {
+            let history = if checker == NO_PANIC && is_built_in(session, checker) {
+                &collect_panics(session, &expectation.except, until)
+            } else {
+                &*history.get_or_insert_with(|| collect_history(session, until))
+            };
+            let found = match (session.options.behaviours.rules.get(checker), history) {
                 (Some(rules), Some(history)) => {
                     let mut found = check_rules(session, rules, history, until);
                     found.extend(expectation.answered.map(|_| without_clients(checker)));
@@ -69,6 +71,28 @@ pub(crate) fn judge_expectations(session: &Session, monitor: &Monitor, until: Du
     {
         let message = format!("was never taken: the point `{}` was not reached", snapshot.after);
         session.find(finding(Outcome::Fail, format!("snapshot `{}`", snapshot.id), message));
+    }
+    mention_panic(session, until);
+}
+
+/// Names the first panic of a task if no expectation looks for panics. A client sees only a connection that has closed.
+/// The panics of processes are among the exits of the report.
+fn mention_panic(session: &Session, until: Duration) {
+    let mut rules = session.scenario.expectations.iter().map(|it| &it.rule);
+    if rules.any(|rule| matches!(rule, Rule::History(checker) if checker == NO_PANIC)) {
+        return;
+    }
+    let mut all = collect_panics(session, &[], until).into_iter().flat_map(|history| history.events);
+    let first = all.find(|event| matches!(event.kind, EventKind::TaskPanicked { .. }));
+    let Some(panic) = first.as_ref().and_then(panics::describe) else { return };
+
+    if !session.has_findings() {
+        return session.note(format!("{panic}; `history = \"{NO_PANIC}\"` fails such a run"));
+    }
+    // The finding of a service that has ended names the panic on its own node.
+    if let Some(found) = session.results.lock().findings.iter_mut().find(|found| found.what != EXITED) {
+        let values = found.values.take().map(|values| format!("{}\n", values.trim_end())).unwrap_or_default();
+        found.values = Some(format!("{values}in this run, {panic}"));
     }
 }
 
@@ -106,10 +130,24 @@ fn failed(expectation: &Expectation, verdict: &Verdict) -> Option<Finding> {
 pub(crate) fn collect_history(session: &Session, until: Duration) -> Option<History> {
     let (mut events, dropped) = session.shared.recorder.events();
     events.retain(|event| u128::from(event.at_ns) <= until.as_nanos());
+    (dropped == 0).then(|| history_of(session, events))
+}
+
+/// The panics up to `until` that `except` does not list; `None` if such a panic may be among the events that were not kept.
+fn collect_panics(session: &Session, except: &[String], until: Duration) -> Option<History> {
+    let (mut events, may_lack_some) = session.shared.recorder.panics();
+    events.retain(|event| u128::from(event.at_ns) <= until.as_nanos() && !panics::is_among(event, except));
+    (!may_lack_some || !events.is_empty()).then(|| history_of(session, events))
+}
+
+fn history_of(session: &Session, events: Vec<Event>) -> History {
     let running = session.cluster.nodes().iter().map(|node| node.control_pid.incarnation()).collect();
-    let history =
-        History { events, labels: session.shared.registry.labels(), nodes: session.starts(), running };
-    (dropped == 0).then_some(history)
+    History { events, labels: session.shared.registry.labels(), nodes: session.starts(), running }
+}
+
+/// A user's checker may have the name of a built-in one.
+fn is_built_in(session: &Session, checker: &str) -> bool {
+    !session.options.behaviours.vocabulary().checkers.contains(checker)
 }
 
 fn check_history(
@@ -132,15 +170,13 @@ fn check_history(
         return Some(finding(Outcome::Internal, "", format!("there is no checker `{name}`")));
     };
 
-    // A user's checker may have the name of a built-in one.
-    let is_built_in = !session.options.behaviours.vocabulary().checkers.contains(name);
-    if let Some(subject) = Subject::of(name).filter(|_| is_built_in) {
+    if let Some(subject) = Subject::of(name).filter(|_| is_built_in(session, name)) {
         if subject == Subject::Messages && !session.shared.recorder.messages {
             let message = format!("`{name}` cannot be judged: a run with a load records no messages");
             return Some(finding(Outcome::Invalid, "", message));
         }
         if !subject.is_in(history) {
-            session.note(format!("`{name}` had nothing to judge: {}", subject.absence()));
+            session.note(skipped::no_subject(name, subject));
         }
     }
 

@@ -7,6 +7,7 @@ mod judge;
 pub(super) mod linear;
 mod reach;
 mod report;
+mod skipped;
 pub(super) mod timeline;
 
 pub(crate) use arguments::judge_arguments;
@@ -18,3 +19,4 @@ pub(crate) use judge::{
 };
 pub(crate) use report::COMMAND;
 pub use report::RunReport;
+pub(crate) use skipped::{Skip, finding_about};

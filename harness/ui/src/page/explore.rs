@@ -143,6 +143,10 @@ fn sources(document: &Exploration) -> Markup {
                 }
             }
         } }
+        @for source in &document.sources {
+            @for check in &source.unjudged_checks { p.note { code { (check.id) } " in " (source.name) ": " (prose(&check.reason)) } }
+            @for note in &source.notes { p.note { (source.name) ": " (prose(note)) } }
+        }
     };
     card("sources", "Explored", &table)
 }

@@ -53,8 +53,9 @@ pub(super) fn with_previous(
 
 /// Replaces this process by the suite, with the same arguments. Returns only if that fails.
 fn to(mut suite: Command, choice: &Choice, arguments: &[OsString]) -> Error {
-    // Messages that say how to run something again name this command.
-    let named = choice.suite.iter().map(|suite| format!(" --suite {}", quoted(suite)));
+    // Messages that say how to run something again name this command. A seed repeats only with the same profile.
+    let given = OPTIONS.iter().zip([&choice.suite, &choice.profile]);
+    let named = given.filter_map(|(option, value)| Some(format!(" {option} {}", quoted(value.as_ref()?))));
     suite.env("REGATTA_COMMAND", format!("regatta{}", named.collect::<String>()));
     suite.args(without_options(arguments)).exec().into()
 }

@@ -13,7 +13,7 @@ use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
-use crate::run::{Job, RunOptions};
+use crate::run::{DIGEST, Job, RunOptions};
 
 /// Why two digests differ.
 const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
@@ -80,7 +80,8 @@ impl Replay {
             writeln!(terminal.err, "note: it ran at revision {before}, and this is {revision}");
         }
 
-        let job = Job { scenario: Arc::new(scenario), world, seed, twice: false };
+        let twice = then.findings.iter().any(|finding| finding.what == DIGEST);
+        let job = Job { scenario: Arc::new(scenario), world, seed, twice };
         let width = job.scenario.full_title().chars().count();
         let mut reporter = Reporter::new(&mut terminal.out, width, 1, false);
         reporter.begin(&job);

@@ -105,10 +105,20 @@ fn command(behaviours: &Behaviours) -> Arc<str> {
     let target = stem.rsplit_once('-').map_or(&*stem, |(target, _)| target);
     match std::env::var("CARGO_PKG_NAME") {
         Ok(package) => {
-            format!("cargo test -p {} --test {} -- {COMMAND}", quoted(package), quoted(target)).into()
+            let profile =
+                profile_of(&program).map(|name| format!(" --profile {}", quoted(name))).unwrap_or_default();
+            format!("cargo test{profile} -p {} --test {} -- {COMMAND}", quoted(package), quoted(target))
+                .into()
         }
         Err(_) => format!("{} {COMMAND}", quoted(&program)).into(),
     }
+}
+
+/// The Cargo profile of a test program, unless it is the default. A seed repeats only with the same profile.
+fn profile_of(program: &Path) -> Option<&str> {
+    // Cargo puts tests into `PROFILE/deps`, and calls the folder of the default profile `debug`.
+    let deps = program.parent().filter(|folder| folder.ends_with("deps"))?;
+    deps.parent()?.file_name()?.to_str().filter(|name| *name != "debug")
 }
 
 fn trials(folder: &Path, behaviours: &Behaviours, command: &Arc<str>, ignores_long: bool) -> Vec<Trial> {
@@ -177,4 +187,15 @@ fn time_factor() -> Result<NonZeroU32, Failed> {
         let message = format!("{TIME_FACTOR} is {}: it must be a whole number from 1 on", name_text(&text));
         Failed::from(with_hint(message, &text.to_string_lossy()))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_folder_of_a_test_program_tells_its_profile() {
+        let programs = ["target/release/deps/s-1", "target/debug/deps/s-1", "/opt/bin/s"];
+        assert_eq!(programs.map(|program| profile_of(Path::new(program))), [Some("release"), None, None]);
+    }
 }

@@ -201,7 +201,7 @@ fn a_verb_is_carried_out_by_the_suite_of_the_project() {
     let project = Project::new();
     let arguments = ["run", "a.toml", "--suite", "suite", "--world", "sim", "--profile=dev"];
     let output = project.regatta(&arguments).output().expect("it runs");
-    let expected = "regatta run a.toml --world sim as regatta --suite suite\n";
+    let expected = "regatta run a.toml --world sim as regatta --suite suite --profile dev\n";
     assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{}", text(&output));
     assert_eq!(output.status.code(), Some(2), "that of the suite");
     let output = project.regatta(&["run", "--suite", "other"]).output().expect("it runs");

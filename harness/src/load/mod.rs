@@ -19,6 +19,7 @@ mod closed;
 mod cost;
 mod curve;
 mod error;
+mod estimate;
 mod flood;
 mod intervals;
 mod meter;
@@ -36,6 +37,8 @@ mod search;
 mod slices;
 mod source;
 mod staircase;
+#[cfg(test)]
+mod staircase_tests;
 #[cfg(test)]
 mod tests;
 mod trial;

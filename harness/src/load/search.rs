@@ -12,9 +12,10 @@
 use std::time::{Duration, Instant};
 
 use regatta_scenario::document::{Failures, Figures};
-use regatta_scenario::model::{Amount, Goal, Load};
+use regatta_scenario::model::{Amount, Arrivals, Goal, Load};
 
 use super::error::LoadError;
+use super::estimate::Speed;
 use super::open::{self, Offer, Target};
 use super::reference;
 use super::source::Source;
@@ -47,7 +48,8 @@ pub(super) async fn run(
     enough: Enough,
 ) -> Result<Figures, LoadError> {
     let goal = load.model.goal().unwrap_or(&GOAL);
-    let (begun, mut staircase, mut steps) = (Instant::now(), Staircase::new(enough), Vec::new());
+    let begun = Instant::now();
+    let mut steps = Vec::new();
     let mut nearest: Option<(f64, Trial)> = None;
     let mut failures = Failures::default();
     // The least median response time so far.
@@ -56,12 +58,14 @@ pub(super) async fn run(
     let mut added = Duration::ZERO;
     // The speed of the machine means nothing to a simulation.
     let is_real = from.virtual_clock.is_none();
+    let mut staircase = Staircase::new(enough, if is_real { Speed::Drifting } else { Speed::Steady });
+    let mut drawn = 0;
     loop {
         let rate = match staircase.next(begun.elapsed().saturating_sub(added)) {
             Next::Try(rate) => rate,
             Next::Found { rate, multiple } => {
                 let (_, nearest) = nearest.ok_or(LoadError::Nothing)?;
-                let multiple = multiple.filter(|_| is_real);
+                let multiple = is_real.then_some(multiple);
                 return Ok(Figures {
                     rate: rate.value,
                     offered_rate: rate.value,
@@ -72,10 +76,10 @@ pub(super) async fn run(
                     ..nearest.report(load, &[])?
                 });
             }
-            Next::Inconclusive(why) if failures.total() > 0 => {
+            Next::GiveUp(why) if failures.total() > 0 => {
                 return Err(LoadError::Inconclusive(format!("{why}; the failures: {failures}")));
             }
-            Next::Inconclusive(why) => return Err(LoadError::Inconclusive(why)),
+            Next::GiveUp(why) => return Err(LoadError::Inconclusive(why.to_string())),
         };
         let machine = if is_real { reference::read().await.map_err(LoadError::Reference)? } else { 1.0 };
         let mut offer = offer(load, rate);
@@ -85,8 +89,13 @@ pub(super) async fn run(
             (offer.length, offer.warmup) = (offer.length.max(least), offer.warmup.max(least / 5));
         }
         // Each trial has its own times.
-        offer.seed = offer.seed.wrapping_add(steps.len() as u64 + 1);
-        let trial = open::run(load, from, to, offer, |_| {}).await?;
+        drawn += 1;
+        offer.seed = offer.seed.wrapping_add(drawn);
+        let trial = match open::run(load, from, to, offer, |_| {}).await {
+            // At a few requests a second, chance can leave a trial without any. That says nothing about the rate.
+            Err(LoadError::Nothing) if load.model.arrivals() == Arrivals::Poisson => continue,
+            trial => trial?,
+        };
         added += trial_begun.elapsed().mul_f64(1.0 - usual.div_duration_f64(offer.length));
         let held = holds(&trial, offer.length, goal);
         if trial.figures.replies > 0 {
@@ -129,7 +138,7 @@ fn holds(trial: &Trial, length: Duration, goal: &Goal) -> bool {
 mod tests {
     use super::*;
     use crate::load::tests::load;
-    use regatta_scenario::model::{Arrivals, LoadModel};
+    use regatta_scenario::model::LoadModel;
 
     const LENGTH: Duration = Duration::from_millis(200);
 

@@ -112,13 +112,14 @@ async fn a_search_over_rates_tells_what_it_tried_and_a_trial_that_held() {
         LoadModel::Search { in_flight: Vec::new(), goal: None, arrivals: Arrivals::Poisson },
         Duration::from_millis(100),
     );
-    let figures = match search::run(&load, &a, &Target::Process(echo), Enough::ANY).await {
-        Err(LoadError::Inconclusive(why)) => return eprintln!("not judged, on a busy machine: {why}"),
-        figures => figures.expect("it measures"),
-    };
-    // The first is at a thousand, and those after it are elsewhere.
-    assert!((700.0..1_400.0).contains(&figures.steps[0].offered_rate), "{}", figures.steps[0].offered_rate);
-    assert!(figures.steps.len() > 16 && figures.steps.iter().any(|trial| trial.offered_rate > 2_000.0));
+    // A busy machine lowers the rate and widens its margin. There is a result all the same.
+    let figures = search::run(&load, &a, &Target::Process(echo), Enough::ANY).await.expect("it finds a rate");
+    let tried: Vec<f64> = figures.steps.iter().map(|trial| trial.offered_rate).collect();
+    // The first is at a thousand, and the second at four times that or at a quarter.
+    assert!((700.0..1_400.0).contains(&tried[0]) && !(500.0..2_000.0).contains(&tried[1]), "{tried:?}");
+    let below = tried.iter().filter(|rate| **rate < figures.rate).count();
+    assert!(tried.len() > 16 && (1..tried.len()).contains(&below), "{} of {tried:?}", figures.rate);
+    assert!(figures.normalized_rate > Some(0.0) && figures.normalized_rate_margin > Some(0.0), "{figures:?}");
     assert!(figures.rate >= 1.0 && figures.rate_margin.is_some_and(|margin| margin > 0.0), "{figures:?}");
     assert_eq!((figures.errors, figures.replies, &*figures.model), (0, figures.requests, "search"));
     assert!(figures.p99_us <= 20_000.0, "{}", figures.p99_us);

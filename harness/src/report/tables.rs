@@ -5,7 +5,7 @@ use std::iter::once;
 
 use owo_colors::Style;
 use regatta_scenario::World;
-use regatta_scenario::document::{Detection, Figures, lost};
+use regatta_scenario::document::{Detection, Figures, interval_ends, lost};
 use regatta_text::columns::align;
 use regatta_text::{name_text, plural};
 
@@ -25,7 +25,11 @@ pub(super) fn load_summary(load: &Figures, world: World) -> String {
     let rate = format!("{} {what}/s", grouped(shown.rate.round() as u64));
 
     let mut summary = match load.rate_margin {
-        Some(margin) => format!("{rate} ± {:.1} %", margin * 100.0),
+        Some(margin) => {
+            let [low, high] = interval_ends(load.rate, margin);
+            let [low, high] = [low.floor(), high.ceil()].map(|end| grouped(end as u64));
+            format!("{rate} ± {:.1} % ({low} to {high})", margin * 100.0)
+        }
         None if knee.is_some() => format!("{rate} at the knee"),
         // Closed loads of messages do not read the exact clock of a simulation. Those through a client may send no datagram.
         _ if world == World::Sim
@@ -259,7 +263,7 @@ mod tests {
         assert_eq!(summary(Figures { errors: 1, ..load("flood", 0) }), "12 345 messages/s, one way, 1 error");
         assert_eq!(
             summary(Figures { rate_margin: Some(0.043), ..load("search", 0) }),
-            "12 345 replies/s ± 4.3 %"
+            "12 345 replies/s ± 4.3 % (11 836 to 12 876)"
         );
         let steps = vec![Figures { rate: 7.0, ..Figures::default() }];
         assert_eq!(summary(Figures { knee: Some(0), steps, ..load("curve", 0) }), "7 replies/s at the knee");

@@ -82,12 +82,12 @@ pub struct Figures {
     pub allocations_per_message: Option<f64>,
     /// Peak resident memory of the OS process so far, in MiB.
     pub rss_peak_mib: f64,
-    /// Of a search over rates: half of the 95 % interval of `rate`, as a share of it.
+    /// Of a search over rates: the 95 % interval of `rate` is `rate` divided and multiplied by 1 plus this share.
     pub rate_margin: Option<f64>,
     /// Of a search over rates: `rate` divided by the datagrams a second that a thread encrypts and sends to itself at
-    /// the same time, so that the speed of the machine cancels out. Absent unless it is known to within 5 %.
+    /// the same time, so that the speed of the machine cancels out. Absent in a simulation.
     pub normalized_rate: Option<f64>,
-    /// Half of the 95 % interval of `normalized_rate`, as a share of it.
+    /// The margin of `normalized_rate`, as `rate_margin` is that of `rate`.
     pub normalized_rate_margin: Option<f64>,
     /// Response times by interval, in nanoseconds, as an HdrHistogram interval log. Results keep it in a separate file.
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -23,6 +23,7 @@
 // | `check` | finds the flaws of an expression |
 // | `evaluate`, `operators`, `functions`, `pattern` | compute a `datum` within a `budget`, or say why there is `no_value` |
 // | `coverage` | which parts have had a value in a run |
+// | `intervals` | whether the interval of a search decides the result |
 // | `explain` | shows the value of each part |
 
 mod budget;
@@ -33,6 +34,7 @@ mod evaluate;
 mod explain;
 mod expression;
 mod functions;
+mod intervals;
 mod lex;
 mod no_value;
 mod observation;
@@ -58,6 +60,7 @@ use crate::document::FIGURES;
 
 pub use check::Ids;
 pub use explain::{Explanation, LINES_MAX};
+pub use intervals::Undecided;
 pub use no_value::NoValue;
 pub use observation::Observation;
 pub use value::Value;

@@ -1,6 +1,7 @@
 //! The cluster as observed: the variables of a condition.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::value::{Value, list, map};
 use super::variables;
@@ -50,6 +51,16 @@ impl Observation {
         filled
     }
 
+    /// The same, but one figure of one load has this value.
+    pub(super) fn with_figure(&self, load: &str, figure: &str, value: f64) -> Self {
+        let mut changed = self.clone();
+        let loads = changed.variables.get_mut("loads");
+        if let Some(old) = loads.and_then(|loads| entry(entry(loads, load)?, figure)) {
+            *old = Value::Float(value);
+        }
+        changed
+    }
+
     /// Whether the variables whose names occur in this text have the same values in another observation.
     pub(crate) fn agrees_on(&self, other: &Self, text: &str) -> bool {
         self.variables.iter().all(|(name, value)| other.variable(name) == Some(value) || !text.contains(name))
@@ -58,4 +69,10 @@ impl Observation {
     pub(super) fn variable(&self, name: &str) -> Option<&Value> {
         self.variables.get(name)
     }
+}
+
+/// An entry of a map, to be changed. A map that is shared is copied first.
+fn entry<'a>(map: &'a mut Value, name: &str) -> Option<&'a mut Value> {
+    let Value::Map(entries) = map else { return None };
+    Arc::make_mut(entries).iter_mut().find(|(key, _)| key == name).map(|(_, value)| value)
 }

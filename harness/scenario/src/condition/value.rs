@@ -51,7 +51,7 @@ impl Value {
         }
     }
 
-    const fn as_f64(&self) -> Option<f64> {
+    pub(super) const fn as_f64(&self) -> Option<f64> {
         match self {
             Self::Int(int) => Some(*int as f64),
             Self::Float(float) => Some(*float),

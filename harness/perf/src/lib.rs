@@ -3,8 +3,8 @@
 //! Nothing here runs a scenario itself. A suite is a program that answers `run … --json -`. This crate starts such
 //! programs, lets them take turns, and reads the [document](regatta_scenario::document::RunDocument) that each writes.
 //!
-//! The commands `regatta bench` and `regatta gate` are thin shells around this crate; `docs/MEASURING.md` explains the
-//! methods.
+//! The commands `regatta bench` and `regatta gate` are thin shells around this crate; `docs/MEASURING.md` and
+//! `docs/GATE.md` explain the methods.
 //!
 //! # Examples
 //!

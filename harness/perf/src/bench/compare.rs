@@ -182,9 +182,10 @@ fn compare(before: &LoadResult, now: &LoadResult) -> Vec<Change> {
             (_, LOST) => LOST,
             (was, is) => times_worse(was, is, higher_is_better)?,
         };
+        let (earlier, later) = (before.bounds(figure.name)?, now.bounds(figure.name)?);
         let rounds = if before.rounds.min(now.rounds) < ROUNDS_MIN {
             Rounds::Few
-        } else if is.min <= was.max && is.max >= was.min {
+        } else if later.min <= earlier.max && later.max >= earlier.min {
             Rounds::Overlap
         } else if (is.min > was.max) == higher_is_better {
             Rounds::Better

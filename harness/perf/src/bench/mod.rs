@@ -20,7 +20,7 @@ pub mod store;
 use std::collections::BTreeMap;
 
 use regatta_scenario::document::format::Upgrade;
-use regatta_scenario::document::{Figures, Percentiles, Stall, Stretch, lost};
+use regatta_scenario::document::{Figures, MARGINS, Percentiles, Stall, Stretch, interval_ends, lost};
 use regatta_scenario::exit;
 use serde::{Deserialize, Serialize};
 
@@ -163,6 +163,19 @@ impl LoadResult {
     #[must_use]
     pub fn median(&self, figure: &str) -> Option<f64> {
         self.figures.get(figure).map(|spread| spread.median)
+    }
+
+    /// The median margin of a figure, if a search has estimated that figure.
+    pub(crate) fn margin(&self, figure: &str) -> Option<f64> {
+        self.median(MARGINS.iter().find(|(estimated, _)| *estimated == figure)?.1)
+    }
+
+    /// Where a figure may lie: the range of its rounds, widened to its interval if it has one. The interval does not
+    /// shrink with more rounds, because consecutive rounds share the drift of the machine.
+    pub(crate) fn bounds(&self, figure: &str) -> Option<Spread> {
+        let Spread { median, min, max } = *self.figures.get(figure)?;
+        let [low, high] = interval_ends(median, self.margin(figure).unwrap_or(0.0));
+        Some(Spread { median, min: min.min(low), max: max.max(high) })
     }
 
     /// Why requests were lost: each kind, with its count over the rounds.

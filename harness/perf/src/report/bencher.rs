@@ -60,14 +60,14 @@ impl Measures {
     }
 }
 
-/// Each load is a benchmark. A figure has its median over the rounds, and their range.
+/// Each load is a benchmark. A figure has its median over the rounds, and their range or its interval.
 impl From<&Benchmark> for Measures {
     fn from(benchmark: &Benchmark) -> Self {
         let mut measures = Self::default();
         let figures = FIGURES.iter().filter(|it| it.higher_is_better.is_some() || it.name == "errors");
         for load in &benchmark.loads {
-            for (name, spread) in figures.clone().filter_map(|it| load.figures.get_key_value(it.name)) {
-                measures.add(&format!("{} in {}", load.title(), load.world), name, *spread);
+            for (name, spread) in figures.clone().filter_map(|it| Some((it.name, load.bounds(it.name)?))) {
+                measures.add(&format!("{} in {}", load.title(), load.world), name, spread);
             }
         }
         measures

@@ -20,7 +20,7 @@ impl Benchmark {
         summary
             .extend(self.failures.iter().map(|why| Note::new(Status::Bad, format!("not measured: {why}"))));
         let sections = [losses, self.latency(), self.throughput(), self.costs()];
-        let comparison = self.comparison.as_ref().map(comparison);
+        let comparison = self.comparison.as_ref().map(|it| comparison(it, &self.loads));
         let sections = sections.into_iter().filter(|section| !section.rows.is_empty());
         let sections = sections.chain(comparison).chain([self.tests()]);
         let rounds = plural(self.rounds, "round");
@@ -134,13 +134,14 @@ impl Benchmark {
     fn throughput(&self) -> Section {
         let rows = self.loads(false).filter_map(|load| {
             let rate = load.figures.get("rate")?;
+            let margin = load.margin("rate").map(|margin| format!(" ± {:.1} %", margin * 100.0));
             let normalized = load.median("normalized_rate").zip(load.median("normalized_rate_margin"));
             let normalized = normalized
                 .map_or("-".to_owned(), |(rate, margin)| format!("{rate:.3} ± {:.1} %", margin * 100.0));
             Some(Row::new([
                 load.title(),
                 how(load),
-                figure(rate.median),
+                figure(rate.median) + &margin.unwrap_or_default(),
                 range(Some(rate)),
                 normalized,
                 figure_or_dash(load.median("p50_us")),
@@ -294,9 +295,12 @@ fn not_compared(of: &Comparison) -> impl Iterator<Item = Note> {
     nothing.map(|text| Note::new(Status::Inconclusive, text)).into_iter().chain(each)
 }
 
-fn comparison(of: &Comparison) -> Section {
+fn comparison(of: &Comparison, loads: &[LoadResult]) -> Section {
     let row = |of: &Change| {
+        let has_interval =
+            loads.iter().any(|load| load.title() == of.load && load.margin(&of.figure).is_some());
         let (rounds, status) = match of.rounds {
+            Rounds::Overlap if has_interval => ("inconclusive", Status::Neutral),
             Rounds::Overlap => ("rounds overlap", Status::Neutral),
             Rounds::Worse => ("all rounds worse", Status::Bad),
             Rounds::Better => ("all rounds better", Status::Good),
@@ -450,5 +454,24 @@ mod tests {
         let section = benchmark(vec![search, flood]).throughput();
         let cells: Vec<&str> = section.rows.iter().map(|row| row.cells[4].as_str()).collect();
         assert_eq!((section.columns[4].as_str(), &cells[..]), ("normalized", &["0.483 ± 4.6 %", "-"][..]));
+    }
+
+    #[test]
+    fn two_searches_differ_only_if_their_intervals_are_apart() {
+        let searched = |rate| {
+            let figures = [("rate", rate), ("rate_margin", 0.1)]
+                .map(|(name, value)| (name.to_owned(), Spread { median: value, min: value, max: value }));
+            let search = LoadResult { figures: figures.into(), ..load("search", "search", 0.0) };
+            Benchmark { failures: Vec::new(), ..benchmark(vec![search]) }
+        };
+        for (before, verdict) in
+            [(590e3, "inconclusive"), (620e3, "all rounds worse"), (400e3, "all rounds better")]
+        {
+            let mut now = searched(500e3);
+            now.compare(&searched(before));
+            let text = now.report().text(false);
+            assert!(text.contains("500.0 k ± 10.0 %") && text.contains(verdict), "{text}");
+            assert_eq!(now.exit_code(), 0);
+        }
     }
 }

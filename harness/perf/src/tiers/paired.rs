@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use regatta_scenario::document::{Outcome, lost};
+use regatta_scenario::document::{MARGINS, Outcome, lost};
 use regatta_scenario::random::Random;
 use serde::{Deserialize, Serialize};
 
@@ -140,6 +140,10 @@ impl Round {
         let mut results =
             judge(metrics, metrics.iter().map(|metric| self.series(&metric.name)).collect(), &disturbances);
 
+        // A whole search is one turn, so its noise does not cancel out, and could hide any regression.
+        let searched = results.iter_mut().filter(|result| self.has_margin(&result.metric.name));
+        searched.for_each(PairedResult::pass_only_if_decided);
+
         // A file that gates the `errors` of a load says itself how many it accepts.
         let names = self.blocks.iter().flat_map(|block| block.head.keys());
         let losses: BTreeSet<&String> = names
@@ -147,6 +151,15 @@ impl Round {
             .collect();
         results.extend(losses.into_iter().filter_map(|name| judge_loss(name, self.series(name))));
         results
+    }
+
+    /// Whether a metric is a rate that a search has estimated.
+    fn has_margin(&self, metric: &str) -> bool {
+        let Some((load, figure)) = metric.rsplit_once('.') else { return false };
+        let is_reported = |name: String| self.blocks.iter().any(|block| block.head.contains_key(&name));
+        MARGINS
+            .iter()
+            .any(|(estimated, margin)| *estimated == figure && is_reported(format!("{load}.{margin}")))
     }
 
     /// The values of a metric. A missing value is 0, which no ratio uses.
@@ -204,5 +217,30 @@ mod tests {
                 .1
         };
         assert_eq!([verdict("invalid"), verdict("fail")], [Verdict::Pass, Verdict::Inconclusive]);
+    }
+
+    #[test]
+    fn the_rate_of_a_search_is_inconclusive_only_if_its_noise_could_hide_a_regression() {
+        let verdict = |rate: f64, noise: f64| {
+            let figures =
+                |rate| NamedFigures::from([("l.rate".to_owned(), rate), ("l.rate_margin".to_owned(), 0.2)]);
+            let block = |number: u8| Block {
+                base: figures(100.0),
+                copy: figures(100.0),
+                head: figures(rate + noise * (f64::from(number) / 5.5 - 1.0)),
+                health: Health::default(),
+            };
+            let round = Round {
+                blocks: (0..12).map(block).collect(),
+                failures: Vec::new(),
+                health: Health::default(),
+            };
+            let name = "l.rate".to_owned();
+            round.judge(&[Metric { name, higher_is_better: true, threshold: 0.08, level: Level::Block }])[0]
+                .verdict
+        };
+        assert_eq!(verdict(100.0, 5.0), Verdict::Pass);
+        assert_eq!(verdict(90.0, 30.0), Verdict::Inconclusive);
+        assert_eq!(verdict(60.0, 30.0), Verdict::Regression);
     }
 }

@@ -236,6 +236,18 @@ impl PairedResult {
         median(arm(&self.series)).unwrap_or(0.0)
     }
 
+    /// Makes a pass inconclusive unless the interval of the shift rules out a change beyond the threshold.
+    pub(super) fn pass_only_if_decided(&mut self) {
+        let upper = self.worse.and_then(|worse| worse.upper).unwrap_or(f64::INFINITY);
+        if self.verdict == Verdict::Pass && upper > self.metric.threshold {
+            self.verdict = Verdict::Inconclusive;
+            self.notes.push(format!(
+                "the searches cannot rule out that the head is {:.1} % worse; raise --blocks or the limit",
+                upper * 100.0
+            ));
+        }
+    }
+
     /// Combines the verdict with that of a second round of new blocks. What only the first round shows passes.
     pub(crate) fn confirm(&mut self, second: &Self) {
         if !matches!(self.verdict, Verdict::Regression | Verdict::Warn) || self.verdict == second.verdict {

@@ -220,13 +220,12 @@ fn peak_memory_is_not_that_of_the_program_that_starts_a_run() {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "needs a build with debug assertions")]
 fn a_gate_of_a_build_without_optimisation_is_refused() {
     let folder = tempdir();
     let output = regatta(folder.path(), &["--base", "HEAD", "--tiers", "paired", "gate"], &[]);
-    if cfg!(debug_assertions) {
-        assert_eq!(output.status.code(), Some(64), "{}", text(&output));
-        assert!(text(&output).contains("--release"), "{}", text(&output));
-    }
+    assert_eq!(output.status.code(), Some(64), "{}", text(&output));
+    assert!(text(&output).contains("--release"), "{}", text(&output));
 }
 
 /// Runs a verb: the last of `arguments`, the others are its options.

@@ -116,6 +116,16 @@ mod tests {
     }
 
     proptest! {
+        /// Random bytes are hardly ever a heartbeat, so the next test seldom reaches its comparison.
+        #[test]
+        fn any_heartbeat_round_trips(numbers: [u64; 4], probes: Vec<u64>, ago_ms: Option<u64>) {
+            let [view, names_version, names_digest, incarnation] = numbers;
+            let replies = vec![ProbeReply { incarnation, ago_ms }];
+            let heartbeat = Heartbeat { view, names_version, names_digest, probes, replies };
+            let datagram = heartbeat.datagram();
+            prop_assert_eq!(Heartbeat::read(&datagram[1..]), Ok(heartbeat));
+        }
+
         #[test]
         fn any_bytes_are_a_heartbeat_or_an_error(input in prop::collection::vec(any::<u8>(), 0..200)) {
             if let Ok(heartbeat) = Heartbeat::read(&input) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::condition::{Condition, ConditionError, Coverage, Observation};
+use crate::condition::{Condition, ConditionError, Coverage, Observation, Undecided};
 use crate::document::live::Stage;
 use crate::model::{Expectation, Rule};
 
@@ -12,6 +12,8 @@ use crate::model::{Expectation, Rule};
 pub struct Verdict {
     /// Why the expectation has failed, if it has. This is final.
     pub failed: Option<String>,
+    /// Set if the verdict would differ for another rate in the interval of a search.
+    undecided: Option<Undecided>,
     /// Whether it was met at some time.
     met: bool,
     /// Whether an observation fell into its window.
@@ -94,6 +96,16 @@ impl Verdict {
             self.broken_by = Some(observation.clone());
         }
 
+        // An observation that settles the verdict by itself overrules the doubts about earlier ones.
+        let settles = match expectation.rule {
+            Rule::Always(_) | Rule::Never(_) => is_telling,
+            Rule::Sometimes(_) => holds,
+            _ => true,
+        };
+        if settles || self.undecided.is_none() {
+            self.undecided = condition.undecided(observation);
+        }
+
         // A mistake would let `never` pass, and what is too costly would be so again in each observation.
         if let Err(error) = &value
             && let Some(why) = error.mistake()
@@ -164,10 +176,17 @@ impl Verdict {
 
     /// Fails for the reason `otherwise` unless the condition holds.
     fn judge_once(&mut self, condition: &Condition, observation: &Arc<Observation>, otherwise: &str) {
+        self.undecided = condition.undecided(observation);
         if !condition.evaluate(observation).unwrap_or(false) {
             self.broken_by = Some(observation.clone());
             self.failed = Some(otherwise.to_owned());
         }
+    }
+
+    /// Why the expectation is neither met nor failed, if the interval of a search cannot decide it.
+    #[must_use]
+    pub const fn undecided(&self) -> Option<&Undecided> {
+        self.undecided.as_ref()
     }
 
     /// The values of the condition's parts in the observation that explains the failure.

@@ -28,8 +28,11 @@ fn own_ids(swarm: &Swarm) -> Vec<&str> {
 fn every_shipped_scenario_takes_added_faults() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     for (seed, file) in (0..).zip(discover([folder]).expect("scenarios")) {
-        // Some need behaviours of the command.
-        let Ok(cells) = load(&file, &Vocabulary::default()) else { continue };
+        // These need behaviours of the command.
+        if file.parent().is_some_and(|folder| folder.ends_with("reported/explored")) {
+            continue;
+        }
+        let cells = load(&file, &Vocabulary::default()).unwrap_or_else(|problems| panic!("{problems}"));
         let swarm = Swarm::new(&cells[0]);
         read(&swarm.rehearsal());
         assert_eq!(read(&swarm.as_written(seed)).seed, Some(seed));

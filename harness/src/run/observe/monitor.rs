@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta_scenario::condition::Value as ConditionValue;
 use regatta_scenario::condition::value::{map, record};
-use regatta_scenario::condition::{self, Condition, ConditionError, Observation};
+use regatta_scenario::condition::{self, Condition, ConditionError, Observation, Undecided};
 use regatta_scenario::document::{Detection, Figures, Finding, ProcessWait, lost};
 use regatta_scenario::judge::{Verdict, Window};
 use regatta_scenario::model::{Action, Expectation, Point, Rule, View};
@@ -317,6 +317,11 @@ impl Monitor {
         timeout(within, holds)
             .await
             .map_err(|_| Unmet::Late(condition.explain(&self.latest.borrow()).to_string()))?
+    }
+
+    /// Says so if the interval of a search cannot decide a condition in the latest observation.
+    pub(crate) fn undecided(&self, condition: &Condition) -> Option<Undecided> {
+        condition.undecided(&self.latest.borrow())
     }
 
     /// When an expectation started to count.

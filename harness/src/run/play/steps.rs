@@ -44,6 +44,10 @@ impl ScenarioRunner {
             }
             Action::Await { condition, hold } => {
                 let holds = self.monitor.wait_for(condition, *hold, step.within).await;
+                if let Some(undecided) = self.monitor.undecided(condition) {
+                    let message = format!("`{}` is {undecided}", condition.source().trim());
+                    return Err(StepError { message, values: None, outcome: Outcome::Invalid });
+                }
                 holds.map_err(|unmet| {
                     let values = match unmet {
                         Unmet::Late(values) => values,

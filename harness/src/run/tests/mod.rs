@@ -4,5 +4,6 @@ mod linear;
 mod repeat;
 mod requests;
 mod runs;
+mod searches;
 mod standstill;
 mod upgrade;

@@ -121,6 +121,9 @@ fn about(expectation: &Expectation, found: Finding) -> Finding {
 
 fn failed(expectation: &Expectation, verdict: &Verdict) -> Option<Finding> {
     let condition = expectation.rule.condition().map(Condition::source).unwrap_or_default();
+    if let Some(undecided) = verdict.undecided() {
+        return Some(finding(Outcome::Invalid, "", format!("`{}` is {undecided}", condition.trim())));
+    }
     let message = format!("`{}` {}: {}", expectation.kind, verdict.failed.as_ref()?, condition.trim());
     Some(Finding { values: verdict.values(expectation), ..finding(Outcome::Fail, "", message) })
 }
@@ -313,6 +316,7 @@ pub(crate) fn judge_always(session: &Session) {
         return;
     }
     reach::judge(session);
+    super::rates::judge(session);
     if session.has_findings() || session.scenario.tolerates(Tolerance::IdleFaults) {
         return;
     }

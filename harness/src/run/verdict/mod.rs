@@ -5,6 +5,7 @@ mod artifacts;
 mod blame;
 mod judge;
 pub(super) mod linear;
+mod rates;
 mod reach;
 mod report;
 mod skipped;

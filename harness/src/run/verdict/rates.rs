@@ -1,0 +1,23 @@
+//! A search that has found no rate does not pass.
+
+use regatta_scenario::condition::Condition;
+use regatta_scenario::document::{Finding, Outcome};
+use regatta_scenario::model::Tolerance;
+
+use crate::run::session::{Session, finding};
+use crate::world::conditions;
+
+/// A search with `in_flight` has the rate 0 if no number has met its goal. That makes the run invalid, unless the file
+/// judges rates itself. A search over rates has no figures in that case, and needs no check here.
+pub(super) fn judge(session: &Session) {
+    let scenario = &session.scenario;
+    let judges_rates = || conditions(scenario).flat_map(Condition::words).any(|word| word == "rate");
+    for load in scenario.loads.iter().filter(|load| load.model.goal().is_some()) {
+        let has_no_rate = session.results.lock().loads.get(&load.id).is_some_and(|it| it.rate == 0.0);
+        if has_no_rate && !judges_rates() && !scenario.tolerates(Tolerance::FailedSteps) {
+            let message = "no number in flight held the goal; add a lower number, or relax the `goal`";
+            let found = finding(Outcome::Invalid, format!("load `{}`", load.id), message);
+            session.find(Finding { line: Some(load.line), ..found });
+        }
+    }
+}

@@ -56,6 +56,40 @@ fn a_connection_follows_its_dialer_to_another_port_or_address_and_loses_nothing(
 }
 
 #[test]
+fn a_lost_challenge_or_response_delays_a_move_only_briefly() {
+    const LATENCY: Duration = Duration::from_millis(5);
+    // The challenge leaves after one latency, and the response after two.
+    for (from, to, leaves) in [(1, 0, LATENCY), (0, 1, 2 * LATENCY)] {
+        let mut mesh = connected_pair(1);
+        mesh.path = Path { latency: LATENCY, ..Path::default() };
+        // Between two heartbeats, so that nothing else is on its way.
+        mesh.run_for(SOON + Duration::from_millis(100));
+        let new = addr("10.9.9.9:4000");
+        mesh.move_to(0, new);
+        send(&mut mesh, 0, "b", b"moved");
+
+        mesh.run_for(leaves - LATENCY / 2);
+        mesh.set_path(from, to, Path { latency: LATENCY, loss_permille: 1_000, ..Path::default() });
+        mesh.run_for(LATENCY);
+        mesh.set_path(from, to, Path { latency: LATENCY, ..Path::default() });
+        send(&mut mesh, 1, "a", b"followed");
+        mesh.run_for(4 * LATENCY);
+        assert_eq!(mesh.nodes[0].messages().count(), 0, "the loss holds up the move");
+
+        // These earn `b` the right to a second challenge.
+        for _ in 0..20 {
+            send(&mut mesh, 0, "b", b"more");
+            mesh.run_for(2 * LATENCY);
+        }
+        assert_eq!(
+            (sees_at(&mesh, 1, "a"), mesh.nodes[0].messages().count()),
+            (Some(new), 1),
+            "{from} to {to}"
+        );
+    }
+}
+
+#[test]
 fn a_newcomer_is_told_the_address_that_a_member_has_moved_to() {
     let mut mesh = certified(1, &["a", "b", "c"], &Limits::default());
     connect(&mut mesh, 0, 1);

@@ -47,6 +47,7 @@ impl Engine {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(Some(connection)) = self.connections.get_mut(handle.0) {
                     connection.handle_datagram(now, from, event);
+                    connection.path.received(from, self.packet.len());
                     self.mark_dirty(handle.0 as ConnectionIndex);
                 }
             }
@@ -168,8 +169,9 @@ impl Engine {
                 self.sending.pop_front();
                 continue;
             };
+            let is_blocked = connection.tcp.is_blocked || connection.path.is_blocked(&connection.quic);
             // A close frame does not wait: the node may be about to end.
-            if connection.tcp.is_blocked && connection.phase != Phase::Ended {
+            if is_blocked && connection.phase != Phase::Ended {
                 self.sending.pop_front();
                 self.finish_sending(now, index);
                 continue;
@@ -192,6 +194,7 @@ impl Engine {
             };
             if let Some(transmit) = connection.quic.poll_transmit(now, max_datagrams, buffer) {
                 connection.loss_probe.pinged();
+                connection.path.transmitted(&transmit);
                 connection.sender.transmitted(transmit.size);
                 self.stats.datagrams_sent +=
                     transmit.segment_size.map_or(1, |size| transmit.size.div_ceil(size)) as u64;

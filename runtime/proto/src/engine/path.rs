@@ -1,17 +1,18 @@
 //! Follows a peer whose address changes, as behind a NAT that gives its flow another port (RFC 9000, section 9).
 //!
 //! QUIC lets only the dialer move. It switches to the new address at the first authentic packet from there, challenges
-//! that address, and switches back unless the peer answers. This file adds four rules:
+//! that address, and switches back unless the peer answers. This file adds five rules:
 //! - A connection stays on its kind of path, which decides the size of its datagrams.
 //! - A connection stays at its address until it is live, because the limits on handshakes count by address.
 //! - The node reports and gossips the new address only once the peer has answered there.
 //! - Packets from other addresses have a budget. QUIC answers each with a full datagram, so a member that forges its
 //!   source could otherwise flood a third party through this node.
+//! - Probes of the MTU keep to the limit on amplification too, so that a lost challenge can be repeated.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use quinn_proto::{Connection, ConnectionEvent};
+use quinn_proto::{Connection, ConnectionEvent, Transmit};
 
 use super::connection::{PeerConnection, Phase};
 use super::heartbeats::frames;
@@ -23,6 +24,8 @@ use crate::route::{PathKind, Route};
 const BUDGET_PACKETS: u32 = 8;
 /// The budget grows by one packet in this time. Each may be answered with a challenge and a probe of the MTU, about 6 kB.
 const REFILL: Duration = Duration::from_secs(1);
+/// An address that has not answered gets at most this multiple of the bytes that it has sent (RFC 9000, section 8).
+const AMPLIFICATION: usize = 3;
 
 /// How far a connection is in following its peer.
 #[derive(Debug, Default)]
@@ -31,6 +34,46 @@ pub(crate) struct PathChange {
     full_at: Option<Instant>,
     /// What had been sent at the last look, while QUIC uses another address than the node reports.
     trial: Option<Sent>,
+    /// The traffic with the address that QUIC has last moved to, until the node reports that address or QUIC returns.
+    unproven: Option<Traffic>,
+}
+
+impl PathChange {
+    /// Counts a datagram that has arrived.
+    pub(super) fn received(&mut self, from: SocketAddr, bytes: usize) {
+        if let Some(traffic) = self.unproven.as_mut().filter(|traffic| traffic.with == from) {
+            traffic.received_bytes += bytes;
+        }
+    }
+
+    /// Counts datagrams that QUIC sends.
+    pub(super) fn transmitted(&mut self, transmit: &Transmit) {
+        if let Some(traffic) = self.unproven.as_mut().filter(|traffic| traffic.with == transmit.destination) {
+            traffic.sent_bytes += transmit.size;
+        }
+    }
+
+    /// Whether the limit on amplification is reached, so that QUIC must not be asked for datagrams.
+    ///
+    /// quinn-proto would go on probing the MTU, and charge tens of kilobytes to that limit. If the first challenge or its
+    /// response is lost, it could then send nothing else until it gives up on the address, three seconds later.
+    pub(super) fn is_blocked(&self, quic: &Connection) -> bool {
+        self.unproven.as_ref().is_some_and(|traffic| {
+            traffic.sent_bytes >= AMPLIFICATION * traffic.received_bytes
+                && traffic.with == quic.remote_address()
+                && traffic.responses_before == quic.stats().frame_rx.path_response
+        })
+    }
+}
+
+/// What has been exchanged with a new address.
+#[derive(Debug)]
+struct Traffic {
+    with: SocketAddr,
+    received_bytes: usize,
+    sent_bytes: usize,
+    /// The responses to challenges that the connection had received when it moved there.
+    responses_before: u64,
 }
 
 /// Where QUIC sends, and what it has sent so far.
@@ -87,6 +130,11 @@ impl PeerConnection {
                 self.path.full_at = Some(full_at);
             }
         }
+        if kind == PathKind::Udp && !is_proven && from == self.quic.remote_address() {
+            let responses_before = self.quic.stats().frame_rx.path_response;
+            self.path.unproven =
+                Some(Traffic { with: from, received_bytes: 0, sent_bytes: 0, responses_before });
+        }
     }
 }
 
@@ -103,6 +151,7 @@ impl Engine {
         }
         if connection.quic.remote_address() == connection.route.encoded() || connection.quic.is_closed() {
             connection.path.trial = None;
+            connection.path.unproven = None;
             return;
         }
 

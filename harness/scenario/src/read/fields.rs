@@ -97,7 +97,7 @@ pub(super) struct Given<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) key: &'a str,
     /// What the value could be, for messages.
-    example: &'a str,
+    pub(super) example: &'a str,
     pub(super) node: &'a Node,
 }
 
@@ -212,6 +212,8 @@ impl<'a> Fields<'a> {
             && self.missing_choices.borrow().is_empty()
             && self.context.problems.count() == self.mistakes_before
             && !self.context.problems.is_full()
+            // Such a value, like an unknown `${name}`, was reported before this table was read.
+            && !self.table.entries.iter().any(|entry| matches!(entry.node.value, Value::Bad))
     }
 
     /// The keys that the table must have and has not, each with an example of its value.
@@ -552,8 +554,8 @@ fn for_example(key: &str, example: &str) -> String {
     }
 }
 
-/// An example as TOML: in quotes, unless it is a number, a boolean, a list or a table.
+/// An example as TOML: in quotes, unless it has quotes or is a number, a boolean, a list or a table.
 fn literal(example: &str) -> String {
-    let bare = example.starts_with(['[', '{']) || example == "true" || example.parse::<f64>().is_ok();
+    let bare = example.starts_with(['[', '{', '\'']) || example == "true" || example.parse::<f64>().is_ok();
     if bare { example.to_owned() } else { format!("\"{example}\"") }
 }

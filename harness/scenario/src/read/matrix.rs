@@ -11,6 +11,7 @@ use super::declared::SUGGESTED_MAX;
 use super::limits::{CELLS_MAX, WRITTEN_OUT_BYTES_MAX};
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::{Cell, Scenario};
+use crate::model::{KEY_PLACEHOLDER, NUMBER_PLACEHOLDER};
 use crate::tree::{Node, Problems, Span, Table, Text, Value, parse};
 
 /// The most bytes of matrix values that the cells hold, and that are inserted into one cell. An inserted byte takes
@@ -168,7 +169,11 @@ fn substitute_text(
                 let known = values.keys().copied().take(SUGGESTED_MAX);
                 let message = format!("unknown matrix value `{name}`");
                 let problem = Problem::new(text.place(start..end), message).label("not a key of [matrix]");
-                problems.report(problem.help(suggestion(name, known, "matrix keys")));
+                let mut help = suggestion(name, known, "matrix keys");
+                if let placeholder @ (KEY_PLACEHOLDER | NUMBER_PLACEHOLDER) = &text.text[start + 1..end] {
+                    help = format!("in `http`, write `{placeholder}` without the `$`; otherwise, {help}");
+                }
+                problems.report(problem.help(help));
                 bad = true;
             }
             Some(Value::Bad) => bad = true,

@@ -8,6 +8,7 @@ use super::fields::Fields;
 use super::limits::{CONNECTIONS_MAX, KEYS_MAX};
 use super::schema;
 use crate::model::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests, Round};
+use crate::tree::Value;
 
 /// As long as a load waits for the reply to a message.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -61,10 +62,10 @@ fn http(f: &Fields<'_>) -> HttpRequests {
     let http = HttpRequests {
         to: f.nodes("to").not_empty().required(),
         port: f.integer("port", 1..=u16::MAX.into()).required() as u16,
-        method: f.text("method", "POST").or("GET".to_owned()),
-        path: f.text("path", "/carts/{key}").required(),
+        method: f.text("method", "POST").map(method).or("GET".to_owned()),
+        path: f.text("path", "/carts/{key}").map(single_braces).required(),
         headers: headers(f),
-        body: f.text("body", "{}").or_default(),
+        body: f.text("body", r#"'{"item": "tea"}'"#).map(single_braces).or_default(),
         statuses: f.integers("status", 200..=599).or_default().into_iter().map(|it| it as u16).collect(),
         connections: f.integer("connections", 1..=CONNECTIONS_MAX).optional(),
     };
@@ -87,6 +88,23 @@ fn http(f: &Fields<'_>) -> HttpRequests {
     http
 }
 
+/// Reads `{{key}}` and `{{ key }}`, the notation of many other tools, as `{key}`.
+fn single_braces(mut text: String) -> String {
+    for placeholder in [KEY_PLACEHOLDER, NUMBER_PLACEHOLDER] {
+        let name = placeholder.trim_matches(['{', '}']);
+        for doubled in [["{{", name, "}}"], ["{{ ", name, " }}"]] {
+            text = text.replace(&doubled.concat(), placeholder);
+        }
+    }
+    text
+}
+
+/// Servers tell `post` from `POST`, and know only the latter. A method of the service's own keeps its spelling.
+fn method(given: String) -> String {
+    let capitals = given.to_ascii_uppercase();
+    if METHODS.contains(&capitals.as_str()) { capitals } else { given }
+}
+
 /// The texts that may have placeholders, each with its key in the file.
 fn texts(http: &HttpRequests) -> impl Iterator<Item = (&'static str, &String)> {
     let values = http.headers.iter().map(|(_, value)| ("headers", value));
@@ -105,7 +123,9 @@ fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
             match value {
                 _ if !is_token(name) => given.report(format!("`{name}` is not the name of a header"), None),
                 _ if is_framing => given.report(format!("the client sets `{name}` itself"), "remove it"),
-                Some(value) => headers.push((name.clone(), value.to_owned())),
+                Some(value) => headers.push((name.clone(), single_braces(value.to_owned()))),
+                // It has been reported.
+                None if matches!(entry.node.value, Value::Bad) => {}
                 None => given.report(format!("the header `{name}` must be a text of one line"), None),
             }
         }
@@ -114,6 +134,8 @@ fn headers(f: &Fields<'_>) -> Vec<(String, String)> {
     headers.or_default()
 }
 
+/// Those of RFC 9110, section 9, and of RFC 5789.
+const METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"];
 /// The headers that say where a body ends.
 const FRAMING: [&str; 2] = ["Content-Length", "Transfer-Encoding"];
 
@@ -129,4 +151,82 @@ fn unknown_placeholder(text: &str) -> Option<&str> {
         let word = text.get(start..start + letters + 2).filter(|word| letters > 0 && word.ends_with('}'))?;
         (![KEY_PLACEHOLDER, NUMBER_PLACEHOLDER].contains(&word)).then_some(word)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Vocabulary;
+    use crate::read::{check, load_str};
+
+    fn file(keys: &str) -> String {
+        format!(
+            "about = 'x'
+            node = [{{ name = 'n' }}]
+            step = [{{ load = 'l' }}]
+            expect = [{{ id = 'e', finally = 'loads.l.errors == 0' }}]
+            load = [{{ id = 'l', from = 'n', model = 'closed', http = {{ to = 'n', port = 80, {keys} }} }}]"
+        )
+    }
+
+    /// The help of each mistake, or else of each warning.
+    fn help(keys: &str) -> Vec<String> {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("f.toml");
+        std::fs::write(&path, file(keys)).expect("written");
+
+        let found = match check(&path, &Vocabulary::default()) {
+            Ok(loaded) => loaded.warnings,
+            Err(mistakes) => mistakes.iter().cloned().collect(),
+        };
+        found.into_iter().map(|it| it.help.unwrap_or_default()).collect()
+    }
+
+    #[test]
+    fn the_example_for_a_value_of_the_wrong_type_is_accepted() {
+        for wrong in [
+            "body = { item = 'tea' }",
+            "status = '200'",
+            "status = ['200']",
+            "connections = '8'",
+            "headers = 'a'",
+        ] {
+            let advice = help(&format!("path = '/', {wrong}")).remove(0);
+            let example = advice.split('`').nth(1).expect("an example");
+            assert_eq!(help(&format!("path = '/', {example}")), [""; 0], "{advice}");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_placeholder_gets_one_message_with_the_right_notation() {
+        for wrong in ["${key}", "{Key}"] {
+            for key in ["path", "path = '/', body", "path = '/', headers.Id"] {
+                let help = help(&format!("{key} = '/{wrong}'"));
+                assert!(matches!(&help[..], [only] if only.contains("`{key}`")), "{key}, {wrong}: {help:?}");
+            }
+        }
+    }
+
+    fn read(keys: &str) -> HttpRequests {
+        let cells = load_str("f.toml", &file(keys), &Vocabulary::default()).expect("a scenario");
+        match &cells[0].loads[0].round.requests().expect("requests").client {
+            RequestClient::Http(http) => http.clone(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_placeholder_may_have_double_braces() {
+        let http =
+            read(r#"path = '/{{key}}', headers.Id = '{{ number }}', body = '{"a":{"b":{key}},"c":{{key}}}'"#);
+        let read: Vec<_> = texts(&http).map(|(_, text)| text.as_str()).collect();
+        assert_eq!(read, ["/{key}", r#"{"a":{"b":{key}},"c":{key}}"#, "{number}"]);
+    }
+
+    #[test]
+    fn a_standard_method_is_read_in_any_case() {
+        for (given, sent) in [("post", "POST"), ("Delete", "DELETE"), ("brew", "brew")] {
+            assert_eq!(read(&format!("path = '/', method = '{given}'")).method, sent);
+        }
+    }
 }

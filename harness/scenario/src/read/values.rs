@@ -238,7 +238,11 @@ impl Given<'_> {
     }
 
     fn integer(self, range: &RangeInclusive<u64>) -> Option<u64> {
-        let Value::Integer(integer) = self.node.value else { return self.wrong_type("an integer") };
+        let Value::Integer(integer) = self.node.value else {
+            // The usual example, unless the key does not take it.
+            let example = 10.max(*range.start()).min(*range.end()).to_string();
+            return Given { example: &example, ..self }.wrong_type("an integer");
+        };
         let value = u64::try_from(integer).ok().filter(|value| range.contains(value));
         if value.is_none() {
             let (key, start) = (self.key, range.start());

@@ -3,10 +3,12 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::behaviours::Behaviours;
 use super::setup::Setup;
+use crate::load::allocation::uncounted;
 
 /// Makes one request. An error is the kind of its failure.
 pub(crate) type MakeRequest =
@@ -69,7 +71,7 @@ impl Behaviours {
             let request = request.clone();
             Box::new(move |next| {
                 let made = request(client.clone(), next);
-                Box::pin(async move { made.await.map_err(|kind| kind.to_string()) })
+                uncounted(|| async move { made.await.map_err(|kind| uncounted(|| kind.to_string())) }.boxed())
             })
         };
         self.requests.insert(name.into(), Arc::new(connect));

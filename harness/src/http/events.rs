@@ -1,14 +1,18 @@
 //! Server-sent events, read as the HTML standard tells a browser to.
 
+use std::mem::take;
+
+use bytes::{Buf, Bytes};
+
 use super::response::{Response, within_bound};
 use crate::behaviour::Failure;
 
-/// The events of a [response](Response::events). Lines end with LF or CRLF.
+/// The events of a [response](Response::events).
 #[derive(Debug)]
 pub struct Events {
     response: Response,
-    /// What follows the last whole block.
-    buffer: Vec<u8>,
+    lines: Lines,
+    block: Block,
     last_id: Option<String>,
 }
 
@@ -23,8 +27,8 @@ pub struct Event {
 }
 
 impl Events {
-    pub(super) const fn new(response: Response) -> Self {
-        Self { response, buffer: Vec::new(), last_id: None }
+    pub(super) fn new(response: Response) -> Self {
+        Self { response, lines: Lines::default(), block: Block::default(), last_id: None }
     }
 
     /// The last id that this stream has given. A browser resumes with it, in the header `Last-Event-ID`.
@@ -39,109 +43,83 @@ impl Events {
     /// The connection breaks, or an event has more than 64 MiB.
     pub async fn next(&mut self) -> Result<Option<Event>, Failure> {
         loop {
-            while let Some(block) = self.take_block() {
-                if let Some(event) = self.read(&block) {
+            while let Some(line) = self.lines.take_line() {
+                if !line.is_empty() {
+                    self.block.add(&line);
+                } else if let Some(event) = self.end_block() {
                     return Ok(Some(event));
                 }
             }
-            let Some(part) = self.response.next_part().await? else { return Ok(None) };
-            self.buffer.extend_from_slice(&part);
-            within_bound(self.buffer.len())?;
-        }
-    }
+            within_bound(self.lines.line.len() + self.block.data.len())?;
 
-    /// The lines up to the first empty one.
-    fn take_block(&mut self) -> Option<String> {
-        let mut length = 0;
-        self.buffer.split_inclusive(|byte| *byte == b'\n').find(|line| {
-            length += line.len();
-            matches!(line, [b'\n'] | [b'\r', b'\n'])
-        })?;
-        let block = String::from_utf8_lossy(&self.buffer[..length]).into_owned();
-        self.buffer.drain(..length);
-        Some(block)
+            let Some(part) = self.response.next_part().await? else { return Ok(None) };
+            self.lines.unread = part;
+        }
     }
 
     /// A block without data is no event, but its id counts.
-    fn read(&mut self, block: &str) -> Option<Event> {
-        let mut name = "message";
-        let mut data = Vec::new();
-        for line in block.lines() {
-            let (field, value) = line.split_once(':').unwrap_or((line, ""));
-            let value = value.strip_prefix(' ').unwrap_or(value);
-            match field {
-                "event" => name = value,
-                "data" => data.push(value),
-                "id" => self.last_id = Some(value.to_owned()),
-                _ => {}
-            }
+    fn end_block(&mut self) -> Option<Event> {
+        let Block { name, mut data, id } = take(&mut self.block);
+        if id.is_some() {
+            self.last_id = id;
         }
-        (!data.is_empty()).then(|| Event { name: name.to_owned(), data: data.join("\n") })
+
+        let _last_line_break = data.pop()?;
+        Some(Event { name: if name.is_empty() { "message".to_owned() } else { name }, data })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
+/// The fields since the last empty line.
+#[derive(Debug, Default)]
+struct Block {
+    name: String,
+    /// Each field `data`, followed by a line break.
+    data: String,
+    id: Option<String>,
+}
 
-    use crate::behaviour::Failure;
-    use crate::http::{Request, Response};
-
-    /// The response of a server that writes this text byte by byte, and then closes.
-    async fn response(text: &'static str) -> Result<Response, Failure> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("it is bound");
-        tokio::spawn(async move {
-            let (mut stream, _) = listener.accept().await.expect("a client");
-            let mut request = Vec::new();
-            while !request.ends_with(b"\r\n\r\n") {
-                request.push(stream.read_u8().await.expect("a whole request"));
-            }
-            assert!(request.starts_with(b"GET /t%C3%A9%20a HTTP/1.1\r\n"));
-            for byte in text.bytes() {
-                let _client_is_done = stream.write_u8(byte).await;
-                tokio::task::yield_now().await;
-            }
-        });
-        Request::new("GET", "/té a").send(address).await
-    }
-
-    #[tokio::test]
-    async fn a_body_is_read_in_each_framing_and_one_that_is_cut_short_is_an_unknown_outcome() {
-        for (text, body) in [
-            ("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nabcdef", Some("abc")),
-            (
-                "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n",
-                Some("abc"),
-            ),
-            ("HTTP/1.0 200 OK\r\n\r\nabc", Some("abc")),
-            ("HTTP/1.1 204 No Content\r\n\r\n", Some("")),
-            ("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nabc", None),
-            ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n", None),
-            ("HTTP/1.1 200", None),
-            ("SSH-2.0\r\n", None),
-        ] {
-            match async { response(text).await?.text().await }.await {
-                Ok(read) => assert_eq!(Some(read.as_str()), body, "{text}"),
-                Err(failure) => assert!(body.is_none() && matches!(failure, Failure::Unknown(_)), "{text}"),
-            }
+impl Block {
+    fn add(&mut self, line: &str) {
+        let (field, value) = line.split_once(':').unwrap_or((line, ""));
+        let value = value.strip_prefix(' ').unwrap_or(value);
+        match field {
+            "event" => value.clone_into(&mut self.name),
+            "data" => self.data.extend([value, "\n"]),
+            "id" if !value.contains('\0') => self.id = Some(value.to_owned()),
+            _ => {}
         }
     }
+}
 
-    #[tokio::test]
-    async fn only_whole_blocks_with_data_are_events_and_each_whole_block_moves_the_id() {
-        let text = "HTTP/1.0 200 OK\r\n\r\n: hi\n\nid: 1\nevent: a\ndata: x\r\ndata:y\r\n\r\nid: 2\n\nid: 3\ndata: z\n";
-        let mut events = response(text).await.expect("a head").events();
-        let first = events.next().await.expect("it reads").expect("an event");
-        assert_eq!((first.name.as_str(), first.data.as_str(), events.last_id()), ("a", "x\ny", Some("1")));
-        assert_eq!((events.next().await, events.last_id()), (Ok(None), Some("2")));
-    }
+/// Cuts a stream into lines, which end with CR, LF or CRLF.
+#[derive(Debug, Default)]
+struct Lines {
+    unread: Bytes,
+    /// The line that has not ended yet.
+    line: Vec<u8>,
+    /// The last byte that was read.
+    previous: u8,
+    is_past_first_line: bool,
+}
 
-    #[tokio::test]
-    async fn a_header_cannot_add_a_line() {
-        let request = Request::new("GET", "/").header("Name", "a\r\nAdmin: yes");
-        let failure = request.send(([127, 0, 0, 1], 0).into()).await.expect_err("it is refused");
-        assert!(matches!(failure, Failure::NoEffect(reason) if reason.contains("line break")));
+impl Lines {
+    fn take_line(&mut self) -> Option<String> {
+        loop {
+            let byte = self.unread.try_get_u8().ok()?;
+            match (std::mem::replace(&mut self.previous, byte), byte) {
+                // The CR has ended the line already.
+                (b'\r', b'\n') => {}
+                (_, b'\r' | b'\n') => break,
+                _ => self.line.push(byte),
+            }
+        }
+
+        let mut line = String::from_utf8_lossy(&take(&mut self.line)).into_owned();
+        // Only the stream itself may begin with a byte order mark.
+        if !self.is_past_first_line && line.starts_with('\u{feff}') {
+            line.remove(0);
+        }
+        self.is_past_first_line = true;
+        Some(line)
     }
 }

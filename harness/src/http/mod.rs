@@ -1,4 +1,4 @@
-//! A small HTTP/1.1 client for the clients and audits of a scenario. It needs no further crate, and each of its errors says
+//! A small HTTP/1.1 client for the clients and audits of a scenario. It is built on hyper, and each of its errors says
 //! whether the request may have taken effect.
 //!
 //! A [`Request`] opens a connection for itself, unless a [`Pool`] sends it. There is neither TLS nor a timeout. Any other client for tokio works in a scenario too.
@@ -18,12 +18,17 @@
 //! }
 //! ```
 
+mod connection;
 mod events;
 mod pool;
 mod request;
 mod response;
+mod server;
+#[cfg(test)]
+mod tests;
 
 pub use events::{Event, Events};
 pub use pool::{Answer, Pool};
+pub(crate) use pool::{ON_PASS_OVER, OnPassOver};
 pub use request::Request;
 pub use response::Response;

@@ -1,20 +1,21 @@
 //! Connections that stay open, to several servers that take turns.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::task::Poll;
 
-use parking_lot::Mutex;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use futures_util::FutureExt;
+use tokio::time::Instant;
 
+use super::connection::Connection;
 use super::request::Request;
+use super::response::Response;
+use super::server::{Attempt, Server};
 use crate::behaviour::Failure;
-
-/// A machine that has crashed refuses nothing. RFC 8305 waits as long before it tries the next address.
-const PASS_OVER_AFTER: Duration = Duration::from_millis(250);
+use crate::load::allocation::uncounted_future;
 
 /// Sends requests to servers in turns, as a load balancer does, and keeps the connections open. Clones share them.
 ///
@@ -51,70 +52,129 @@ pub struct Answer {
     pub body: Vec<u8>,
 }
 
-#[derive(Debug)]
-struct Server {
-    address: SocketAddr,
-    idle: Mutex<Vec<TcpStream>>,
-    /// At its last turn.
-    was_passed_over: AtomicBool,
+/// Gets the address of a server whose request went to another server, and the reason.
+pub(crate) type OnPassOver = Arc<dyn Fn(SocketAddr, &str) + Send + Sync>;
+
+tokio::task_local! {
+    /// A load sets this around each request, so it also hears of a pool that a function of the suite has made.
+    pub(crate) static ON_PASS_OVER: OnPassOver;
+}
+
+/// What becomes of the body of a response.
+enum BodyUse {
+    Keep,
+    Discard,
 }
 
 impl Pool {
     /// A pool without connections yet.
     pub fn new(servers: impl IntoIterator<Item = SocketAddr>) -> Self {
-        let server = |address| Server { address, idle: Mutex::default(), was_passed_over: false.into() };
-        let servers = servers.into_iter().map(server);
-        Self { servers: servers.collect(), turn: Arc::default() }
+        Self { servers: servers.into_iter().map(Server::new).collect(), turn: Arc::default() }
     }
 
-    /// Sends a request once, to the server whose turn it is. A server that refuses a new connection, or takes none within 250 ms, is
-    /// passed over, with a warning in the log. If this future is dropped, its connection is closed.
+    /// Sends a request once, to the server whose turn it is. If this future is dropped, its connection is closed.
+    ///
+    /// If that server refuses a new connection, or takes none within 250 ms, the pool also tries the next server, and uses the
+    /// first connection that it gets. A server that has proved to be slow gets twice its round trip instead, so it keeps its
+    /// share. A server that is passed over is named in the log, and in the report of a load.
     ///
     /// # Errors
-    /// Like [`Request::send`] and [`Response::bytes`](super::Response::bytes). The text has no address, so it can be the kind of
-    /// a failure in a load.
+    /// Like [`Request::send`] and [`Response::bytes`]. The text has no address, so it can be the kind of a failure in a load.
     pub async fn send(&self, request: &Request) -> Result<Answer, Failure> {
-        let no_connection = |error: io::Error| Failure::NoEffect(format!("no connection: {}", error.kind()));
-        let (server, stream) = self.connect().await.map_err(no_connection)?;
-
-        let response = request.send_on(stream, server.address).await?;
-        let status = response.status();
-        let (body, stream) = response.finish().await?;
-        server.idle.lock().extend(stream);
-        Ok(Answer { status, body })
+        uncounted_future(self.exchange(request, BodyUse::Keep)).await
     }
 
-    async fn connect(&self) -> io::Result<(&Server, TcpStream)> {
-        let first = self.turn.fetch_add(1, Relaxed) % self.servers.len().max(1);
-        let (before, from_first) = self.servers.split_at(first);
-        let mut servers = from_first.iter().chain(before);
+    /// Like [`send`](Self::send), but drops the body as it arrives, so the body may have any size.
+    pub(crate) async fn send_for_status(&self, request: &Request) -> Result<u16, Failure> {
+        Ok(self.exchange(request, BodyUse::Discard).await?.status)
+    }
 
-        let last = servers.next_back().ok_or(io::ErrorKind::AddrNotAvailable)?;
-        for server in servers {
-            if let Ok(Ok(stream)) = timeout(PASS_OVER_AFTER, server.connect()).await {
-                server.was_passed_over.store(false, Relaxed);
-                return Ok((server, stream));
-            }
-            if !server.was_passed_over.swap(true, Relaxed) {
-                tracing::warn!(server = %server.address, "a server takes no connection, so its requests go to the next");
-            }
+    async fn exchange(&self, request: &Request, body_use: BodyUse) -> Result<Answer, Failure> {
+        let request = request.outgoing()?;
+        let no_connection = |error| Failure::NoEffect(format!("no connection: {}", reason(&error)));
+        let (server, connection) = self.connect().await.map_err(no_connection)?;
+
+        let begun = Instant::now();
+        let mut response = Response::fetch(connection, request).await?;
+        let took = begun.elapsed();
+
+        let mut answer = Answer { status: response.status(), body: Vec::new() };
+        match body_use {
+            BodyUse::Keep => answer.body = response.read_body().await?,
+            BodyUse::Discard => while response.next_part().await?.is_some() {},
         }
-        Ok((last, last.connect().await?))
+        server.handle_answered(response.connection, took);
+        Ok(answer)
+    }
+
+    /// Races attempts to connect as RFC 8305 does: the next begins when one fails or is overdue, and the earlier attempts go on.
+    async fn connect(&self) -> io::Result<(&Server, Connection)> {
+        let turn = self.turn.fetch_add(1, Relaxed) % self.servers.len().max(1);
+        let meant = self.servers.get(turn).ok_or(io::ErrorKind::AddrNotAvailable)?;
+        let mut untried = turn..turn + self.servers.len();
+        let mut attempts = Vec::new();
+        let mut why_not_meant = None;
+
+        let (server, connection) = loop {
+            let next = untried.next().map(|index| &self.servers[index % self.servers.len()]);
+            if let Some(server) = next {
+                match server.take_idle() {
+                    Some(connection) => break (server, connection),
+                    None => attempts.push((server, server.attempt())),
+                }
+            }
+
+            let has_more = !untried.is_empty();
+            let (server, result) = match next.filter(|_| has_more) {
+                Some(newest) => tokio::select! {
+                    biased;
+                    ended = first_to_end(&mut attempts) => ended,
+                    () = newest.overdue(Instant::now()) => continue,
+                },
+                None => first_to_end(&mut attempts).await,
+            };
+            match result {
+                Ok(connection) => break (server, connection),
+                Err(error) if attempts.is_empty() && !has_more => return Err(error),
+                Err(error) if server.address == meant.address => why_not_meant = Some(reason(&error)),
+                Err(_) => {}
+            }
+        };
+
+        for (server, attempt) in attempts {
+            server.handle_abandoned(attempt);
+        }
+        if server.address != meant.address {
+            let why = why_not_meant.as_deref().unwrap_or("no connection in time");
+            meant.handle_passed_over(why);
+            let _outside_a_load = ON_PASS_OVER.try_with(|count| count(meant.address, why));
+        }
+        Ok((server, connection))
     }
 }
 
-impl Server {
-    async fn connect(&self) -> io::Result<TcpStream> {
-        // An idle connection has nothing to read, unless the server has closed it.
-        let is_open = |stream: &TcpStream| {
-            stream.try_read(&mut [0]).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
-        };
-        if let Some(stream) = std::iter::from_fn(|| self.idle.lock().pop()).find(is_open) {
-            return Ok(stream);
+/// Waits until an attempt ends, and removes it. It is cancel safe.
+async fn first_to_end<'a>(attempts: &mut Vec<(&'a Server, Attempt)>) -> (&'a Server, io::Result<Connection>) {
+    let (index, result) = poll_fn(|cx| {
+        for (index, (_, attempt)) in attempts.iter_mut().enumerate() {
+            if let Poll::Ready(result) = attempt.opening.poll_unpin(cx) {
+                return Poll::Ready((index, result));
+            }
         }
+        Poll::Pending
+    })
+    .await;
 
-        let stream = TcpStream::connect(self.address).await?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
+    let (server, attempt) = attempts.remove(index);
+    (server, result.inspect(|_| server.handle_connected(&attempt)))
+}
+
+/// Why there is no connection. The kind of an error would not do, because many errors have the kind "uncategorized".
+pub(super) fn reason(error: &io::Error) -> String {
+    if error.raw_os_error() == Some(libc::EMFILE) {
+        return "the client has too many open files; raise `ulimit -n`".to_owned();
     }
+    // The number differs between systems.
+    let text = error.to_string().to_lowercase();
+    text.split_once(" (os error").map_or(&*text, |(words, _)| words).to_owned()
 }

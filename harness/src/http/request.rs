@@ -2,13 +2,16 @@
 
 use std::fmt::{self, Display, Write as _};
 use std::net::SocketAddr;
+use std::str::FromStr;
 
+use http_body_util::Full;
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use serde::Serialize;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 
-use super::response::{Response, unknown};
+use super::connection::{Connection, Outgoing};
+use super::response::Response;
 use crate::behaviour::Failure;
+use crate::load::allocation::uncounted_future;
 
 /// A request. It can be sent any number of times, and to any node.
 #[derive(Clone)]
@@ -21,11 +24,12 @@ pub struct Request {
 }
 
 impl Request {
-    /// A request without a body. Spaces, control characters and other letters than those of ASCII in `path` are percent-encoded.
+    /// A request without a body. In `path`, spaces, control characters, `"`, `<`, `>`, backticks and all that is not ASCII are
+    /// percent-encoded. As in a browser, a `#` and what follows it are not sent.
     pub fn new(method: &str, path: impl Display) -> Self {
         let mut encoded = String::new();
         for byte in path.to_string().bytes() {
-            if byte.is_ascii_graphic() {
+            if byte.is_ascii_graphic() && !b"\"<>`".contains(&byte) {
                 encoded.push(byte.into());
             } else {
                 // Writing to a string does not fail.
@@ -35,7 +39,7 @@ impl Request {
         Self { method: method.to_owned(), path: encoded, headers: Vec::new(), body: Vec::new() }
     }
 
-    /// Adds a header.
+    /// Adds a header. Its name is sent in title case, such as `Last-Event-Id`.
     pub fn header(mut self, name: &str, value: impl Display) -> Self {
         self.headers.push((name.to_owned(), value.to_string()));
         self
@@ -58,46 +62,31 @@ impl Request {
     /// Sends the request, and returns when the head of the response has arrived.
     ///
     /// # Errors
-    /// [`Failure::NoEffect`] if there was no connection, or if the method or a header has a line break. Otherwise
-    /// [`Failure::Unknown`].
+    /// [`Failure::NoEffect`] if no byte was sent: there was no connection, or HTTP does not allow the method, the path or a
+    /// header. Otherwise [`Failure::Unknown`].
     pub async fn send(&self, to: SocketAddr) -> Result<Response, Failure> {
-        let bytes = self.encode(to, "Connection: close\r\n")?;
-        let connected = TcpStream::connect(to).await;
-        let stream =
-            connected.map_err(|error| Failure::NoEffect(format!("no connection to {to}: {error}")))?;
-        self.exchange(stream, &bytes).await
+        uncounted_future(async {
+            let mut request = self.outgoing()?;
+            request.headers_mut().entry(CONNECTION).or_insert(HeaderValue::from_static("close"));
+
+            let no_connection = |error| Failure::NoEffect(format!("no connection to {to}: {error}"));
+            Response::fetch(Connection::open(to).await.map_err(no_connection)?, request).await
+        })
+        .await
     }
 
-    /// Sends the request on a connection to `to` that may be [used again](Response::finish).
-    pub(super) async fn send_on(&self, stream: TcpStream, to: SocketAddr) -> Result<Response, Failure> {
-        self.exchange(stream, &self.encode(to, "")?).await
-    }
-
-    async fn exchange(&self, mut stream: TcpStream, bytes: &[u8]) -> Result<Response, Failure> {
-        // A server may answer and close before it has read the whole body, and that answer counts.
-        let written = stream.write_all(bytes).await;
-        let response = Response::read(stream, self.method == "HEAD").await;
-        response.map_err(|failure| written.map_or_else(unknown, |()| failure))
-    }
-
-    fn encode(&self, to: SocketAddr, closing: &str) -> Result<Vec<u8>, Failure> {
+    pub(super) fn outgoing(&self) -> Result<Outgoing, Failure> {
         let Self { method, path, headers, body } = self;
-        let mut texts = headers.iter().flat_map(|(name, value)| [name, value]).chain([method]);
-        if let Some(text) = texts.find(|text| text.contains(['\r', '\n'])) {
-            return Err(Failure::NoEffect(format!(
-                "the request is not sent, because {text:?} has a line break"
-            )));
+        let mut request = Outgoing::new(Full::from(body.clone()));
+        *request.method_mut() = parse(method)?;
+        *request.uri_mut() = parse(path)?;
+        for (name, value) in headers {
+            request.headers_mut().append(parse::<HeaderName>(name)?, parse(value)?);
         }
 
-        let mut head = format!("{method} {path} HTTP/1.1\r\n{closing}Content-Length: {}\r\n", body.len());
-        // Writing to a string does not fail.
-        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("Host")) {
-            let _ = write!(head, "Host: {to}\r\n");
-        }
-        for (name, value) in headers {
-            let _ = write!(head, "{name}: {value}\r\n");
-        }
-        Ok([head.as_bytes(), b"\r\n", body].concat())
+        // hyper would leave out a length of 0, without which some servers refuse a POST.
+        request.headers_mut().entry(CONTENT_LENGTH).or_insert(body.len().into());
+        Ok(request)
     }
 }
 
@@ -106,4 +95,16 @@ impl fmt::Debug for Request {
         let Self { method, path, headers, body } = self;
         write!(f, "{} {path} {headers:?} {}", method.escape_debug(), body.escape_ascii())
     }
+}
+
+/// Checks a part of a request.
+fn parse<T: FromStr<Err: Display>>(text: &str) -> Result<T, Failure> {
+    text.parse().map_err(|error| {
+        let flaw = if text.contains(['\r', '\n']) {
+            "has a line break".to_owned()
+        } else {
+            format!("is not allowed: {error}")
+        };
+        Failure::NoEffect(format!("the request is not sent, because {text:?} {flaw}"))
+    })
 }

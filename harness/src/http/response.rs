@@ -1,62 +1,39 @@
-//! A response: its head, and its body in any of the three framings of RFC 9112, section 6.
+//! A response, and the ways to read its body.
 
 use std::fmt::Display;
+use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use bytes::{Buf, Bytes, BytesMut};
-use httparse::Status;
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::header::HeaderName;
 use serde::de::DeserializeOwned;
-use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
 
+use super::connection::{Connection, Outgoing};
 use super::events::Events;
 use crate::behaviour::Failure;
+use crate::load::allocation::uncounted;
 
 /// A response whose body is still to be read. Every error in reading it is [`Failure::Unknown`].
 #[derive(Debug)]
 pub struct Response {
     status: u16,
-    /// Whether it is of HTTP/1.1, in which a connection stays open by default.
-    is_version_1_1: bool,
-    headers: Vec<(String, String)>,
-    stream: TcpStream,
-    /// What has arrived and was not returned yet.
-    buffer: BytesMut,
-    rest: Rest,
-}
-
-/// What is left of a body.
-#[derive(Debug, Clone, Copy)]
-enum Rest {
-    Bytes(u64),
-    /// With the bytes that are left of the current chunk. `None` before the size of a chunk.
-    Chunks(Option<u64>),
-    UntilClose,
+    headers: Vec<(HeaderName, String)>,
+    body: Incoming,
+    /// Why the body broke off. hyper says that once, and then reports an ordinary end.
+    failure: Option<Failure>,
+    pub(super) connection: Connection,
 }
 
 impl Response {
-    pub(super) async fn read(stream: TcpStream, is_head: bool) -> Result<Self, Failure> {
-        let mut response = Self {
-            status: 0,
-            is_version_1_1: false,
-            headers: Vec::new(),
-            stream,
-            buffer: BytesMut::new(),
-            rest: Rest::UntilClose,
-        };
-        // Informational responses come before the real one.
-        while response.status < 200 && response.status != 101 {
-            if !response.take_head()? {
-                response.expect_more().await?;
-            }
-        }
-
-        response.rest = match response.header("Content-Length") {
-            _ if is_head || [204, 304].contains(&response.status) => Rest::Bytes(0),
-            _ if response.has("Transfer-Encoding", "chunked") => Rest::Chunks(None),
-            Some(length) => Rest::Bytes(length.parse().map_err(unknown)?),
-            None => Rest::UntilClose,
-        };
-        Ok(response)
+    /// Sends a request, and waits for the head of its response.
+    pub(super) async fn fetch(mut connection: Connection, request: Outgoing) -> Result<Self, Failure> {
+        let (head, body) = connection.send(request).await?.into_parts();
+        let headers = head
+            .headers
+            .iter()
+            .map(|(name, value)| (name.clone(), String::from_utf8_lossy(value.as_bytes()).into_owned()));
+        Ok(Self { status: head.status.as_u16(), headers: headers.collect(), body, failure: None, connection })
     }
 
     /// The status code.
@@ -70,7 +47,7 @@ impl Response {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers
             .iter()
-            .find(|(other, _)| other.eq_ignore_ascii_case(name))
+            .find(|(other, _)| other.as_str().eq_ignore_ascii_case(name))
             .map(|(_, value)| value.as_str())
     }
 
@@ -98,10 +75,10 @@ impl Response {
         self.read_body().await
     }
 
-    async fn read_body(&mut self) -> Result<Vec<u8>, Failure> {
+    pub(super) async fn read_body(&mut self) -> Result<Vec<u8>, Failure> {
         let mut body = Vec::new();
         while let Some(part) = self.next_part().await? {
-            body.extend_from_slice(&part);
+            uncounted(|| body.extend_from_slice(&part));
             within_bound(body.len())?;
         }
         Ok(body)
@@ -113,88 +90,19 @@ impl Response {
         Events::new(self)
     }
 
-    /// Reads the whole body. Also returns the connection, if that can carry another request.
-    pub(super) async fn finish(mut self) -> Result<(Vec<u8>, Option<TcpStream>), Failure> {
-        let framing = self.rest;
-        let body = self.read_body().await?;
-
-        let has_ended = match framing {
-            Rest::UntilClose => false,
-            Rest::Bytes(_) => self.buffer.is_empty(),
-            // The last chunk is still in the buffer. Trailers and an empty line follow it.
-            Rest::Chunks(_) => {
-                while !self.buffer.ends_with(b"\r\n\r\n") {
-                    self.expect_more().await?;
-                }
-                true
-            }
-        };
-        let stays_open = has_ended && self.is_version_1_1 && !self.has("Connection", "close");
-        Ok((body, stays_open.then_some(self.stream)))
-    }
-
-    fn has(&self, header: &str, value: &str) -> bool {
-        self.header(header).is_some_and(|given| given.eq_ignore_ascii_case(value))
-    }
-
     /// The next bytes of the body, or `None` at its end. It is cancel safe.
     pub(super) async fn next_part(&mut self) -> Result<Option<Bytes>, Failure> {
-        loop {
-            match &mut self.rest {
-                Rest::Bytes(0) => return Ok(None),
-                Rest::UntilClose => {
-                    let has_more = !self.buffer.is_empty() || self.read_more().await?;
-                    return Ok(has_more.then(|| self.buffer.split().freeze()));
-                }
-                // A line break follows each chunk.
-                Rest::Chunks(left @ Some(0)) if self.buffer.len() >= 2 => {
-                    self.buffer.advance(2);
-                    *left = None;
-                }
-                Rest::Bytes(left @ 1..) | Rest::Chunks(Some(left @ 1..)) if !self.buffer.is_empty() => {
-                    let part = self.buffer.split_to((*left).min(self.buffer.len() as u64) as usize);
-                    *left -= part.len() as u64;
-                    return Ok(Some(part.freeze()));
-                }
-                Rest::Chunks(None) => match httparse::parse_chunk_size(&self.buffer).map_err(unknown)? {
-                    Status::Complete((_, 0)) => self.rest = Rest::Bytes(0),
-                    Status::Complete((taken, size)) => {
-                        self.buffer.advance(taken);
-                        self.rest = Rest::Chunks(Some(size));
-                    }
-                    Status::Partial => self.expect_more().await?,
-                },
-                Rest::Bytes(_) | Rest::Chunks(Some(_)) => self.expect_more().await?,
-            }
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
         }
-    }
-
-    /// Returns whether the buffer had a whole head.
-    fn take_head(&mut self) -> Result<bool, Failure> {
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let mut head = httparse::Response::new(&mut headers);
-        let Status::Complete(length) = head.parse(&self.buffer).map_err(unknown)? else { return Ok(false) };
-
-        self.status = head.code.unwrap_or_default();
-        self.is_version_1_1 = head.version == Some(1);
-        let owned =
-            |it: &httparse::Header<'_>| (it.name.to_owned(), String::from_utf8_lossy(it.value).into_owned());
-        self.headers = head.headers.iter().map(owned).collect();
-        self.buffer.advance(length);
-        Ok(true)
-    }
-
-    async fn expect_more(&mut self) -> Result<(), Failure> {
-        if self.read_more().await? { Ok(()) } else { Err(unknown("the server has closed the connection")) }
-    }
-
-    /// Returns whether the stream has gone on.
-    async fn read_more(&mut self) -> Result<bool, Failure> {
-        within_bound(self.buffer.len())?;
-        self.buffer.reserve(READ_BYTES);
-        Ok(self.stream.read_buf(&mut self.buffer).await.map_err(unknown)? > 0)
+        let part = poll_fn(|cx| uncounted(|| self.connection.poll_part(&mut self.body, cx))).await;
+        part.inspect_err(|failure| self.failure = Some(failure.clone()))
     }
 }
+
+// hyper's channels lack these traits, but a response holds both of their ends.
+impl UnwindSafe for Response {}
+impl RefUnwindSafe for Response {}
 
 pub(super) fn unknown(cause: impl Display) -> Failure {
     Failure::Unknown(format!("no whole response: {cause}"))
@@ -210,7 +118,3 @@ pub(super) fn within_bound(bytes: usize) -> Result<(), Failure> {
 
 /// The most that is held of a response. A stream without an end must not take all memory.
 const BYTES_MAX: usize = 64 << 20;
-/// As many as hyper accepts.
-const HEADERS_MAX: usize = 100;
-/// Most responses arrive in one read.
-const READ_BYTES: usize = 8 << 10;

@@ -5,6 +5,8 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// The number of slots.
@@ -77,6 +79,12 @@ pub(crate) fn uncounted<T>(act: impl FnOnce() -> T) -> T {
     act()
 }
 
+/// Like [`uncounted`], for each poll of a future. Other tasks are counted while it waits.
+pub(crate) async fn uncounted_future<T>(future: impl Future<Output = T>) -> T {
+    let mut future = pin!(future);
+    poll_fn(|cx| uncounted(|| future.as_mut().poll(cx))).await
+}
+
 fn count() {
     let slot = OWN.try_with(|own| {
         if own.apart.get() > 0 {
@@ -131,12 +139,16 @@ unsafe impl GlobalAlloc for Counting {
 mod tests {
     use super::*;
 
+    /// For all unit tests of this crate.
+    #[global_allocator]
+    static ALLOCATOR: Counting = Counting;
+
     #[test]
     fn a_thread_that_counts_alone_leaves_out_other_threads_and_what_is_uncounted() {
         count_only_this_thread();
         count();
         uncounted(count);
-        std::thread::spawn(count).join().expect("it ends");
+        uncounted(|| std::thread::spawn(count).join()).expect("it ends");
         count();
 
         assert_eq!(allocations_of_load(), Some(2));

@@ -1,7 +1,7 @@
 //! The figures of a load that several nodes have sent at the same time.
 
 use regatta_scenario::document::{
-    Failures, Figures, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
+    Failures, Figures, Hindrances, Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost,
 };
 
 /// The figures of all nodes together. Response times are merged as histograms, since percentiles cannot be averaged. Each node
@@ -35,6 +35,8 @@ pub(crate) fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, Stri
 
     let mut failures = Failures::default();
     nodes.iter().for_each(|node| failures.add_all(&node.failures()));
+    let mut hindrances = Hindrances::default();
+    nodes.iter().for_each(|node| hindrances.add_all(&Hindrances::read(&node.log)));
 
     let all = Figures {
         requests: count(|of| of.requests),
@@ -56,7 +58,8 @@ pub(crate) fn merge_nodes(id: &str, nodes: Vec<Figures>) -> Result<Figures, Stri
         allocations_per_message: per_message(|of| of.allocations_per_message),
         log: write_log(id, merged.iter().map(|(begun, length, times)| (*begun, *length, times)))
             + &write_lost(nodes.iter().flat_map(|node| read_lost(&node.log)))
-            + &failures.log(),
+            + &failures.log()
+            + &hindrances.log(),
         ..nodes[0].clone()
     };
     let lost = all.lost();

@@ -15,6 +15,7 @@ use futures_util::FutureExt;
 use hdrhistogram::Histogram;
 use tokio::sync::oneshot;
 
+use super::allocation::uncounted;
 use super::error::LoadError;
 use super::intervals::histogram;
 use super::source::Source;
@@ -65,7 +66,7 @@ impl Clock for VirtualClock {
     }
 
     async fn wait_until(&self, at: u64) {
-        let mut timer = self.clock.timer();
+        let mut timer = uncounted(|| self.clock.timer());
         timer.set(self.start + Duration::from_nanos(at));
         poll_fn(|cx| timer.poll(cx)).await;
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use regatta_scenario::document::{Failures, Figures, Percentiles};
+use regatta_scenario::document::{Failures, Figures, Hindrances, Percentiles};
 use regatta_scenario::model::{Amount, Goal, Load};
 use tokio::time::Instant;
 
@@ -25,6 +25,8 @@ pub(super) struct Trial {
     pub(super) whole: Histogram<u64>,
     /// Why requests were lost, if they went through a client.
     pub(super) failures: Failures,
+    /// What the generator did to requests through a client, warm-up included.
+    pub(super) hindrances: Hindrances,
     /// Replies of the whole time, warm-up included: what costs are divided by.
     pub(super) handled: u64,
     /// Of an open load: the share of requests that the generator sent late.
@@ -47,6 +49,7 @@ impl Trial {
             times: IntervalHistograms::new(load.amount.length()),
             whole: histogram(),
             failures: Failures::default(),
+            hindrances: Hindrances::default(),
             handled: 0,
             late_share: 0.0,
             growth: None,
@@ -73,6 +76,7 @@ impl Trial {
         self.figures.errors += other.figures.errors;
         self.figures.out_of_order += other.figures.out_of_order;
         self.failures.add_all(&other.failures);
+        self.hindrances.add_all(&other.hindrances);
         self.handled += other.handled;
     }
 
@@ -107,7 +111,8 @@ impl Trial {
         }
         let steps = if trials.len() > 1 { trials } else { &[] };
         let steps = steps.iter().map(|trial| trial.figures.clone()).collect();
-        Ok(Figures { log: self.times.log(&load.id) + &self.failures.log(), steps, ..self.figures.clone() })
+        let log = self.times.log(&load.id) + &self.failures.log() + &self.hindrances.log();
+        Ok(Figures { log, steps, ..self.figures.clone() })
     }
 
     /// The error of a trial without a reply.

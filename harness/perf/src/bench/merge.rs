@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use regatta_scenario::document::{
-    self, Failures, Figures, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log, read_lost,
+    self, Failures, Figures, Hindrances, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log,
+    read_lost,
 };
 
-use super::{FAILED, LoadResult, Moment, Spread};
+use super::{FAILED, HINDERED, LoadResult, Moment, Spread};
 
 /// Points of a distribution per halving of the share above.
 const POINTS_PER_HALVING: u32 = 4;
@@ -73,7 +74,13 @@ fn spreads(rounds: &[Round<'_>]) -> BTreeMap<String, Spread> {
     for (kind, count) in failures.iter().flat_map(Failures::by_count) {
         values.entry(format!("{FAILED}{kind}")).or_default().push(count as f64);
     }
-    for (_, counts) in values.iter_mut().filter(|(name, _)| name.starts_with(FAILED)) {
+    let hindrances: Vec<_> = rounds.iter().map(|(.., figures)| Hindrances::read(&figures.log)).collect();
+    for (kind, count) in hindrances.iter().flat_map(Hindrances::by_count) {
+        values.entry(format!("{HINDERED}{kind}")).or_default().push(count as f64);
+    }
+    for (_, counts) in
+        values.iter_mut().filter(|(name, _)| name.starts_with(FAILED) || name.starts_with(HINDERED))
+    {
         counts.resize(rounds.len(), 0.0);
     }
     values.into_iter().filter_map(|(name, values)| Some((name, Spread::of(&values)?))).collect()
@@ -148,6 +155,15 @@ mod tests {
         assert_eq!(load.figures.get("rate"), Some(&Spread { median: 20.0, min: 10.0, max: 30.0 }));
         assert_eq!(load.figures.get("p50_us"), Some(&Spread { median: 2.0, min: 1.0, max: 3.0 }));
         assert_eq!(load.figures.get("done"), None);
+    }
+
+    #[test]
+    fn a_hindrance_counts_as_zero_in_the_rounds_without_it() {
+        let mut rounds = [(); 3].map(|()| run(1.0, 1.0, &[]));
+        rounds[0].figures.get_mut("latency").expect("the load").log += "#Hindered=4,held back\n";
+
+        let counts = Spread { median: 0.0, min: 0.0, max: 4.0 };
+        assert_eq!(merge(&rounds)[0].hindrances().collect::<Vec<_>>(), [("held back", &counts)]);
     }
 
     #[test]

@@ -92,6 +92,7 @@ pub struct LoadResult {
     /// The number of rounds with figures.
     pub rounds: u64,
     /// Each figure by its name, over the rounds. The requests that have failed with one kind are the figure `failed: KIND`.
+    /// Those that the generator has hindered are `hindered: KIND`.
     pub figures: BTreeMap<String, Spread>,
     /// Response times of all rounds; absent for one-way loads.
     pub times: Option<Percentiles>,
@@ -139,6 +140,8 @@ impl Spread {
 
 /// What the name of a figure begins with that counts one kind of failure.
 const FAILED: &str = "failed: ";
+/// The same for a kind of hindrance.
+const HINDERED: &str = "hindered: ";
 
 /// The response times of one interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -181,6 +184,11 @@ impl LoadResult {
     /// Why requests were lost: each kind, with its count over the rounds.
     pub fn failures(&self) -> impl Iterator<Item = (&str, &Spread)> {
         self.figures.iter().filter_map(|(name, counts)| Some((name.strip_prefix(FAILED)?, counts)))
+    }
+
+    /// Each way in which the generator has hindered requests, with its counts in the rounds.
+    pub(crate) fn hindrances(&self) -> impl Iterator<Item = (&str, &Spread)> {
+        self.figures.iter().filter_map(|(name, counts)| Some((name.strip_prefix(HINDERED)?, counts)))
     }
 
     /// The share of the requests that each round has lost, from 0 to 1. All rounds count with the median number of requests.

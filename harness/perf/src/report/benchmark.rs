@@ -15,6 +15,14 @@ impl Benchmark {
     pub fn report(&self) -> Report {
         let losses = self.losses();
         let mut summary = losses.loss_notes();
+        for load in &self.loads {
+            for (kind, counts) in load.hindrances() {
+                summary.push(Note::new(
+                    Status::Warning,
+                    format!("{}: up to {} × {kind}", load.title(), counts.max),
+                ));
+            }
+        }
         summary.extend(self.comparison.iter().flat_map(not_compared));
         summary.extend(self.origin.warnings(&self.health.problems()));
         summary

@@ -11,8 +11,12 @@ impl Failures {
     /// The counts in an interval log.
     #[must_use]
     pub fn read(log: &str) -> Self {
+        Self::read_lines(log, LINE)
+    }
+
+    pub(super) fn read_lines(log: &str, prefix: &str) -> Self {
         let mut failures = Self::default();
-        for (count, kind) in log.lines().filter_map(|line| line.strip_prefix(LINE)?.split_once(',')) {
+        for (count, kind) in log.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(',')) {
             failures.add(kind, count.parse().unwrap_or(0));
         }
         failures
@@ -21,7 +25,11 @@ impl Failures {
     /// The lines that add the counts to an interval log.
     #[must_use]
     pub fn log(&self) -> String {
-        self.0.iter().map(|(kind, count)| format!("{LINE}{count},{kind}\n")).collect()
+        self.lines(LINE)
+    }
+
+    pub(super) fn lines(&self, prefix: &str) -> String {
+        self.0.iter().map(|(kind, count)| format!("{prefix}{count},{kind}\n")).collect()
     }
 
     /// Counts failures of one kind. Its first 100 characters count, as one line. After 16 kinds, each further one is `other`.

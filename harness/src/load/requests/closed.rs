@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 
 use super::requester::Requester;
 use crate::behaviour::work;
+use crate::load::allocation::uncounted;
 use crate::load::cost::Reading;
 use crate::load::meter::Meter;
 use crate::load::pacing::{Clock, Time};
@@ -41,12 +42,14 @@ pub(in crate::load) async fn run(
     });
 
     let reading = Reading::now(from);
-    let places: JoinSet<()> = (0..senders * in_flight).map(|_| shared.clone().repeat()).collect();
+    let places: JoinSet<()> =
+        uncounted(|| (0..senders * in_flight).map(|_| shared.clone().repeat()).collect());
     places.join_all().await;
 
     let State { trial, before_warm, .. } = &mut *shared.state.lock();
-    let mut trial = std::mem::replace(trial, Trial::new(load, in_flight));
+    let mut trial = std::mem::replace(trial, uncounted(|| Trial::new(load, in_flight)));
     reading.since(from, 2 * trial.handled, &mut trial.figures);
+    trial.hindrances = requester.take_hindrances();
     trial.figures.requests = trial.figures.replies + trial.figures.errors;
     // Without the time that measured requests have spent in the warm-up, a slow service would get too high a rate.
     let lead = Duration::from_nanos(*before_warm / (senders * in_flight).max(1));
@@ -85,7 +88,7 @@ impl Shared {
             let Some(begun) = self.begin() else { return };
             let result = self.requester.request().await;
             let ended = self.time.now();
-            self.record(begun, ended, &result);
+            uncounted(|| self.record(begun, ended, &result));
 
             let left = FAILURE_TIME_MIN.saturating_sub(Duration::from_nanos(ended - begun));
             if result.is_err() && !left.is_zero() {

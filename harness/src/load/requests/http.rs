@@ -1,17 +1,26 @@
 //! Plain HTTP requests to the nodes of a scenario.
 
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{HttpRequests, KEY_PLACEHOLDER, Load, NUMBER_PLACEHOLDER};
 use tokio::sync::Semaphore;
 
 use crate::behaviour::{Failure, LoadRequest, MakeRequest, Setup};
 use crate::http::{Pool, Request};
+use crate::load::allocation::{uncounted, uncounted_future};
 
 /// Of a load that sends at given times. With both ends in one process, that is half of the usual limit on open files.
 const CONNECTIONS_DEFAULT: u64 = 256;
 
-pub(super) fn client(load: &Load, given: &HttpRequests, setup: &Setup) -> MakeRequest {
+pub(super) fn client(
+    load: &Load,
+    given: &HttpRequests,
+    setup: &Setup,
+    hindrances: Arc<Mutex<Hindrances>>,
+) -> MakeRequest {
     // A closed load bounds its connections itself.
     let connections = given.connections.or(load.model.is_open().then_some(CONNECTIONS_DEFAULT));
     let hosts = setup.shared.hosts().iter().filter(|host| given.to.contains(&host.name));
@@ -19,9 +28,9 @@ pub(super) fn client(load: &Load, given: &HttpRequests, setup: &Setup) -> MakeRe
         given: given.clone(),
         pool: Pool::new(hosts.map(|host| host.port(given.port))),
         in_use: Semaphore::new(connections.map_or(Semaphore::MAX_PERMITS, |most| most as usize)),
-        warning: Once::new(),
+        hindrances,
     });
-    Box::new(move |request| Box::pin(client.clone().send(request)))
+    Box::new(move |request| uncounted(|| uncounted_future(client.clone().send(request)).boxed()))
 }
 
 struct Client {
@@ -29,22 +38,21 @@ struct Client {
     pool: Pool,
     /// A permit for each connection that may carry a request.
     in_use: Semaphore,
-    warning: Once,
+    hindrances: Arc<Mutex<Hindrances>>,
 }
 
 impl Client {
     async fn send(self: Arc<Self>, request: LoadRequest) -> Result<(), String> {
+        // A limit that the file sets is a part of the load that it describes.
         if self.in_use.available_permits() == 0 && self.given.connections.is_none() {
-            self.warning.call_once(|| {
-                tracing::warn!(
-                    "all {CONNECTIONS_DEFAULT} connections of a load are in use, and the wait for one counts as response time; \
-                     raise `http.connections`"
-                );
-            });
+            let kind = format!(
+                "a request waited for one of {CONNECTIONS_DEFAULT} connections; raise `http.connections`"
+            );
+            self.hindrances.lock().add(&kind);
         }
         let _permit = self.in_use.acquire().await;
-        let status = match self.pool.send(&self.fill_in(request)).await {
-            Ok(answer) => answer.status,
+        let status = match self.pool.send_for_status(&self.fill_in(request)).await {
+            Ok(status) => status,
             Err(Failure::NoEffect(kind) | Failure::Unknown(kind)) => return Err(kind),
         };
 

@@ -8,6 +8,9 @@
 //! | `closed`, `open` | when requests begin, and which of them are measured |
 //!
 //! A request that fails counts as lost, however quickly it has failed.
+//!
+//! The generator must not pass for the service. What it allocates for a request is not counted, and a request that it holds back
+//! or sends to another node is reported as a hindrance.
 
 pub(super) mod closed;
 mod http;

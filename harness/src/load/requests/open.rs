@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use super::requester::Requester;
+use crate::load::allocation::uncounted;
 use crate::load::error::LoadError;
 use crate::load::intervals::histogram;
 use crate::load::open::{Answers, Schedule, Sent};
@@ -41,10 +42,11 @@ pub(in crate::load) async fn send(
             before_each(index);
             let Ok(place) = room.clone().try_acquire_owned() else { return false };
             let shared = shared.clone();
-            executor.spawn(async move {
+            let request = async move {
                 shared.request(index).await;
                 drop(place);
-            });
+            };
+            drop(uncounted(|| executor.spawn(request)));
             true
         }
     };
@@ -58,6 +60,7 @@ pub(in crate::load) async fn send(
     let trial = &mut answers.trial;
     let unsent = schedule.measured() - trial.figures.replies - trial.failures.total();
     trial.failures.add("not sent, because the load was too far behind", unsent);
+    trial.hindrances = requester.take_hindrances();
     trial.growth = growth(*shared.halves.lock());
     let delays = Some(shared.delays.lock().clone());
     Ok(Sent { answers, late, delays })
@@ -76,11 +79,16 @@ struct Shared {
 
 impl Shared {
     async fn request(&self, index: usize) {
-        let Self { requester, schedule, halves, answers, delays } = self;
+        let Self { requester, schedule, delays, .. } = self;
         let (due, begun) = (schedule.due[index], schedule.time.now());
         schedule.sent_at[index].store(begun, Relaxed);
         delays.lock().saturating_record(begun.saturating_sub(due).max(1));
         let result = requester.request().await;
+        uncounted(|| self.record(index, result));
+    }
+
+    fn record(&self, index: usize, result: Result<(), String>) {
+        let Self { schedule, halves, answers, .. } = self;
         let now = schedule.time.now();
 
         match result {
@@ -91,7 +99,7 @@ impl Shared {
         if schedule.is_measured(index) {
             let is_later = (schedule.due.len() - index) as u64 <= schedule.measured() / 2;
             let half = &mut halves.lock()[usize::from(is_later)];
-            half.sum += Duration::from_nanos(now.saturating_sub(due));
+            half.sum += Duration::from_nanos(now.saturating_sub(schedule.due[index]));
             half.count += 1;
         }
     }

@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
+use regatta_scenario::document::Hindrances;
 use regatta_scenario::model::{Load, RequestClient, Requests};
 
 use super::http;
 use super::keys::KeyDraw;
 use crate::behaviour::{Behaviours, LoadRequest, MakeRequest, Setup};
+use crate::http::{ON_PASS_OVER, OnPassOver};
+use crate::load::allocation::uncounted;
 use crate::load::error::LoadError;
 use crate::load::source::place;
 
@@ -24,6 +27,8 @@ pub(crate) struct Requester {
     next_number: Arc<AtomicU64>,
     /// How many nodes send. They take the numbers in turns.
     nodes: u64,
+    hindrances: Arc<Mutex<Hindrances>>,
+    on_pass_over: OnPassOver,
 }
 
 /// The next number of each load that a node sends, by its id. Numbers go on from slice to slice.
@@ -40,8 +45,9 @@ impl Requester {
         numbers: &RequestNumbers,
     ) -> Result<Self, LoadError> {
         let unknown = || LoadError::NoPeer("the build of this node has no such request");
+        let hindrances = Arc::<Mutex<Hindrances>>::default();
         let make = match &requests.client {
-            RequestClient::Http(given) => http::client(load, given, setup),
+            RequestClient::Http(given) => http::client(load, given, setup, hindrances.clone()),
             RequestClient::Function { name, args } => {
                 let connect = behaviours.requests.get(name).ok_or_else(unknown)?;
                 let setup = Setup { label: load.id.clone(), args: args.clone(), ..setup.clone() };
@@ -58,7 +64,14 @@ impl Requester {
             timeout: requests.timeout,
             next_number: numbers.0.lock().entry(load.id.clone()).or_insert_with(first).clone(),
             nodes: 1 + load.also_from.len() as u64,
+            on_pass_over: count_pass_overs(setup, hindrances.clone()),
+            hindrances,
         })
+    }
+
+    /// What has hindered requests since the last call.
+    pub(super) fn take_hindrances(&self) -> Hindrances {
+        std::mem::take(&mut self.hindrances.lock())
     }
 
     /// Makes the next request. An error is the kind of its failure.
@@ -67,10 +80,24 @@ impl Requester {
         let request = LoadRequest { number, key: self.keys.of(number) };
 
         let made = AssertUnwindSafe(async { (self.make)(request).await }).catch_unwind();
+        let made = ON_PASS_OVER.scope(self.on_pass_over.clone(), made);
         match tokio::time::timeout(self.timeout, made).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err("panic".to_owned()),
-            Err(_) => Err("timeout".to_owned()),
+            Err(_) => Err(uncounted(|| "timeout".to_owned())),
         }
     }
+}
+
+fn count_pass_overs(setup: &Setup, hindrances: Arc<Mutex<Hindrances>>) -> OnPassOver {
+    let hosts = setup.shared.hosts().to_vec();
+    Arc::new(move |address, why| {
+        let mut at_address = hosts.iter().filter(|host| host.ip == address.ip());
+        let server = match (at_address.next(), at_address.next()) {
+            (Some(host), None) => format!("`{}`", host.name),
+            // The server is no node, or the nodes share an address.
+            _ => address.to_string(),
+        };
+        hindrances.lock().add(&format!("{server} was passed over: {why}"));
+    })
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use futures_util::future::join_all;
 use regatta_scenario::Scenario;
 use regatta_scenario::condition::Condition;
-use regatta_scenario::document::{Figures, Finding, Outcome};
+use regatta_scenario::document::{Figures, Finding, Hindrances, Outcome};
 use regatta_scenario::model::{Load, Point, Tolerance};
 use regatta_text::name_text;
 use tokio::sync::MutexGuard;
@@ -52,6 +52,9 @@ impl ScenarioRunner {
                         "load `{}` has lost {loss}, and no condition reads its `errors`; `errors == 0` fails such a run",
                         name_text(&load.id)
                     ));
+                }
+                for (kind, count) in Hindrances::read(&figures.log).by_count() {
+                    session.note(format!("load `{}`: {count} × {kind}", name_text(&load.id)));
                 }
                 session.results.lock().loads.insert(load.id.clone(), figures);
             }

@@ -1,5 +1,7 @@
 //! Whole runs.
 
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod generator;
 mod linear;
 mod repeat;
 mod requests;

@@ -61,7 +61,7 @@ impl Server {
     }
 }
 
-fn run_file(text: &str, world: World, behaviours: Behaviours) -> RunReport {
+pub(super) fn run_file(text: &str, world: World, behaviours: Behaviours) -> RunReport {
     let cells = load_str("x.toml", text, &behaviours.vocabulary());
     let mut cells = cells.unwrap_or_else(|problems| panic!("{problems}"));
     run(Arc::new(cells.swap_remove(0)), world, &RunOptions { behaviours, ..RunOptions::default() })
@@ -86,7 +86,7 @@ fn ask_server(world: World, keys: &str) -> RunReport {
 }
 
 #[track_caller]
-fn figures(report: &RunReport) -> &Figures {
+pub(super) fn figures(report: &RunReport) -> &Figures {
     &report.figures.first().unwrap_or_else(|| panic!("{:#?}", report.findings)).1
 }
 
@@ -239,6 +239,29 @@ fn the_nodes_of_an_open_load_do_not_send_in_lockstep() {
     let half_gap = Duration::from_millis(5);
     let is_between = |(one, other): (&Duration, &Duration)| other.abs_diff(*one + half_gap) <= slack;
     assert!(first.iter().zip(&second).all(is_between), "{first:?}\n{second:?}");
+}
+
+#[test]
+fn a_load_counts_the_allocations_of_its_function_and_not_its_own() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add_request(
+        "ask",
+        |_| (),
+        async |(), request| {
+            drop(std::hint::black_box(Box::new(request)));
+            Ok::<_, &str>(())
+        },
+    );
+    // An open load sleeps between its requests, and the simulator allocates four times to wake a node.
+    for (model, most) in [
+        ("model = 'closed', messages = 1000", 1.2),
+        ("model = 'open', rate = 10000, duration = '100ms'", 5.9),
+    ] {
+        let report = run_load(World::Sim, &format!("from = 'n1', {model}"), behaviours.clone());
+        // A request and its answer are two messages.
+        let each = 2.0 * figures(&report).allocations_per_message.expect("they are counted");
+        assert!((1.0..most).contains(&each), "{model}: {each}");
+    }
 }
 
 #[cfg(all(target_os = "linux", not(regatta_portable)))]

@@ -1,0 +1,40 @@
+//! What the load generator itself did to requests. The counts are comments in the interval log of a load.
+
+use super::failures::Failures;
+
+/// The requests that the generator held back or sent to another node, counted by kind. They need not be lost, but their
+/// response times describe the generator as well as the service.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hindrances(Failures);
+
+impl Hindrances {
+    /// The counts in an interval log.
+    #[must_use]
+    pub fn read(log: &str) -> Self {
+        Self(Failures::read_lines(log, LINE))
+    }
+
+    /// The lines that add the counts to an interval log.
+    #[must_use]
+    pub fn log(&self) -> String {
+        self.0.lines(LINE)
+    }
+
+    /// Counts one request. Kinds are bounded as in [`Failures::add`].
+    pub fn add(&mut self, kind: &str) {
+        self.0.add(kind, 1);
+    }
+
+    /// Adds the counts of another sender or trial.
+    pub fn add_all(&mut self, other: &Self) {
+        self.0.add_all(&other.0);
+    }
+
+    /// Each kind with its count, the most frequent first.
+    #[must_use]
+    pub fn by_count(&self) -> Vec<(&str, u64)> {
+        self.0.by_count()
+    }
+}
+
+const LINE: &str = "#Hindered=";

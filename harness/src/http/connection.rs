@@ -1,0 +1,168 @@
+//! One connection, on which hyper speaks HTTP/1.1.
+//!
+//! No task runs it: the future that waits for a response also polls the connection. So dropping a request closes its socket at
+//! once, and the client adds no task to a node.
+
+use std::error::Error;
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use http_body_util::Full;
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::http1;
+use hyper::rt::{Read, ReadBufCursor, Write};
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use tokio::task::unconstrained;
+
+use super::response::unknown;
+use crate::behaviour::Failure;
+
+/// A request as hyper takes it.
+pub(super) type Outgoing = hyper::Request<Full<Bytes>>;
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    to: SocketAddr,
+    sender: http1::SendRequest<Full<Bytes>>,
+    /// Reads and writes the socket when it is polled. `None` when the connection has ended.
+    driver: Option<Box<http1::Connection<Socket, Full<Bytes>>>>,
+    /// Whether a part of the request waits for room in the socket.
+    is_writing: Arc<AtomicBool>,
+}
+
+impl Connection {
+    pub(super) async fn open(to: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect(to).await?;
+        stream.set_nodelay(true)?;
+        let is_writing = Arc::new(AtomicBool::new(false));
+        let socket = Socket { stream: TokioIo::new(stream), is_writing: is_writing.clone() };
+
+        let (sender, driver) = http1::Builder::new()
+            // A server that is written for a test may look for `Content-Length` in just this spelling.
+            .title_case_headers(true)
+            // RFC 9112, section 5.2, asks this of a client.
+            .allow_obsolete_multiline_headers_in_responses(true)
+            .handshake(socket)
+            .await
+            .map_err(io::Error::other)?;
+        Ok(Self { to, sender, driver: Some(Box::new(driver)), is_writing })
+    }
+
+    /// Sends a request, and returns when the head of the response has arrived.
+    pub(super) async fn send(&mut self, mut request: Outgoing) -> Result<hyper::Response<Incoming>, Failure> {
+        let host = || self.to.to_string().try_into().expect("an address has no control character");
+        request.headers_mut().entry(hyper::header::HOST).or_insert_with(host);
+
+        let mut response = pin!(self.sender.try_send_request(request));
+        let response = poll_fn(|cx| {
+            self.drive(cx);
+            response.as_mut().poll(cx)
+        });
+        // hyper hands a request back only if it has written no byte of it.
+        response.await.map_err(|failed| match failed.message() {
+            Some(_) => Failure::NoEffect(format!("the request is not sent: {}", cause(failed.error()))),
+            None => unknown(cause(failed.error())),
+        })
+    }
+
+    /// The next bytes of the body that arrives on this connection, or `None` at its end.
+    pub(super) fn poll_part(
+        &mut self,
+        body: &mut Incoming,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Option<Bytes>, Failure>> {
+        loop {
+            self.drive(cx);
+            let Some(frame) = ready!(Pin::new(&mut *body).poll_frame(cx)) else { break };
+            // Any other frame has trailers.
+            if let Ok(part) = frame.map_err(|error| unknown(cause(&error)))?.into_data() {
+                return Poll::Ready(Ok(Some(part)));
+            }
+        }
+
+        // A server may answer first and read afterwards. Nothing would write the rest of the request later.
+        if self.driver.is_some() && self.is_writing.load(Relaxed) {
+            Poll::Pending
+        } else {
+            Poll::Ready(Ok(None))
+        }
+    }
+
+    /// Whether the connection can carry another request, as far as is known without waiting.
+    pub(super) fn is_reusable(&mut self) -> bool {
+        let check = poll_fn(|cx| {
+            self.drive(cx);
+            Poll::Ready(self.sender.is_ready())
+        });
+        // A task that has used up its budget would not see that the server has closed the socket.
+        unconstrained(check).now_or_never() == Some(true)
+    }
+
+    fn drive(&mut self, cx: &mut Context<'_>) {
+        // The driver passes an error on to the response or the body, at the latest when it is dropped.
+        self.driver.take_if(|driver| driver.poll_unpin(cx).is_ready());
+    }
+}
+
+/// The innermost cause, since hyper's own text is as general as "connection error".
+fn cause(error: &hyper::Error) -> String {
+    let mut cause: &(dyn Error + 'static) = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+
+    let is_cut =
+        cause.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::UnexpectedEof)
+            || cause.downcast_ref().is_some_and(hyper::Error::is_incomplete_message);
+    if is_cut { "the server has closed the connection".to_owned() } else { cause.to_string() }
+}
+
+/// A stream that discards writes once the server has closed it. A server may answer and close before it has read the
+/// whole request, and that answer counts, but hyper gives up at the first failed write.
+///
+/// It offers no vectored writes, so hyper sends the head and the body in one write.
+#[derive(Debug)]
+struct Socket {
+    stream: TokioIo<TcpStream>,
+    is_writing: Arc<AtomicBool>,
+}
+
+impl Read for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: ReadBufCursor<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl Write for Socket {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.is_writing.store(written.is_pending(), Relaxed);
+        written.map(|written| match written {
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(bytes.len()),
+            other => other,
+        })
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // The driver ends after this, and dropping it closes the socket.
+        Poll::Ready(Ok(()))
+    }
+}

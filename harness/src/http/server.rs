@@ -1,0 +1,130 @@
+//! What a pool knows of one server: its idle connections, and how long to wait for a new connection.
+//!
+//! A machine that has crashed refuses nothing, so at first it looks like a machine that is far away. The pool passes over both,
+//! but keeps one attempt to connect going. If that attempt succeeds, the server is only slow, and later requests wait for it.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+use std::{fmt, io};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::task::unconstrained;
+use tokio::time::{Instant, sleep_until};
+
+use super::connection::Connection;
+
+#[derive(Debug)]
+pub(super) struct Server {
+    pub(super) address: SocketAddr,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    idle: Vec<Connection>,
+    /// An attempt that its request no longer waits for.
+    late: Option<Attempt>,
+    /// The time that the last connection took to open, or a shorter response time since. Zero if it is unknown.
+    round_trip: Duration,
+    /// Whether it was passed over since its last answer.
+    is_passed_over: bool,
+}
+
+/// A connection that is being opened.
+pub(super) struct Attempt {
+    pub(super) begun: Instant,
+    pub(super) opening: BoxFuture<'static, io::Result<Connection>>,
+}
+
+impl Server {
+    pub(super) fn new(address: SocketAddr) -> Self {
+        Self { address, state: Mutex::default() }
+    }
+
+    pub(super) fn take_idle(&self) -> Option<Connection> {
+        self.state.lock().check_late_attempt();
+        let mut idle = std::iter::from_fn(|| self.state.lock().idle.pop());
+        idle.find_map(|mut connection| connection.is_reusable().then_some(connection))
+    }
+
+    pub(super) fn attempt(&self) -> Attempt {
+        Attempt { begun: Instant::now(), opening: Box::pin(Connection::open(self.address)) }
+    }
+
+    /// Completes when an attempt that began at this time has taken longer than this server should need.
+    pub(super) async fn overdue(&self, begun: Instant) {
+        // Another attempt may show during the wait that the server is slow.
+        loop {
+            let due = begun + self.state.lock().patience();
+            if Instant::now() >= due {
+                return;
+            }
+            sleep_until(due).await;
+        }
+    }
+
+    pub(super) fn handle_connected(&self, attempt: &Attempt) {
+        let mut state = self.state.lock();
+        state.round_trip = attempt.begun.elapsed();
+        state.late = None;
+    }
+
+    /// Keeps an attempt going, unless the server has such an attempt already.
+    pub(super) fn handle_abandoned(&self, attempt: Attempt) {
+        self.state.lock().late.get_or_insert(attempt);
+    }
+
+    pub(super) fn handle_passed_over(&self, why: &str) {
+        let mut state = self.state.lock();
+        // A slow server may have crashed, and then its requests must not go on waiting long.
+        state.round_trip = Duration::ZERO;
+        if !std::mem::replace(&mut state.is_passed_over, true) {
+            tracing::warn!(server = %self.address, why, "a server takes no connection, so its requests go to the next");
+        }
+    }
+
+    /// Takes a connection back, on which a request and its response took this long.
+    pub(super) fn handle_answered(&self, mut connection: Connection, took: Duration) {
+        let reusable = connection.is_reusable().then_some(connection);
+        let mut state = self.state.lock();
+        state.idle.extend(reusable);
+        // An attempt that has outlasted an outage took far longer than a round trip.
+        state.round_trip = state.round_trip.min(took);
+        state.is_passed_over = false;
+    }
+}
+
+impl State {
+    fn patience(&mut self) -> Duration {
+        self.check_late_attempt();
+        // The factor leaves room for jitter.
+        PATIENCE_MIN.max(self.round_trip * 2)
+    }
+
+    /// The operating system completes the handshake, so no task needs to wait for it.
+    fn check_late_attempt(&mut self) {
+        let Some(mut late) = self.late.take() else { return };
+        match unconstrained(&mut late.opening).now_or_never() {
+            Some(Ok(connection)) => {
+                self.round_trip = late.begun.elapsed();
+                self.idle.push(connection);
+            }
+            // Its request has gone to another server.
+            Some(Err(_)) => {}
+            None => self.late = (late.begun.elapsed() < LATE_MAX).then_some(late),
+        }
+    }
+}
+
+impl fmt::Debug for Attempt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Attempt").field("begun", &self.begun).finish_non_exhaustive()
+    }
+}
+
+/// RFC 8305, section 5, waits as long before it also tries the next address.
+const PATIENCE_MIN: Duration = Duration::from_millis(250);
+/// TCP repeats an older attempt so rarely that a new attempt finds the server sooner.
+const LATE_MAX: Duration = Duration::from_secs(10);

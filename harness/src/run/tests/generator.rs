@@ -1,0 +1,170 @@
+//! The figures of an HTTP load describe the service. Where the generator has a part in them, the report says so.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use regatta_scenario::World;
+use regatta_scenario::document::{Hindrances, merge, read_log};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
+
+use super::requests::{figures, run_file};
+use crate::behaviour::{Behaviours, Setup};
+use crate::http::{Pool, Request};
+use crate::run::verdict::RunReport;
+
+const PORT: u16 = 7003;
+const HTTP: &str = "http = { to = 'n', port = 7003, path = '/' }";
+const GO: &str = "{ id = 'go', sleep = '1ms' }";
+/// 300 requests.
+const OPEN: &str = "from = 'user1', model = 'open', rate = 100, duration = '3s', arrivals = 'constant'";
+
+/// How many requests each of the three servers has got.
+type Shares = [u64; 3];
+
+async fn serve(setup: Setup, shares: Arc<Mutex<Shares>>) -> io::Result<()> {
+    let listener = TcpListener::bind(setup.host().port(PORT)).await?;
+    setup.report_state("up", true);
+    loop {
+        tokio::spawn(answer(listener.accept().await?.0, setup.clone(), shares.clone()));
+    }
+}
+
+/// Answers with a body of `args.mib`, and closes after `args.idle_ms` without a request. No request makes it allocate.
+async fn answer(mut stream: TcpStream, setup: Setup, shares: Arc<Mutex<Shares>>) -> io::Result<()> {
+    let index = setup.host().number as usize - 1;
+    let idle = Duration::from_millis(setup.number("idle_ms", 60_000));
+    let body = vec![0; (setup.number("mib", 0) << 20) as usize];
+    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+
+    let mut request = Vec::with_capacity(1024);
+    while timeout(idle, stream.read_buf(&mut request)).await?? > 0 {
+        if request.ends_with(b"\r\n\r\n") {
+            request.clear();
+            shares.lock()[index] += 1;
+            stream.write_all(head.as_bytes()).await?;
+            stream.write_all(&body).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs a load against the servers `n1` to `n3`. It begins after the step `go`.
+fn run(world: World, args: &str, steps: &str, load: &str) -> (RunReport, Shares) {
+    let shares = Arc::new(Mutex::new(Shares::default()));
+    let counted = shares.clone();
+    let mut behaviours = Behaviours::default();
+    behaviours.add_service("web", move |setup| serve(setup, counted.clone()));
+    behaviours.add_request(
+        "get",
+        |setup| Pool::new(setup.hosts("n").iter().map(|host| host.port(PORT))),
+        async |pool, _| pool.send(&Request::new("GET", "/")).await.map(drop),
+    );
+
+    let text = format!(
+        r#"about = "x"
+        timeout = "5min"
+        tolerate = ["idle-faults"]
+        node = [{{ name = "n", count = 3, cluster = false }}, {{ name = "user", count = 2, cluster = false }}]
+        process = [{{ on = "n", behaviour = "web", args = {{ {args} }} }}]
+        step = [{{ await = "nodes.filter(n, 'up' in n.states).size() == 3", within = "1min" }}, {steps}]
+        load = [{{ id = "it", after = "go", {load} }}]"#
+    );
+    let report = run_file(&text, world, behaviours);
+    (report, *shares.lock())
+}
+
+fn under_fault(fault: &str, load: &str) -> (RunReport, Shares) {
+    run(World::Sim, "", &format!("{{ fault = {{ {fault} }} }}, {GO}"), load)
+}
+
+#[track_caller]
+fn assert_note(report: &RunReport, count: u64, kind: &str) {
+    assert!(report.notes.contains(&format!("load `it`: {count} × {kind}")), "{:#?}", report.notes);
+}
+
+#[test]
+fn a_slow_node_gets_its_share_and_its_slowness_shows() {
+    for model in [OPEN, "from = 'user1', model = 'closed', messages = 300"] {
+        for client in [HTTP, "request = 'get'"] {
+            let (report, shares) =
+                under_fault("latency = '300ms', from = 'n3'", &format!("{model}, {client}"));
+            let load = figures(&report);
+
+            // Until its first connection opens, the node cannot be told from a crashed node.
+            assert!(shares[2] >= 98, "{model}, {client}: {shares:?}");
+            assert_note(&report, 100 - shares[2], "`n3` was passed over: no connection in time");
+            assert!(load.errors == 0 && load.p90_us >= 300_000.0, "{load:?}");
+        }
+    }
+}
+
+#[test]
+fn distant_nodes_cost_one_round_trip_to_connect_and_one_to_answer() {
+    for latency_ms in [120.0, 150.0, 400.0] {
+        let (report, shares) =
+            under_fault(&format!("latency = '{latency_ms}ms'"), &format!("{OPEN}, {HTTP}"));
+        let load = figures(&report);
+
+        assert_eq!((shares, Hindrances::read(&load.log)), ([100; 3], Hindrances::default()), "{latency_ms}");
+        assert!((load.max_us / 1e3 - 4.0 * latency_ms).abs() < 3.0, "{latency_ms}: {}", load.max_us);
+    }
+}
+
+#[test]
+fn each_request_that_passes_over_a_crashed_node_is_counted_across_senders_and_slices() {
+    let load = format!("from = 'user', model = 'closed', messages = 15, slices = 2, {HTTP}");
+    let (report, shares) = under_fault("crash = 'n3'", &load);
+
+    assert_eq!(shares, [40, 20, 0]);
+    assert_note(&report, 20, "`n3` was passed over: no connection in time");
+}
+
+#[test]
+fn an_attempt_that_outlasts_one_outage_does_not_prolong_the_wait_in_the_next() {
+    let outage = "{ fault = { crash = 'n3', hold = '2900ms' } }, { sleep = '5s' }";
+    let load =
+        format!("from = 'user1', model = 'open', rate = 10, duration = '15s', arrivals = 'constant', {HTTP}");
+    let (report, _) = run(World::Sim, "", &format!("{GO}, {outage}, {outage}"), &load);
+
+    let load = figures(&report);
+    let longest_ns = merge(&read_log(&load.log).expect("a log")).expect("times").max();
+    // Each crash loses the request on the one open connection.
+    assert!(load.errors <= 2 && longest_ns < 260_000_000, "{} lost, {longest_ns} ns", load.errors);
+}
+
+#[test]
+fn a_wait_for_the_default_number_of_connections_is_counted() {
+    let load = format!(
+        "from = 'user1', model = 'open', rate = 3000, duration = '100ms', arrivals = 'constant', {HTTP}"
+    );
+    let (report, _) = under_fault("latency = '50ms'", &load);
+
+    assert_note(&report, 300 - 256, "a request waited for one of 256 connections; raise `http.connections`");
+}
+
+#[test]
+fn no_request_is_lost_on_a_connection_that_the_server_has_closed_while_it_was_idle() {
+    let (report, shares) = run(World::Sim, "idle_ms = 5", GO, &format!("{OPEN}, {HTTP}"));
+    assert_eq!((figures(&report).errors, shares), (0, [100; 3]));
+}
+
+#[test]
+fn a_body_may_be_larger_than_the_client_would_keep() {
+    let load = format!("from = 'user1', model = 'closed', messages = 1, timeout = '60s', {HTTP}");
+    let (report, _) = run(World::Inproc, "mib = 65", GO, &load);
+    assert_eq!(figures(&report).replies, 1);
+}
+
+#[test]
+fn what_the_client_allocates_is_no_cost_of_the_service() {
+    let [plain, with_headers] = ["", "A = '{key}', B = '{number}'"].map(|headers| {
+        let http = format!("http = {{ to = 'n', port = {PORT}, path = '/', headers = {{ {headers} }} }}");
+        let (report, _) = run(World::Sim, "", GO, &format!("{OPEN}, {http}"));
+        figures(&report).allocations_per_message.expect("they are counted")
+    });
+    assert!((plain - with_headers).abs() < 0.1, "{plain}, {with_headers}");
+}

@@ -11,6 +11,7 @@ pub(crate) mod junit;
 pub(crate) mod kept;
 mod log;
 pub(crate) mod manifest;
+mod notes;
 mod packets;
 mod pcap;
 mod perfetto;

@@ -13,6 +13,7 @@ use regatta_scenario::World;
 use regatta_scenario::document::{Deselected, Figures, Outcome, Stall};
 use regatta_text::{name_text, plural};
 
+use super::notes;
 use super::output::Output;
 use super::{commands, json, log, processes, tables};
 use crate::run::{Job, RunReport};
@@ -309,13 +310,9 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
 
         // Runs that pass have no lines of their own.
-        let noted: Vec<_> =
-            runs.iter().filter(|run| run.outcome == Outcome::Pass && !run.notes.is_empty()).collect();
-        if let Some(first) = noted.first() {
-            let which =
-                format!("seed {}, the first of {} with a note", first.seed, plural(noted.len(), "run"));
-            first.notes.iter().for_each(|note| self.note(&format!("{note} ({which})")));
-        }
+        let passed = runs.iter().filter(|run| run.outcome == Outcome::Pass);
+        let notes = passed.flat_map(|run| run.notes.iter().map(|note| (run.seed, note.as_str())));
+        notes::summarise(notes).iter().for_each(|note| self.note(note));
 
         let mut seeds: Vec<u64> = failed.iter().map(|run| run.seed).collect();
         seeds.sort_unstable();

@@ -2,8 +2,6 @@
 
 #[cfg(target_os = "linux")]
 mod glibc;
-#[cfg(target_os = "linux")]
-mod host;
 #[cfg(target_os = "macos")]
 mod macos;
 mod posix;

@@ -7,6 +7,7 @@
 //! | `transfer` | sends and receives |
 //! | `options` | `setsockopt`, `getsockopt` and `ioctl` |
 //! | `epoll` | the event loop of a node |
+//! | `host` | the processors, and the wall clock of C code |
 //! | `names` | host names |
 //! | `undecided` | makes a new socket simulated, or real for good |
 //! | `addresses` | the C form of an address |
@@ -15,6 +16,7 @@ mod addresses;
 mod connections;
 mod duplicates;
 mod epoll;
+mod host;
 mod names;
 mod options;
 mod transfer;
@@ -266,6 +268,20 @@ redefine! {
     }
     fn gethostname(name: *mut c_char, length: usize) -> c_int {
         in_simulation(|call| call.host_name(name, length))
+    }
+
+    fn sched_getaffinity(thread: libc::pid_t, size: usize, set: *mut libc::cpu_set_t) -> c_int {
+        host::processors(set, size)
+    }
+    fn gettimeofday(now: *mut libc::timeval, zone: *mut [c_int; 2]) -> c_int {
+        host::time_of_day(now.as_mut(), zone.as_mut())
+    }
+    fn time(copy: *mut libc::time_t) -> libc::time_t {
+        host::seconds(copy.as_mut())
+    }
+    fn getentropy(buffer: *mut c_void, length: usize) -> c_int {
+        // The original refuses more than 256 bytes.
+        (length <= 256 && super::posix::fill(buffer.cast(), length)).then_some(Ok(0))
     }
 }
 

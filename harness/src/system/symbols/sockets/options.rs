@@ -63,8 +63,14 @@ impl Call<'_> {
     /// The first bytes of an option, if those of the real socket are wrong.
     fn known_option(&mut self, number: c_int, option: (c_int, c_int)) -> Result<Option<[u8; 4]>, Errno> {
         let Some(Descriptor::Simulated(id)) = self.sockets.descriptors.get(number) else {
-            let socket = self.undecided(number).filter(|_| option == (SOL_SOCKET, libc::SO_ACCEPTCONN));
-            return Ok(socket.map(|socket| c_int::from(socket.listens()).to_ne_bytes()));
+            let value = self.undecided(number).and_then(|socket| match option {
+                (SOL_SOCKET, libc::SO_ACCEPTCONN) => Some(c_int::from(socket.listens())),
+                (SOL_SOCKET, libc::SO_RCVBUF) if socket.kind.protocol == Protocol::Udp => {
+                    Some(socket.options.datagram_buffer_bytes as c_int)
+                }
+                _ => None,
+            });
+            return Ok(value.map(c_int::to_ne_bytes));
         };
 
         let stack = &mut self.sockets.stack;
@@ -124,7 +130,7 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
         (SOL_SOCKET, libc::SO_LINGER) => options.resets_on_close = is_on && numbers.next() == Some(0),
         // Linux doubles it, to leave room for its own records.
         (SOL_SOCKET, libc::SO_RCVBUF) => {
-            options.datagram_buffer_bytes = (2 * first as usize).clamp(RECEIVE_BYTES_MIN, RECEIVE_BYTES_MAX)
+            options.datagram_buffer_bytes = (2 * first as usize).clamp(RECEIVE_BYTES_MIN, RECEIVE_BYTES_MAX);
         }
         (SOL_SOCKET, libc::SO_BROADCAST) => {
             options.may_broadcast = is_on;

@@ -29,10 +29,10 @@ pub(crate) struct ShutdownState {
     pub(crate) ended_listeners: Vec<String>,
     /// The running services that have not called it.
     pub(crate) other_services: Vec<String>,
-    /// Whether the node has run a service, or has listened on a port.
-    pub(crate) is_server: bool,
     /// The signal that the user's code handles. Handlers belong to the OS process, so this may be the code of any of its nodes.
     pub(crate) handled: Option<StopSignal>,
+    /// Whether the suite's `main` handles that signal. A service may then handle it too, or not.
+    pub(crate) is_handled_by_main: bool,
 }
 
 /// A signal that asks a program to shut down.
@@ -94,7 +94,7 @@ impl Setup {
         } else {
             signals::has_foreign_handler(libc::SIGINT).then_some(StopSignal::Interrupt)
         };
-        let is_server = self.shared.instruments.is_server(&self.node);
-        ShutdownState { listeners, ended_listeners, other_services, is_server, handled }
+        let is_handled_by_main = signals::was_main_first();
+        ShutdownState { listeners, ended_listeners, other_services, handled, is_handled_by_main }
     }
 }

@@ -7,9 +7,12 @@ use std::ffi::c_int;
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// The end to which the handler writes.
 static CAUGHT: OnceLock<UnixStream> = OnceLock::new();
+/// Whether [`catch`] has found a handler in place.
+static WAS_MAIN_FIRST: AtomicBool = AtomicBool::new(false);
 
 /// Returns a stream that gets one byte for each of these signals.
 ///
@@ -22,7 +25,8 @@ pub(crate) fn catch(signals: &[c_int]) -> io::Result<UnixStream> {
 
     for &signal in signals {
         if has_foreign_handler(signal) {
-            // The user's `main` was first. This keeps its handler working.
+            WAS_MAIN_FIRST.store(true, Relaxed);
+            // This keeps the other handler working.
             // SAFETY: `handle` makes only one system call, which is allowed in a handler.
             unsafe { signal_hook_registry::register(signal, move || handle(signal)) }?;
             continue;
@@ -38,6 +42,11 @@ pub(crate) fn catch(signals: &[c_int]) -> io::Result<UnixStream> {
 /// Whether code other than the harness has installed a handler for this signal.
 pub(crate) fn has_foreign_handler(signal: c_int) -> bool {
     ![libc::SIG_DFL, libc::SIG_IGN, own_handler()].contains(&handler_of(signal))
+}
+
+/// Whether the user's `main` had installed a handler before the harness began to catch that signal.
+pub(crate) fn was_main_first() -> bool {
+    WAS_MAIN_FIRST.load(Relaxed)
 }
 
 /// Whether this signal is ignored, as SIGHUP is under `nohup`.

@@ -16,6 +16,7 @@ const UNTESTED: &str = "the shutdown of `n1` was not tested";
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
     behaviours.add_service("saver", saver);
+    behaviours.add("worker", async |_, setup| saver(setup).await.expect("it saves"));
 }
 
 /// Waits for what `on` names, takes half a second to save, and then does what `then` says.
@@ -69,7 +70,10 @@ pub(crate) fn stop_and_upgrade_wait_for_a_service_that_has_asked_in_every_world(
             assert!(!text.contains(UNTESTED), "{text}");
         }
     }
-    project(&savers("on = 'sigterm', then = 'exit'"), UPGRADE, true).suite("regatta run --world process", 0);
+
+    let exits = project(&savers("on = 'sigterm', then = 'exit'"), UPGRADE, true);
+    let text = exits.suite("regatta run --world process", 0);
+    assert!(text.contains("`n1` has ended its shutdown with `exit`"), "{text}");
 }
 
 pub(crate) fn a_service_in_a_container_gets_sigterm_and_is_waited_for() {
@@ -119,6 +123,9 @@ pub(crate) fn a_service_that_cannot_be_told_is_named_and_one_that_never_asks_is_
             project(&savers(""), STOP_AND_START, false).suite(&format!("regatta run --world {world}"), 0);
         assert!(!text.contains(UNTESTED), "{text}");
     }
+
+    let workers = project(&savers("on = 'sigterm'").replace("saver", "worker"), STOP_AND_START, false);
+    assert!(workers.suite("regatta run", 0).contains(UNTESTED), "it is no service, and has no port");
 
     // The harness sees that the program handles SIGTERM, but not which of its services does.
     let two = format!("{}, {{ on = 'n1', behaviour = 'saver', label = 'deaf' }}", savers("on = 'sigterm'"));

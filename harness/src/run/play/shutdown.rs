@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use regatta_scenario::model::Action;
 use regatta_text::name_text;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -53,6 +54,10 @@ pub(super) async fn shut_down_services(
 
     let told = awaited(&state, by_signal).len();
     if timeout(within, tell_and_wait(&node, by_signal, &mut state)).await.is_ok() {
+        if node.control.last_words().is_some_and(|ended| ended.status.success()) {
+            let lost = "so its last records and checks may be lost; return from the entry function instead";
+            session.note(format!("`{name}` has ended its shutdown with `exit`, {lost}"));
+        }
         return Ok(());
     }
 
@@ -60,8 +65,8 @@ pub(super) async fn shut_down_services(
     let signal = if by_signal { "SIGTERM" } else { "it was told to shut down" };
     let problem =
         format!("on `{name}`, {} still ran {} s after {signal}", left.join(", "), within.as_secs_f64());
-    // The handler may belong to the service that has ended, and the others may never have asked.
-    if state.listeners.is_empty() && left.len() < told {
+    // The handler may belong to `main` or to a service that has ended, and the others may never have asked.
+    if state.listeners.is_empty() && (left.len() < told || state.is_handled_by_main) {
         session.note(format!("{problem}, but may not handle that signal; {USE_STOPPING}"));
         return Ok(());
     }
@@ -77,9 +82,8 @@ async fn first_state(session: &Session, name: &str) -> Option<(NodeHandle, Shutd
     match node.ask(NodeCommand::ShutdownState).await {
         Ok(state) => Some((node, state)),
         Err(error) => {
-            let mut processes = session.scenario.processes.iter().filter(|process| process.on == name);
             let services = &session.options.behaviours.services;
-            if error.cause != Cause::Gone && processes.any(|process| services.contains(&process.behaviour)) {
+            if error.cause != Cause::Gone && behaviours_on(session, name).any(|it| services.contains(it)) {
                 session
                     .note(format!("the shutdown of `{name}` was not tested: its build has an older harness"));
             }
@@ -116,8 +120,10 @@ fn note_untested(session: &Session, name: &str, state: &ShutdownState, by_signal
 
     let has_own_program = runs_programs(session.world);
     let is_covered = by_signal || !state.listeners.is_empty() && state.other_services.is_empty();
-    // Where nodes share their handlers, those of a server say nothing about a node that has only clients.
-    if is_covered || !has_own_program && !state.is_server {
+    // Where nodes share their handlers, those say nothing about a node with only built-in behaviours.
+    let added = session.options.behaviours.vocabulary().behaviours;
+    let runs_users_code = behaviours_on(session, name).any(|behaviour| added.contains(behaviour));
+    if is_covered || !runs_users_code {
         return;
     }
     let why = match state.handled {
@@ -129,6 +135,17 @@ fn note_untested(session: &Session, name: &str, state: &ShutdownState, by_signal
         Some(StopSignal::Terminate) => "it handles SIGTERM, but runs no service to wait for".to_owned(),
     };
     note(&format!("{why}; {USE_STOPPING}"));
+}
+
+/// The behaviours that the file starts on a node.
+fn behaviours_on<'a>(session: &'a Session, node: &'a str) -> impl Iterator<Item = &'a String> {
+    let scenario = &session.scenario;
+    let declared = scenario.processes.iter().map(|process| (&process.on, &process.behaviour));
+    let spawned = scenario.steps.iter().filter_map(|step| match &step.action {
+        Action::Spawn(spawn) => Some((&spawn.on, &spawn.factory)),
+        _ => None,
+    });
+    declared.chain(spawned).filter(move |(on, _)| *on == node).map(|(_, behaviour)| behaviour)
 }
 
 /// How often a node is asked whether its services have ended. The step takes at most this much longer than they do.

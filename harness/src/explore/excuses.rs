@@ -1,11 +1,12 @@
 //! What a file itself explains of the failures in its rehearsal. Any other failure there is a finding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use regatta_scenario::Scenario;
+use regatta_scenario::condition::Condition;
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::model::{Action, Address, AttachQuery, Effect, Process, Rule, Trust};
+use regatta_scenario::model::{Action, Address, AttachQuery, Effect, Process, Rule, Target, Trust};
 use regatta_scenario::swarm;
 
 use crate::history::{EVENTS_MAX, Event, EventKind, NO_PANIC, masked, panics};
@@ -14,6 +15,9 @@ use crate::history::{EVENTS_MAX, Event, EventKind, NO_PANIC, masked, panics};
 const EFFECT_WITHIN: Duration = Duration::from_secs(1);
 /// A name that has changed so shortly before the end may not have reached every node.
 const NAMES_SPREAD_WITHIN: Duration = Duration::from_secs(5);
+/// A correct cluster may need this long to notice that a node is gone, and to take over its work.
+const RECOVERS_WITHIN: Duration = Duration::from_secs(10);
+const SHORT_CALM: &str = "`calm` is too short for a recovery";
 /// A network that loses this share of its packets can keep nodes from staying connected.
 const HEAVY_LOSS: f64 = 0.1;
 /// So can this latency, whose round trip is the silence after which a node is suspected.
@@ -39,14 +43,36 @@ impl Rehearsed<'_> {
             return Vec::new();
         }
 
-        // Only the first panic with a message decides: a panic that keeps coming is bound to follow some step.
+        // Only the first panic of each origin decides: a panic that keeps coming is bound to follow some step.
         let mut seen = BTreeSet::new();
-        let all = self.events.iter().filter_map(|event| Some((event, panics::message(event)?)));
-        all.filter(|(event, message)| {
-            seen.insert(masked(message)) && (self.causes(event) || self.expects(event))
+        let mut firsts: BTreeMap<String, Vec<&Event>> = BTreeMap::new();
+        for event in self.events {
+            let (EventKind::Exited { label: origin, .. } | EventKind::TaskPanicked { place: origin, .. }) =
+                &event.kind
+            else {
+                continue;
+            };
+            let Some(message) = panics::message(event).map(masked) else { continue };
+            if seen.insert((message.clone(), masked(origin))) {
+                firsts.entry(message).or_default().push(event);
+            }
+        }
+
+        // A message such as that of `unwrap` is excused only if it has no other origin.
+        let intended = firsts.values().filter(|panics| self.are_intended(panics));
+        intended.filter_map(|panics| panics::message(panics[0])).map(str::to_owned).collect()
+    }
+
+    /// Whether the file accounts for each of these panics, which have one message and are in order of time.
+    fn are_intended(&self, panics: &[&Event]) -> bool {
+        // A linked process ends with the reason of the process that has panicked.
+        let is_passed_on = |before: &Event, exit: &Event| {
+            matches!(exit.kind, EventKind::Exited { .. })
+                && Duration::from_nanos(exit.at_ns - before.at_ns) <= EFFECT_WITHIN
+        };
+        panics.iter().enumerate().all(|(index, panic)| {
+            self.causes(panic) || self.expects(panic) || index > 0 && is_passed_on(panics[index - 1], panic)
         })
-        .map(|(_, message)| message.to_owned())
-        .collect()
     }
 
     /// Why an expectation that `explore` only assumes need not hold in this file; `None` if it must hold.
@@ -79,7 +105,11 @@ impl Rehearsed<'_> {
 
         recent.into_iter().any(|step| match (&self.scenario.steps[step].action, &panic.kind) {
             // Only the behaviour knows what the order means. It may be to crash a child.
-            (Action::Act { with, .. }, _) if !with.is_null() => true,
+            (Action::Act { with, .. }, EventKind::Exited { .. }) if !with.is_null() => true,
+            (Action::Act { process, with }, EventKind::TaskPanicked { node: Some(node), .. }) => {
+                !with.is_null()
+                    && self.scenario.processes.iter().any(|it| it.label == *process && it.on == *node)
+            }
             (Action::Act { process, .. }, EventKind::Exited { label, .. }) => process == label,
             (Action::Spawn(spawn), EventKind::Exited { label, .. }) => spawn.label == *label,
             (
@@ -116,8 +146,14 @@ impl Rehearsed<'_> {
             .filter(|rule| !matches!(rule, Rule::Always(_) | Rule::Never(_)))
             .filter_map(Rule::condition);
 
+        // A condition that looks for another reason, such as a lost connection, expects no panic.
+        let may_expect = |condition: &Condition| {
+            let has = |wanted: &str| condition.words().any(|word| word == wanted);
+            has("downs") && (has("panic") || !["noconnection", "noproc", "killed"].into_iter().any(has))
+        };
+
         // The reason of an exit may be shortened.
-        awaited.chain(demanded).any(|condition| condition.words().any(|word| word == "downs"))
+        awaited.chain(demanded).any(may_expect)
             && self.has(|kind| matches!(kind, EventKind::Notified { reason, .. } if reason.starts_with(exit)))
     }
 
@@ -158,6 +194,8 @@ impl Rehearsed<'_> {
 
         if !self.has_connected() {
             None
+        } else if self.has_short_calm() {
+            Some(SHORT_CALM)
         } else if self.actions().any(is_order) {
             Some("an `act` or `attach` step may have taken a node out of the cluster")
         } else {
@@ -177,21 +215,39 @@ impl Rehearsed<'_> {
         };
         if self.scenario.nodes.iter().any(|node| runs(&node.name) != Some(true)) {
             Some("the file leaves a node down")
+        } else if self.has_short_calm() {
+            Some(SHORT_CALM)
         } else {
             (!self.intended_panics().is_empty()).then_some("the file lets a process panic")
         }
     }
 
     fn leaves_a_node_paused(&self) -> bool {
+        // A target that the seed chooses stays as it is.
+        let each = |target: &Target| match target {
+            Target::Nodes(nodes) => nodes.iter().map(|node| Target::Nodes(vec![node.clone()])).collect(),
+            other => vec![other.clone()],
+        };
+
         let mut paused = Vec::new();
         for action in self.actions() {
             match action {
-                Action::Pause(target) => paused.push(target),
-                Action::Resume(target) => paused.retain(|it| *it != target),
+                Action::Pause(target) => paused.extend(each(target)),
+                Action::Resume(target)
+                | Action::Kill(target)
+                | Action::Stop(target)
+                | Action::Restart(target) => {
+                    let ended = each(target);
+                    paused.retain(|it| *target != Target::All && !ended.contains(it));
+                }
                 _ => {}
             }
         }
         !paused.is_empty()
+    }
+
+    fn has_short_calm(&self) -> bool {
+        self.scenario.calm.is_some_and(|calm| calm < RECOVERS_WITHIN)
     }
 
     fn has_connected(&self) -> bool {

@@ -362,6 +362,34 @@ fn a_panic_that_the_file_causes_or_expects_is_excused_and_no_other() {
 }
 
 #[test]
+fn a_step_or_a_condition_excuses_no_panic_of_another_origin() {
+    let bench = panicking();
+    let late = "{ on = 'n1', behaviour = 'fragile', label = 'late', args = { after_ms = 3000 } }";
+    for (processes, steps, message) in [
+        // The two panics have the same message.
+        (
+            format!("{late}, {{ on = 'n1', behaviour = 'fragile' }}"),
+            "{ send = { from = 'n1', to = 'fragile' } }",
+            "no paper",
+        ),
+        (
+            "{ on = 'n1', behaviour = 'sink' }, { on = 'n2', behaviour = 'flawed', args = { from_start = 1 } }".to_owned(),
+            "{ act = 'sink', with = 'go' }, { restart = { node = 'n2' } }",
+            "a real bug",
+        ),
+        (
+            format!("{late}, {{ on = 'n2', behaviour = 'sink' }}"),
+            "{ monitor = { from = 'n1', to = 'late' } }, { monitor = { from = 'n1', to = 'sink' } },
+             { restart = { node = 'n2' } }, { await = \"downs.exists(d, d.reason == 'noconnection')\" }",
+            "no paper",
+        ),
+    ] {
+        let file = format!("process = [{processes}]\nstep = [{steps}, {{ sleep = '4s' }}]");
+        assert_finds(&bench.search(&file, 0..1), message);
+    }
+}
+
+#[test]
 fn a_run_mentions_the_panic_of_a_task_that_no_expectation_looks_for() {
     let bench = panicking();
     let run = |step: &str| {
@@ -418,6 +446,8 @@ fn clients_must_get_answers_unless_the_file_leaves_a_node_down() {
     let file = "calm = '12s'\nprocess = [{ on = 'n1', behaviour = 'asking' }]\n";
 
     assert_finds(&bench.search(&format!("{file}step = [{{ sleep = '1s' }}]"), 0..1), "gets an answer");
+    let resumed = "step = [{ pause = { node = 'n2' } }, { restart = { node = 'n2' } }]";
+    assert_finds(&bench.search(&format!("{file}{resumed}"), 0..1), "gets an answer");
     let excused = bench.search(&format!("{file}step = [{{ kill = {{ node = 'n2' }} }}]"), 0..1);
     let reason = "false without added faults, and the file leaves a node down";
     assert_eq!(
@@ -432,8 +462,10 @@ fn nodes_need_not_converge_if_the_file_keeps_them_apart() {
     for (rest, cause) in [
         ("network = { default = { loss = 1.0 } }\nstep = [{ sleep = '1s' }]", "hinders the nodes"),
         ("step = [{ pause = { node = 'n2' } }]", "leaves a node paused"),
+        ("calm = '1s'\nstep = [{ sleep = '1s' }, { kill = { node = 'n2' } }]", "too short for a recovery"),
     ] {
-        let exploration = bench.search(&format!("calm = '12s'\n{rest}"), 0..1);
+        let calm = if rest.contains("calm") { "" } else { "calm = '12s'" };
+        let exploration = bench.search(&format!("{calm}\n{rest}"), 0..1);
         assert_eq!(exploration.exit_code(), exit::PASS, "{:#?}", exploration.findings);
         let checks = unjudged(&exploration);
         assert!(

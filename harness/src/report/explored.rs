@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use owo_colors::Style;
 use regatta_scenario::document::explore::{Discovery, Exploration, Phase, Runs, Source};
+use regatta_scenario::swarm;
 use regatta_text::{name_text, plural};
 
 use super::output::Output;
@@ -172,6 +173,11 @@ fn unjudged_checks(out: &mut Output<'_>, source: &Source) {
     }
 }
 
+/// Whether the check for panics was weakened, as when `explore` has guessed that some are intended.
+fn may_hide_panics(source: &Source) -> bool {
+    source.unjudged_checks.iter().any(|check| check.id == swarm::NO_PANIC)
+}
+
 /// The number of checks that no run of a source has judged.
 fn never_judged(source: &Source) -> usize {
     let never = source.unjudged_checks.iter().filter(|check| check.judged_runs == 0);
@@ -199,6 +205,9 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
         }
         0 if never_judged > 0 => {
             (format!("no finding, but {} not judged", plural(never_judged, "check")), Style::new().yellow())
+        }
+        0 if exploration.sources.iter().any(may_hide_panics) => {
+            ("no finding, but not every panic was judged".to_owned(), Style::new().yellow())
         }
         0 => ("no finding".to_owned(), Style::new().green()),
         count => (plural(count, "finding"), Style::new().red()),

@@ -79,6 +79,9 @@ fn http(f: &Fields<'_>) -> HttpRequests {
     if !http.path.starts_with('/') {
         f.report("path", "`path` must begin with `/`", "name the nodes in `to`, and the port in `port`");
     }
+    if http.path.contains('#') {
+        f.warn("path", "`#` and what follows it are not sent", "write `%23` to send a `#`");
+    }
     for (key, text) in texts(&http) {
         if let Some(word) = unknown_placeholder(text) {
             let help = format!("the placeholders are `{KEY_PLACEHOLDER}` and `{NUMBER_PLACEHOLDER}`");
@@ -205,6 +208,11 @@ mod tests {
                 assert!(matches!(&help[..], [only] if only.contains("`{key}`")), "{key}, {wrong}: {help:?}");
             }
         }
+    }
+
+    #[test]
+    fn a_fragment_in_the_path_gets_a_warning() {
+        assert_eq!(help("path = '/tags/#{key}'"), ["write `%23` to send a `#`"]);
     }
 
     fn read(keys: &str) -> HttpRequests {

@@ -36,7 +36,7 @@ tracing.workspace = true
 }
 SEARCH = "harness/src/explore/search.rs"
 HOOKS = {
-    b"self.run(source, seed)": b"regatta::mutant::run(source, seed, || self.run(source, seed))",
+    b"self.run(source, seed, done)": b"regatta::mutant::run(source, seed, || self.run(source, seed, done))",
     b"done.send(trial).is_err()": b"trial.is_some_and(|trial| done.send(trial).is_err())",
 }
 # A call where only constants may stand.

@@ -24,10 +24,19 @@ nextest() {
     cargo nextest run --locked --workspace --features planted,ui --tests "$@"
 }
 
+# Prints the twenty slowest tests of nextest's last run. Tests share the cores, so each would be faster alone.
+print_slowest_tests() {
+    echo "The slowest tests:"
+    sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([0-9.]*\)".*/\3 \2 \1/p' target/nextest/default/junit.xml |
+        sort -rn | awk 'NR <= 20 { seconds = $1; $1 = ""; printf "%7.1f s %s\n", seconds, $0 }'
+}
+
 # Goes to the example of a user's crate. Clippy checks its code while it is compiled.
 enter_own_cluster() {
     need_clippy
     export CARGO_TARGET_DIR="$root/target" RUSTC_WORKSPACE_WRAPPER="$root/.ci/clippy-rustc"
+    # This saves the release build a second pass of optimisation. The steps compare that build only with itself.
+    export CARGO_PROFILE_RELEASE_LTO=off
     cd "$root/examples/own-cluster"
 }
 

@@ -91,6 +91,7 @@ fn main() -> ExitCode {
         in_real_time_a_listener_ends_with_its_node_and_a_partition_does_not_count,
         the_packets_of_a_service_are_in_the_capture_and_the_diagram_and_no_quic_is,
         stop_and_upgrade_wait_for_a_service_that_has_asked_in_every_world,
+        a_handler_in_main_neither_hides_sigterm_from_a_service_nor_fails_one_that_never_asks,
         a_shutdown_that_hangs_or_fails_is_a_finding,
         within_limits_the_shutdown_of_each_node_also_after_a_pause,
         a_service_that_cannot_be_told_is_named_and_one_that_never_asks_is_ended,

@@ -8,13 +8,19 @@ use regatta_harness::behaviour::{Behaviours, Setup};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::Project;
+use crate::{Project, ended};
 
 const STOP_AND_START: &str = "{ stop = { node = 'n1' }, within = '20s' }, { start = { node = 'n1' } }";
 const UPGRADE: &str = "{ upgrade = { node = 'n1' }, within = '20s' }";
+/// With this variable, the suite handles SIGTERM before the harness starts.
+const HANDLER_IN_MAIN: &str = "REGATTA_TEST_HANDLER_IN_MAIN";
 const UNTESTED: &str = "the shutdown of `n1` was not tested";
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
+    if std::env::var_os(HANDLER_IN_MAIN).is_some() {
+        // SAFETY: the handler does nothing.
+        unsafe { signal_hook_registry::register(libc::SIGTERM, || ()) }.expect("the signal can be caught");
+    }
     behaviours.add_service("saver", saver);
     behaviours.add("worker", async |_, setup| saver(setup).await.expect("it saves"));
 }
@@ -132,4 +138,12 @@ pub(crate) fn a_service_that_cannot_be_told_is_named_and_one_that_never_asks_is_
     let text =
         project(&two, &STOP_AND_START.replace("20s", "5s"), true).suite("regatta run --world process", 0);
     assert!(text.contains("`deaf` still ran 5 s after SIGTERM, but may not handle that signal"), "{text}");
+}
+
+pub(crate) fn a_handler_in_main_neither_hides_sigterm_from_a_service_nor_fails_one_that_never_asks() {
+    for (args, has_saved) in [("on = 'sigterm'", true), ("", false)] {
+        let project = project(&savers(args), &STOP_AND_START.replace("20s", "5s"), has_saved);
+        let text = ended(project.command("regatta run --world process").env(HANDLER_IN_MAIN, "1"), 0);
+        assert_eq!(text.contains("may not handle that signal"), !has_saved, "{text}");
+    }
 }

@@ -21,7 +21,11 @@
 //! | `messages`, `effects` | hands stored messages to their receivers; runs effects |
 //! | `shards` | the server of one shard |
 //! | `handlers`, `commits` | runs the handlers of one entity; commits their outcomes in batches |
-//! | `shared` | the state that all of them share |
+//! | `alarm` | wakes entities when their timers are due |
+//! | `terms` | an open shard, and the jobs on their way through it |
+//! | `outbox` | reads the rows of the outbox, and holds the hints about them |
+//! | `health` | what is wrong with the host, and what it counts |
+//! | `state`, `settings` | the `Host`, through which every process reaches the rows above; what its builder has set |
 //!
 //! Operators and access control lists know some processes by these released names:
 //!
@@ -39,17 +43,22 @@
 //! - **An entity with a job is not stopped** within its term, so a load never misses a change that is still to be committed.
 //! - **Nothing is committed of an entity whose change the store has refused.** It starts again from the store.
 
+mod alarm;
 mod commits;
 mod effects;
 mod handlers;
+mod health;
 mod messages;
 mod operator;
+mod outbox;
 mod ownership;
 mod peers;
 mod projections;
 mod queries;
+mod settings;
 mod shards;
-mod shared;
+mod state;
+mod terms;
 mod upkeep;
 
 pub(crate) use handlers::activation::{Activate, activate};
@@ -59,5 +68,6 @@ pub(crate) use ownership::start::Prepared;
 pub(crate) use peers::cycles;
 pub(crate) use peers::reach::wait_for_store;
 pub(crate) use queries::query_server::QueryServer;
+pub(crate) use settings::{OutboxSettings, Settings};
 pub(crate) use shards::shard::Shard;
-pub(crate) use shared::settings::{OutboxSettings, Settings};
+pub(crate) use state::Host;

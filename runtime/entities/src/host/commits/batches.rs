@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
 
-use crate::host::shared::job::{ActiveEntity, Outcome};
+use crate::host::terms::job::{ActiveEntity, Outcome};
 use crate::store::{Change, Write};
 
 pub(crate) struct Batches {

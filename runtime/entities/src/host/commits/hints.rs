@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use regatta::{Pid, ServerRef, fault_point};
 
 use super::batches::Group;
+use crate::host::Host;
 use crate::host::queries::query_server::QueryServer;
-use crate::host::shared::Host;
-use crate::host::shared::term::Term;
+use crate::host::terms::term::Term;
 use crate::outbox::{Pair, StoredEffect, StoredEvent};
 use crate::placement::{query_servers_group, readers_group, shard_name};
 use crate::protocol::Hint;

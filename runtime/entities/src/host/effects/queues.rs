@@ -9,10 +9,10 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::entity::AnyEffect;
-use crate::host::shared::Host;
-use crate::host::shared::outbox::BACK_OFF_MAX;
-use crate::host::shared::rows::{Page, READ_ROWS};
-use crate::host::shared::term::Term;
+use crate::host::Host;
+use crate::host::outbox::rows::{Page, READ_ROWS};
+use crate::host::outbox::state::BACK_OFF_MAX;
+use crate::host::terms::term::Term;
 use crate::outbox::{StoredEffect, key_after};
 use crate::store::{Row, Span, Table};
 use crate::time::unix_us_in;

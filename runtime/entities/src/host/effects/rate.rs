@@ -10,8 +10,8 @@ use regatta::server::Codec;
 use regatta::{CallError, Context, ExitReason, Next, ReplyTo, Server, ServerRef};
 
 use crate::entity::Rate;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
 use crate::placement::rate_name;
 use crate::time::{FOREVER, sleep};
 

@@ -8,10 +8,10 @@ use futures_util::stream::FuturesUnordered;
 
 use super::attempt::settle;
 use super::queues::{Look, Queues};
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::POLL_EVERY;
-use crate::host::shared::rows::{Page, READ_BYTES};
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::{Page, READ_BYTES};
+use crate::host::outbox::state::POLL_EVERY;
 use crate::store::StoreError;
 use crate::time::sleep;
 

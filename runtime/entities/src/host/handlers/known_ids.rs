@@ -6,9 +6,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::job::ActiveEntity;
-use crate::host::shared::rows::Page;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::Page;
+use crate::host::terms::job::ActiveEntity;
 use crate::outbox::{StoredRequest, keys_under};
 use crate::placement::{bytes_hash, mix};
 use crate::protocol::Answer;

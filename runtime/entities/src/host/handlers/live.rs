@@ -5,12 +5,12 @@ use std::sync::{Arc, atomic};
 use regatta::server::Codec;
 use regatta::sometimes;
 
+use super::failure::{Undone, guarded};
 use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
 use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
-use crate::host::shared::failure::{Undone, guarded};
-use crate::host::shared::job::ActiveEntity;
-use crate::host::shared::stuck::watched;
+use crate::host::health::stuck::watched;
+use crate::host::terms::job::ActiveEntity;
 use crate::outbox::{Address, Body, Mark, StoredEvent};
 use crate::protocol::{Answer, Attempt};
 use crate::record::{ChildType, Recall, Record, Timers, WorkId, encode};

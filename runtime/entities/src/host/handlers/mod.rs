@@ -2,6 +2,7 @@
 
 pub(crate) mod activation;
 pub(crate) mod delivery;
+pub(crate) mod failure;
 mod known_ids;
 pub(crate) mod live;
 pub(crate) mod once;

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use super::failure::{failure, guarded};
 use super::known_ids::{KnownIds, read_committed};
 use super::live::{Live, Origin, Step};
 use super::outputs::Source;
 use super::same_request::is_same_request;
 use crate::entity::Entity;
 use crate::error::Cause;
-use crate::host::shared::failure::{failure, guarded};
-use crate::host::shared::job::{ActiveEntity, Once, bytes_of};
+use crate::host::terms::job::{ActiveEntity, Once, bytes_of};
 use crate::outbox::StoredRequest;
 use crate::placement::bytes_hash;
 use crate::protocol::{Answer, is_key};

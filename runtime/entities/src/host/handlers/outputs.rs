@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 
 use regatta::telemetry::TraceContext;
 
+use super::failure::Undone;
 use crate::entity::Output;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::failure::Undone;
-use crate::host::shared::job::{ActiveEntity, bytes_of};
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::terms::job::{ActiveEntity, bytes_of};
 use crate::outbox::{Address, EffectNotes, Pair, StoredEffect, StoredEvent, StoredMessage};
 use crate::placement::{Layout, shard_of};
 use crate::protocol::{KEY_BYTES_MAX, RequestId, is_key};

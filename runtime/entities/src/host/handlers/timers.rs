@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use tracing::Instrument;
 
+use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
 use crate::entity::Entity;
+use crate::host::alarm;
+use crate::host::health::concerns::Concern;
+use crate::host::health::stuck::watched;
 use crate::host::shards::shard::{KeyRequest, Shard};
-use crate::host::shared::alarm;
-use crate::host::shared::care::{in_turn, noted_attempt};
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::failure::{Undone, guarded};
-use crate::host::shared::job::{ActiveEntity, Responder, Work};
-use crate::host::shared::spans::{self, Activity};
-use crate::host::shared::stuck::watched;
-use crate::host::shared::term::Term;
+use crate::host::terms::care::{in_turn, noted_attempt};
+use crate::host::terms::job::{ActiveEntity, Responder, Work};
+use crate::host::terms::spans::{self, Activity};
+use crate::host::terms::term::Term;
 use crate::record::{Interruptions, TimerNotes, WorkId};
 use crate::time::unix_us_in;
 

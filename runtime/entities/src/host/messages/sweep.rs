@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::Sender;
 
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::POLL_EVERY;
-use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
+use crate::host::outbox::state::POLL_EVERY;
 use crate::outbox::{Pair, key_after, keys_from};
 use crate::store::{Span, Table};
 use crate::time::sleep;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::editor::{Edited, Editor, IfBusy};
 use super::retry::retried_message;
-use crate::host::shared::rows::{RowScan, StoredKind};
+use crate::host::outbox::rows::{RowScan, StoredKind};
 use crate::operation::{Caller, Decision, Filter, Operation, OperationError, WorkType};
 use crate::outbox::{Address, Body, Pair, StoredEffect, StoredMessage, key_after, keys_under};
 use crate::placement::shard_of;

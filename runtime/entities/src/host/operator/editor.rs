@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::error::Cause;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::{RowScan, StoredKind};
 use crate::host::shards::opener::claim_in_store;
 use crate::host::shards::shard::{Hold, KeyRequest, Shard};
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::job::ActiveEntity;
-use crate::host::shared::rows::{RowScan, StoredKind};
-use crate::host::shared::term::{Claimed, Term};
+use crate::host::terms::job::ActiveEntity;
+use crate::host::terms::term::{Claimed, Term};
 use crate::operation::OperationError;
 use crate::outbox::StoredEvent;
 use crate::record::{Record, ShardNotes};

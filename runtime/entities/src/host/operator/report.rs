@@ -2,8 +2,8 @@
 
 use regatta::cluster::{Blocked, Report, Reporter};
 
+use crate::host::Host;
 use crate::host::peers::blocked;
-use crate::host::shared::Host;
 use crate::store::erased::AnyStore;
 
 impl Reporter for Host {

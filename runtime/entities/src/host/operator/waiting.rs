@@ -9,8 +9,8 @@ use regatta::attach::{self, EntityReport, ParkedMessage, WaitingWork, WorkState}
 use serde::{Deserialize, Serialize};
 
 use super::editor::Edited;
-use crate::host::shared::Host;
-use crate::host::shared::rows::{RowScan, StoredKind};
+use crate::host::Host;
+use crate::host::outbox::rows::{RowScan, StoredKind};
 use crate::operation::{Filter, OperationError, WorkType};
 use crate::outbox::{Address, Body, Pair, StoredEffect, StoredMessage, key_after, keys_from, keys_under};
 use crate::placement::shard_of;

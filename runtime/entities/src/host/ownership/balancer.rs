@@ -13,18 +13,18 @@ use tokio::sync::mpsc;
 
 use super::shedding::Shedding;
 use super::start::spawn_helpers;
+use crate::host::Host;
+use crate::host::alarm;
 use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
+use crate::host::health::concerns::Concern;
 use crate::host::operator::server::OperationServer;
 use crate::host::peers::peer_server::PeerServer;
 use crate::host::peers::reach::{self, BackOff};
 use crate::host::queries::query_server::QueryServer;
 use crate::host::shards::opener::Opener;
 use crate::host::shards::shard::{Notice, Shard};
-use crate::host::shared::Host;
-use crate::host::shared::alarm;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::term::Channels;
+use crate::host::terms::term::Channels;
 use crate::placement::{Candidate, Plan, mix, shard_name};
 use crate::time::sleep;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use regatta::cluster::NotReady;
 
-use crate::host::shared::Host;
+use crate::host::Host;
 use crate::placement::shard_name;
 use crate::time::sleep;
 

@@ -7,7 +7,7 @@ use regatta::cluster::Blocked;
 use regatta::{Pid, ServerRef};
 
 use super::peer_server::{self, PeerServer, Question};
-use crate::host::shared::Host;
+use crate::host::Host;
 use crate::placement::{balancer_name, shard_name};
 
 /// Runs on the node's fallback thread, each second. No process runs, so this does their part.

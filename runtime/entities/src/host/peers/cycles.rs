@@ -12,10 +12,10 @@ use std::time::Duration;
 use regatta::{CallError, Pid, Runtime, ServerRef};
 
 use super::peer_server::{self, Question, Reply};
+use crate::host::Host;
 use crate::host::shards::shard::Shard;
-use crate::host::shared::Host;
-use crate::host::shared::job::ActiveEntity;
-use crate::host::shared::waiters::{ENTITIES_MAX, HANDLING, Waiter};
+use crate::host::terms::job::ActiveEntity;
+use crate::host::terms::waiters::{ENTITIES_MAX, HANDLING, Waiter};
 use crate::placement::peer_servers_group;
 use crate::protocol::{Answer, Ask, Attempt, Place, RequestId};
 use crate::time::sleep;

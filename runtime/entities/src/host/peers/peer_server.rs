@@ -7,8 +7,8 @@ use regatta::{Context, ExitReason, Next, Pid, ReplyTo, Server, ServerRef};
 use serde::{Deserialize, Serialize};
 
 use super::reach;
-use crate::host::shared::Host;
-use crate::host::shared::waiters::{self, Waiter};
+use crate::host::Host;
+use crate::host::terms::waiters::{self, Waiter};
 use crate::placement::peer_servers_group;
 use crate::protocol::{Place, RequestId};
 

@@ -12,9 +12,9 @@ use regatta::cluster::{NotReady, Report, Reporter};
 
 use super::peer_server::{self, Question, Reply};
 use crate::error::HostError;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::settings::Settings;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::settings::Settings;
 use crate::store::{Scope, StoreError, StoreFuture};
 use crate::time::sleep;
 

@@ -3,8 +3,8 @@
 use regatta::{Incarnation, NodeName, Pid};
 
 use crate::entity::AnyProjection;
-use crate::host::shared::Host;
-use crate::host::shared::rows::RowScan;
+use crate::host::Host;
+use crate::host::outbox::rows::RowScan;
 use crate::outbox::key_after;
 use crate::placement::{operation_servers_group, projection_group, projection_prefix, shard_name, shard_of};
 use crate::record::{Owner, ShardRecord};

@@ -5,10 +5,10 @@ use std::time::Duration;
 use regatta::attach::ProjectionReport;
 
 use crate::entity::AnyProjection;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox_figures::ProjectionFigures;
-use crate::host::shared::rows::StoredKind;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::health::outbox_figures::ProjectionFigures;
+use crate::host::outbox::rows::StoredKind;
 use crate::outbox::{Checkpoint, Defect, TableSet};
 use crate::store::StoreError;
 

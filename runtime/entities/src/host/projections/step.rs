@@ -4,11 +4,11 @@ use thiserror::Error;
 
 use crate::entity::{AnyProjection, StoredState};
 use crate::error::QueryError;
+use crate::host::Host;
+use crate::host::outbox::rows::READ_BYTES;
+use crate::host::outbox::state::POLL_EVERY;
 use crate::host::queries::feed;
 use crate::host::queries::scan::state_of;
-use crate::host::shared::Host;
-use crate::host::shared::outbox::POLL_EVERY;
-use crate::host::shared::rows::READ_BYTES;
 use crate::outbox::{Checkpoint, Defect, Mark, StoredEvent, key_after, keys_from};
 use crate::protocol::{Refusal, State};
 use crate::store::{Row, Span, Sql, StoreError, Table};

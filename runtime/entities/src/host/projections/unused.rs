@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::status::is_replaced;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
 use crate::outbox::{Checkpoint, TableSet, TableSetId};
 use crate::store::Sql;
 

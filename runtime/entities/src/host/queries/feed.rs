@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::host::shared::Host;
-use crate::host::shared::outbox::POLL_EVERY;
-use crate::host::shared::rows::READ_BYTES;
+use crate::host::Host;
+use crate::host::outbox::rows::READ_BYTES;
+use crate::host::outbox::state::POLL_EVERY;
 use crate::outbox::{Cursor, StoredEvent, Witness, keys_from, keys_under};
 use crate::placement::mix;
 use crate::protocol::{EventPage, Refusal};

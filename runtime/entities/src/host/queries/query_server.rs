@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use super::feed;
 use super::scan::scan;
 use super::snapshot::snapshot;
-use crate::host::shared::Host;
+use crate::host::Host;
 use crate::outbox::Cursor;
 use crate::placement::query_servers_group;
 use crate::protocol::{EventPage, Found, Hint, Query, Refusal};

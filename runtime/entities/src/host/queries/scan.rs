@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use crate::host::shared::Host;
+use crate::host::Host;
 use crate::placement::shard_of;
 use crate::protocol::{State, StatePage};
 use crate::record::Record;

@@ -2,8 +2,8 @@
 
 use super::feed;
 use super::scan::state_of;
-use crate::host::shared::Host;
-use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
+use crate::host::Host;
+use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
 use crate::outbox::{Cursor, key_after};
 use crate::protocol::{Refusal, Snapshot, is_key};
 use crate::store::{Span, Table};

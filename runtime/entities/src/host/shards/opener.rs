@@ -7,10 +7,10 @@ use futures_util::future::try_join;
 use regatta::Pid;
 use regatta::cluster::ConfirmName;
 
-use crate::host::shared::Host;
-use crate::host::shared::care::Care;
-use crate::host::shared::concerns::{Concern, LASTS};
-use crate::host::shared::term::{Channels, Claimed, Term};
+use crate::host::Host;
+use crate::host::health::concerns::{Concern, LASTS};
+use crate::host::terms::care::Care;
+use crate::host::terms::term::{Channels, Claimed, Term};
 use crate::outbox::{Mark, StoredEvent};
 use crate::placement::shard_name;
 use crate::record::{Owner, ProjectionVersions, ShardRecord, encode};

@@ -1,4 +1,4 @@
-//! Gives a shard up in order, so that its next owner need not take [care](crate::host::shared::care), and repeats no effect.
+//! Gives a shard up in order, so that its next owner need not take [care](crate::host::terms::care), and repeats no effect.
 //!
 //! Calls must not wait for an attempt of an effect. So the release puts the row of a running attempt off until its timeout. The
 //! attempt goes on here, and its outcome goes to the next owner. Only the last host keeps its shard until the attempts have ended.
@@ -12,7 +12,7 @@ use regatta::{Context, ExitReason, Next, ReplyTo, Server, ServerRef};
 use tokio::sync::Notify;
 
 use super::shard::{Notice, Shard};
-use crate::host::shared::term::Term;
+use crate::host::terms::term::Term;
 use crate::store::Table;
 use crate::time::{sleep, unix_us_in};
 

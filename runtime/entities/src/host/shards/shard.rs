@@ -13,13 +13,13 @@ use tokio::sync::oneshot;
 
 use super::opener::{Claims, Opener, PAUSE_MIN};
 use super::release::Release;
+use crate::host::Host;
 use crate::host::handlers::activation::{Activate, Activation};
-use crate::host::shared::Host;
-use crate::host::shared::blockers::Blockers;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
-use crate::host::shared::term::Term;
-use crate::host::shared::waiters::ListedCall;
+use crate::host::health::blockers::Blockers;
+use crate::host::health::concerns::Concern;
+use crate::host::terms::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
+use crate::host::terms::term::Term;
+use crate::host::terms::waiters::ListedCall;
 use crate::placement::{shard_name, shard_of};
 use crate::protocol::{Answer, Ask, Place, is_key};
 

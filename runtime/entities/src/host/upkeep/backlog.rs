@@ -1,8 +1,8 @@
 //! Counts the messages and effects of all kinds in the store.
 
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::POLL_EVERY;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::state::POLL_EVERY;
 use crate::time::sleep;
 
 /// A large backlog takes long to count, so it is counted less often.

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::rows::{READ_BYTES, READ_ROWS};
-use crate::host::shared::term::Term;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
+use crate::host::terms::term::Term;
 use crate::outbox::{StoredEvent, StoredRequest, keys_from};
 use crate::record::decode;
 use crate::store::{Row, Span, Table, Write};

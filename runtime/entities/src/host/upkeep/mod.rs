@@ -21,11 +21,11 @@ use self::backlog::count_backlog;
 use self::expiry::{NotedBytes, expire};
 use self::orphans::UnhostedKinds;
 use self::survey::Survey;
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::state::POLL_EVERY;
 use crate::host::projections::status::measure_projections;
 use crate::host::projections::unused::UnusedSets;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::outbox::POLL_EVERY;
 use crate::time::sleep;
 
 /// Works once the kind has an outbox in the store, also if this build has none.

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
 use crate::host::operator::editor::Editor;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
 use crate::operation::Successor;
 use crate::outbox::{StoredEffect, key_after, keys_under};
 use crate::store::{Row, Span, StoreError, Table};

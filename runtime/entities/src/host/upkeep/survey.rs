@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::orphans::give_up_orphans;
+use crate::host::Host;
 use crate::host::effects::attempt::report_failure;
-use crate::host::shared::Host;
-use crate::host::shared::concerns::Concern;
-use crate::host::shared::rows::RowScan;
+use crate::host::health::concerns::Concern;
+use crate::host::outbox::rows::RowScan;
 use crate::outbox::{Pair, StoredEffect, StoredMessage, keys_under};
 use crate::store::{Row, StoreError, Table};
 

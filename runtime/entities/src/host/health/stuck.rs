@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::job::ActiveEntity;
-use super::waiters::HANDLING;
+use crate::host::terms::job::ActiveEntity;
+use crate::host::terms::waiters::HANDLING;
 use crate::time::sleep;
 
 /// The handlers of a host that wait for something. An entity has at most one.

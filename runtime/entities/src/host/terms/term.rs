@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 use regatta::Pid;
 use tokio::sync::{Notify, RwLock, mpsc};
 
-use super::Host;
 use super::care::Care;
 use super::job::{ActiveEntity, Outcome, Ticket};
 use crate::entity::Event;
+use crate::host::Host;
 use crate::outbox::StoredEffect;
 use crate::record::{ShardNotes, ShardRecord};
 use crate::store::{Change, Epoch, Table, Write};

@@ -8,11 +8,11 @@ use regatta::ReplyTo;
 use tokio::sync::oneshot;
 use tracing::Span;
 
-use super::figures::Count;
 use super::spans;
 use super::term::Term;
 use super::waiters::ListedCall;
 use crate::entity::Event;
+use crate::host::health::figures::Count;
 use crate::host::shards::shard::Shard;
 use crate::outbox::StoredMessage;
 use crate::protocol::{Answer, Attempt};

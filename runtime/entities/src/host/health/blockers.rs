@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use regatta::Pid;
 
-use super::Host;
+use crate::host::Host;
 
 /// The keys that have blocked nodes.
 #[derive(Default)]

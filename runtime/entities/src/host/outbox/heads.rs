@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, Notify, Semaphore, futures::Notified};
 
-use super::Host;
+use crate::host::Host;
 use crate::outbox::StoredEvent;
 use crate::placement::readers_group;
 use crate::store::StoreError;

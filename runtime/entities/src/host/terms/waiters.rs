@@ -6,9 +6,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::Host;
-use super::concerns::Concern;
 use super::job::{ActiveEntity, Responder};
+use crate::host::Host;
+use crate::host::health::concerns::Concern;
 use crate::protocol::{Answer, Place, RequestId};
 
 tokio::task_local! {

@@ -8,9 +8,9 @@ use indexmap::IndexSet;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::Host;
 use super::heads::Heads;
-use super::settings::OutboxSettings;
+use crate::host::Host;
+use crate::host::settings::OutboxSettings;
 use crate::protocol::{Hint, is_key};
 
 pub(crate) struct Outbox {

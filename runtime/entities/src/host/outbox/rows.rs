@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::Host;
+use crate::host::Host;
 use crate::outbox::{Pair, StoredEvent, key_after};
 use crate::record::ShardRecord;
 use crate::store::{OutboxStore, Row, Span, SqlStore, StoreError, Table};

@@ -1,23 +1,5 @@
 //! What the processes of one host share.
 
-pub(crate) mod alarm;
-pub(crate) mod blockers;
-pub(crate) mod care;
-pub(crate) mod concerns;
-pub(crate) mod failure;
-pub(crate) mod figures;
-pub(crate) mod heads;
-pub(crate) mod job;
-pub(crate) mod outbox;
-pub(crate) mod outbox_figures;
-pub(crate) mod rows;
-pub(crate) mod settings;
-pub(crate) mod spans;
-pub(crate) mod stuck;
-pub(crate) mod term;
-pub(crate) mod usage;
-pub(crate) mod waiters;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -26,17 +8,17 @@ use parking_lot::Mutex;
 use regatta::{ClusterNode, NodeName, Pid, Runtime};
 use tokio::sync::Notify;
 
-use self::blockers::Blockers;
-use self::care::Turns;
-use self::concerns::{Concern, Concerns, LASTS};
-use self::figures::{Count, Figures};
-use self::outbox::Outbox;
-use self::outbox_figures::OutboxFigures;
-use self::settings::Settings;
-use self::stuck::Waiting;
-use self::term::Term;
-use self::usage::Busiest;
-use self::waiters::Waiters;
+use super::health::blockers::Blockers;
+use super::health::concerns::{Concern, Concerns, LASTS};
+use super::health::figures::{Count, Figures};
+use super::health::outbox_figures::OutboxFigures;
+use super::health::stuck::Waiting;
+use super::health::usage::Busiest;
+use super::outbox::state::Outbox;
+use super::settings::Settings;
+use super::terms::care::Turns;
+use super::terms::term::Term;
+use super::terms::waiters::Waiters;
 use crate::placement::{Layout, mix, operation_servers_group};
 use crate::record::WorkId;
 use crate::store::StoreError;

@@ -12,8 +12,8 @@ use regatta::actor::RegisterError;
 use regatta::{Incarnation, Pid};
 use tokio::sync::{Mutex, MutexGuard};
 
-use super::Host;
 use super::term::Term;
+use crate::host::Host;
 use crate::record::Interruptions;
 use crate::time::sleep;
 

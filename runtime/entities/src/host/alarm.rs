@@ -10,9 +10,9 @@ use regatta::Context;
 use regatta::server::LocalOnly;
 
 use super::Host;
-use super::concerns::Concern;
-use super::job::ActiveEntity;
-use crate::host::shards::shard::{Notice, Shard};
+use super::health::concerns::Concern;
+use super::shards::shard::{Notice, Shard};
+use super::terms::job::ActiveEntity;
 use crate::placement::shard_of;
 use crate::time::{sleep, unix_us_in};
 

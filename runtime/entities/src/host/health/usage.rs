@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use regatta::attach::KeyUsage;
 
-use super::job::ActiveEntity;
+use crate::host::terms::job::ActiveEntity;
 
 /// What one entity has done in a window.
 #[derive(Debug, Clone, Copy, Default)]

@@ -6,8 +6,8 @@ use std::panic::AssertUnwindSafe;
 use futures_util::FutureExt;
 use regatta::always;
 
-use super::job::ActiveEntity;
-use super::spans;
+use crate::host::terms::job::ActiveEntity;
+use crate::host::terms::spans;
 use crate::protocol::Answer;
 
 /// Why a handler counts for nothing.

@@ -6,7 +6,7 @@ use regatta::telemetry::{Relation, TARGET, TraceContext};
 use tracing::field::Empty;
 use tracing::{Span, info_span};
 
-use super::Host;
+use crate::host::Host;
 
 /// What runs in a span.
 #[derive(Clone, Copy)]

@@ -10,7 +10,7 @@ use regatta::Context;
 use regatta::server::LocalOnly;
 
 use super::Host;
-use super::health::concerns::Concern;
+use super::health::findings::Concern;
 use super::shards::shard::{Notice, Shard};
 use super::terms::job::ActiveEntity;
 use crate::placement::shard_of;
@@ -24,16 +24,16 @@ pub(crate) async fn ring(ctx: Context, host: Arc<Host>) {
         tokio::select! {
             biased;
             () = sleep(&host.runtime, pause) => {}
-            () = host.alarm.notified() => sleep(&host.runtime, GATHER).await,
+            () = host.terms.alarm.notified() => sleep(&host.runtime, GATHER).await,
         }
         pause = LOOK_EVERY;
-        let open: Vec<u32> = host.open.lock().keys().copied().collect();
+        let open = host.terms.shards();
         if open.is_empty() {
             continue;
         }
 
         let due = store.due(host.kind, open, unix_us_in(&host.runtime, LOOK_AHEAD), PAGE).await;
-        let keys = host.noted(Concern::Reads, due).unwrap_or_default();
+        let keys = host.health.note_store(Concern::Reads, due).unwrap_or_default();
         if keys.len() >= PAGE as usize {
             pause = NEXT_PAGE_AFTER;
         }

@@ -13,7 +13,7 @@ use super::hints;
 use crate::entity::Event;
 use crate::host::Host;
 use crate::host::alarm;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::terms::job::{Outcome, Ticket};
 use crate::host::terms::term::Term;
 use crate::protocol::Answer;
@@ -29,7 +29,7 @@ pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outc
         std::iter::from_fn(|| outcomes.try_recv().ok())
             .take(outcomes_max(&host))
             .for_each(|outcome| batches.add(outcome));
-        host.batch_rows.set(batches.rows_max() as u64);
+        host.terms.batch_rows.set(batches.rows_max() as u64);
         let now = host.now();
         let batch = batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
 
@@ -47,7 +47,7 @@ pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outc
         }
 
         // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
-        let checked = if now >= check_at { host.terms() } else { Vec::new() };
+        let checked = if now >= check_at { host.terms.all() } else { Vec::new() };
         send(&host, store, &mut batches, batch, checked).await;
         if now >= check_at {
             check_at = host.now() + CHECK_EVERY;
@@ -78,8 +78,8 @@ async fn send(
 
         let commits = commits(&mut batch, &checked);
         let asked = commits.len();
-        host.figures.commits.add((!batch.is_empty()).into());
-        host.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
+        host.health.figures.commits.add((!batch.is_empty()).into());
+        host.health.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
 
         let begun = host.now();
         let writes = hints::writes_of(&batch);
@@ -98,14 +98,14 @@ async fn send(
 
         // A check that succeeds does not show that the store takes writes.
         let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
-        let Ok(mut accepted) = host.noted(concern, result) else {
+        let Ok(mut accepted) = host.health.note_store(concern, result) else {
             batches.failed(&batch);
             // The callers of the outcomes, which are dropped, try again.
             return batch.iter().for_each(|group| group.entity.term.end());
         };
 
         sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
-        host.figures.fenced.add(asked.saturating_sub(accepted.len()));
+        host.health.figures.fenced.add(asked.saturating_sub(accepted.len()));
         accepted.sort_unstable();
         let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
         checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
@@ -136,11 +136,11 @@ fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
     for entity in &blamed {
         let subject = match &*entity.key {
             "" => format!("the work of shard {} of `{}`", entity.term.shard, host.kind),
-            key => host.the(key),
+            key => host.describe(key),
         };
         let text = format!("{subject} cannot be committed: {error}");
-        host.figures.store_errors.add(1);
-        host.occurred(Concern::Locked, text.clone());
+        host.health.figures.store_errors.add(1);
+        host.health.note_incident(Concern::Locked, text.clone());
         entity.refuse_changes(text, host.now());
     }
     !blamed.is_empty()

@@ -31,7 +31,7 @@ pub(crate) fn writes_of(batch: &[Group]) -> Vec<Write> {
 
 /// Tells inboxes, effects and readers what the store has accepted. This never waits.
 pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
-    if !host.has_tables {
+    if !host.tables.exist {
         return;
     }
     let mut heads = BTreeMap::new();
@@ -41,13 +41,13 @@ pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Grou
         match (write.table, &write.value) {
             _ if is_new_event(write) => {
                 heads.insert(term.shard, term.head.fetch_add(1, Ordering::SeqCst) + 1);
-                host.outbox_figures.events.add(1);
+                host.health.outbox_figures.events.add(1);
             }
             (Table::Messages, Some(_)) => {
                 let keys = receivers.entry(&write.kind).or_default().entry(write.shard).or_default();
                 keys.extend(Pair::of(&write.key).map(|pair| pair.receiver));
             }
-            (Table::Messages, None) => host.outbox_figures.delivered.add(1),
+            (Table::Messages, None) => host.health.outbox_figures.delivered.add(1),
             (Table::Effects, Some(_)) => {
                 let of_name = |name| host.outbox.as_ref()?.new_effects.get(name);
                 if let Some(new) = StoredEffect::name_of(&write.key).and_then(of_name) {
@@ -93,7 +93,7 @@ fn hint(host: &Host, query_server: Option<Pid>, hint: Hint) {
     let query_server =
         query_server.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<QueryServer>::from_pid);
     if query_server.is_none_or(|query_server| host.runtime.try_cast(&query_server, hint).is_err()) {
-        host.outbox_figures.hints_lost.add(1);
+        host.health.outbox_figures.hints_lost.add(1);
     }
 }
 

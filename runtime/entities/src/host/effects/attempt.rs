@@ -13,7 +13,7 @@ use super::rate::wait_for_slot;
 use crate::entity::{AfterFailure, AnyEffect, EffectAttempt};
 use crate::host::Host;
 use crate::host::handlers::failure::{caught, shortened};
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::state::{BACK_OFF_MAX, POLL_EVERY};
 use crate::host::shards::release::OUTCOME_TIME;
 use crate::host::terms::care::{in_turn, noted_attempt};
@@ -82,7 +82,7 @@ async fn replace(due: &Due, effect: &AnyEffect) -> bool {
         Err(why) => return commit_unless_edited(due, &put_off_unreadable(due, effect, &why)).await,
     };
     let interruptions = host.interruptions(stored.notes.interruptions);
-    let about = || format!("the effect `{}` of {}", effect.name, host.the(&stored.entity));
+    let about = || format!("the effect `{}` of {}", effect.name, host.describe(&stored.entity));
     host.note_interruption(stored.notes.interruptions, about);
     stored.notes.interruptions = interruptions;
 
@@ -269,7 +269,7 @@ async fn outcome_of(host: &Arc<Host>, effect: &AnyEffect, mut stored: StoredEffe
     };
     let reason = match call(host, effect, &stored.request, attempt.clone()).await {
         Ok(output) => {
-            host.outbox_figures.effects.add(1);
+            host.health.outbox_figures.effects.add(1);
             return Successor::of_result(stored, effect.name, Ok(output), host);
         }
         Err(reason) => reason,
@@ -315,8 +315,8 @@ async fn call(
 
 /// Counts and reports an attempt that has failed.
 fn note_failure(host: &Host, effect: &AnyEffect, stored: &StoredEffect, reason: &str) {
-    host.outbox_figures.effects.add(1);
-    host.outbox_figures.effect_failures.add(1);
+    host.health.outbox_figures.effects.add(1);
+    host.health.outbox_figures.effect_failures.add(1);
     spans::note_failure();
     report_failure(host, effect.name, &stored.entity, reason);
 }
@@ -324,16 +324,16 @@ fn note_failure(host: &Host, effect: &AnyEffect, stored: &StoredEffect, reason: 
 /// Raises the finding that an effect fails for the entity with this key.
 pub(crate) fn report_failure(host: &Host, name: &'static str, key: &str, reason: &str) {
     let remedy = format!("see `entity waiting {} --effect {name}`", host.kind);
-    host.occurred(
+    host.health.note_incident(
         Concern::Effect(name),
-        format!("for {}: {}; {remedy}", host.the(key), reason.escape_debug()),
+        format!("for {}: {}; {remedy}", host.describe(key), reason.escape_debug()),
     );
 }
 
 /// Keeps a row that cannot be read as it is, but behind the others.
 fn put_off_unreadable(due: &Due, effect: &AnyEffect, why: &str) -> Successor {
     let host = &due.term.host;
-    host.occurred(Concern::Effect(effect.name), format!("a row cannot be read: {why}"));
+    host.health.note_incident(Concern::Effect(effect.name), format!("a row cannot be read: {why}"));
     let mut key = StoredEffect::first_key(effect.name, unix_us_in(&host.runtime, BACK_OFF_MAX));
     key.extend(due.row.key.iter().skip(key.len()));
     Successor { is_result: false, key, value: due.row.value.clone() }

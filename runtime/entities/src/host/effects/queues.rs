@@ -141,7 +141,7 @@ impl<'a> Queues<'a> {
     /// Has all open shards read, for the rows that have become due. No read may be under way.
     pub(crate) fn poll(&mut self) {
         self.shards.retain(|_, cursor| cursor.term.is_open());
-        for term in self.host.terms() {
+        for term in self.host.terms.all() {
             self.cursor(term.shard);
         }
         self.looks_ahead = true;
@@ -178,7 +178,7 @@ impl<'a> Queues<'a> {
         {
             let Some(queue) = self.keys.get_mut(&key) else { continue };
             let Some(passed) = &queue.passed_over else { continue };
-            match self.host.term(passed.shard) {
+            match self.host.terms.of(passed.shard) {
                 Some(term) => wanted.push((term, Purpose::Key(key), passed.keys.clone())),
                 None => {
                     queue.passed_over = None;
@@ -306,7 +306,7 @@ impl<'a> Queues<'a> {
 
     /// The cursor of an open shard, which is marked to be read. A new term gets a new one.
     fn cursor(&mut self, shard: u32) -> Option<&mut ShardCursor> {
-        let term = self.host.term(shard).filter(|term| term.is_open())?;
+        let term = self.host.terms.of(shard).filter(|term| term.is_open())?;
         let new = || ShardCursor {
             term: term.clone(),
             next: StoredEffect::first_key(self.effect.name, 0),

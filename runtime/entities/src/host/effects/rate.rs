@@ -11,7 +11,7 @@ use regatta::{CallError, Context, ExitReason, Next, ReplyTo, Server, ServerRef};
 
 use crate::entity::Rate;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::placement::rate_name;
 use crate::time::{FOREVER, sleep};
 
@@ -56,7 +56,7 @@ fn report_no_pacer(host: &Host, name: &'static str, error: &CallError) {
         "it has a `RATE`, and `{}` does not answer: {error}; that needs the roster, or else a majority of the nodes",
         rate_name(name)
     );
-    host.occurred(Concern::Effect(name), text);
+    host.health.note_incident(Concern::Effect(name), text);
 }
 
 /// Answers each call one interval after the previous one. The call has the interval, so a deploy can change it.

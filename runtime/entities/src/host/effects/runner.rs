@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 use super::attempt::settle;
 use super::queues::{Look, Queues};
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
 use crate::host::outbox::state::POLL_EVERY;
 use crate::store::StoreError;
@@ -48,7 +48,7 @@ pub(crate) async fn run(host: Arc<Host>, name: &'static str) {
             biased;
             Some((looks, pages)) = OptionFuture::from(reading.as_mut()) => {
                 reading = None;
-                queues.take_pages(looks, host.noted(Concern::Reads, pages).unwrap_or_default());
+                queues.take_pages(looks, host.health.note_store(Concern::Reads, pages).unwrap_or_default());
             }
             Some(ended) = attempts.next() => queues.end(ended),
             () = new.added.notified(), if !is_reading => {}

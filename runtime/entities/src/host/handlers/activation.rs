@@ -13,7 +13,7 @@ use super::failure::failure;
 use super::live::{Live, Step};
 use super::timers::{TIMER_RETRY, wake};
 use crate::entity::Entity;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::health::usage::Usage;
 use crate::host::terms::job::{ActiveEntity, Job, Outcome, Responder, Ticket, Work, bytes_of};
 use crate::host::terms::spans::{self, Activity};
@@ -88,7 +88,7 @@ impl<E: Entity> Handler for Activated<E> {
                 .map_or_else(|| Some(!was_queued || responder.is_awaited()), ListedCall::begin)
             {
                 Some(true) => {}
-                Some(false) => return host.figures.abandoned.add(1),
+                Some(false) => return host.health.figures.abandoned.add(1),
                 None => return,
             }
 
@@ -98,14 +98,15 @@ impl<E: Entity> Handler for Activated<E> {
                 let is_delivery = matches!(work, Work::Deliver(_));
                 let stepped = step(&mut self.live, entity, work, self.call_time).await;
                 let now = host.now();
-                host.busiest.note(entity, &mut self.usage, begun, now);
+                host.health.busiest.note(entity, &mut self.usage, begun, now);
                 self.call_time = if is_delivery { Duration::ZERO } else { self.call_time + (now - begun) };
 
                 // The writes of an entity are committed together, so they must not pile up.
                 let rows = stepped.as_ref().map_or(0, |step| step.writes.len() as u64);
                 let earlier_rows = entity.uncommitted_rows.value();
                 let fits = || {
-                    earlier_rows + rows <= host.batch_rows.value() && entity.bytes() <= UNCOMMITTED_BYTES_MAX
+                    earlier_rows + rows <= host.terms.batch_rows.value()
+                        && entity.bytes() <= UNCOMMITTED_BYTES_MAX
                 };
                 if rows == 0 || earlier_rows == 0 || fits() {
                     return conclude(stepped, ticket, responder, listed);
@@ -165,8 +166,8 @@ async fn step<E: Entity>(
     let term = &entity.term;
     let host = &term.host;
     // Jobs that were small when the shard took them can have large outcomes.
-    if host.figures.queued_bytes.value() / 2 > host.settings.queued_bytes_max {
-        host.figures.overloaded.add(1);
+    if host.health.figures.queued_bytes.value() / 2 > host.settings.queued_bytes_max {
+        host.health.figures.overloaded.add(1);
         return Err(Answer::Overloaded);
     }
 
@@ -201,7 +202,7 @@ async fn load(entity: &ActiveEntity) -> Result<Option<Vec<u8>>, Answer> {
     let host = &entity.term.host;
     let Some(store) = host.store() else { return Ok(None) };
     let loaded = store.load(host.kind, entity.term.shard, &entity.key).await;
-    host.noted(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
+    host.health.note_store(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
 }
 
 /// Fails a call. Puts a timer off, with the record as it is, so that it does not stay ahead of all others.
@@ -211,7 +212,7 @@ fn unreadable(entity: &ActiveEntity, record: Vec<u8>, why: &str, is_call: bool) 
         return Err(Answer::Failed(reason));
     }
 
-    entity.term.host.occurred(Concern::Timer, reason.escape_debug().collect());
+    entity.term.host.health.note_incident(Concern::Timer, reason.escape_debug().collect());
     let due_us = Some(unix_us_in(&entity.term.host.runtime, TIMER_RETRY));
     let change = Change { key: entity.key.clone(), record: Some(record.into()), due_us };
     Ok(Step { change: Some(change), ..Step::default() })
@@ -238,7 +239,7 @@ fn pass_on(mut outcome: Outcome) {
         && change.is_none()
         && writes.is_empty()
         && uncommitted == 0
-        && !host.concerns.has(Concern::Rival)
+        && !host.health.findings.has(Concern::Rival)
         && host.node.has_lease();
     if settings.store.is_none() || reads_on_lease {
         return outcome.release();

@@ -11,7 +11,7 @@ use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Origin, Step};
 use crate::entity::{Entity, StoredReply};
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
 use crate::host::outbox::state::BACK_OFF_MAX;
 use crate::host::terms::care::noted_attempt;
@@ -148,7 +148,7 @@ impl Delivery {
             progress.passed += 1;
             bytes += bytes_of(&step.writes[writes_before..]);
             if bytes >= READ_BYTES
-                || step.writes.len() as u64 >= host.batch_rows.value()
+                || step.writes.len() as u64 >= host.terms.batch_rows.value()
                 || host.now() >= until
             {
                 break;
@@ -171,8 +171,9 @@ async fn handle_with_care<E: Entity>(
 ) -> Option<Result<Handled, Undone>> {
     let term = &entity.term;
     let host = &term.host;
-    let about =
-        || format!("a message from `{}` to {}", sender.to_string().escape_debug(), host.the(&entity.key));
+    let about = || {
+        format!("a message from `{}` to {}", sender.to_string().escape_debug(), host.describe(&entity.key))
+    };
     host.note_interruption(message.notes.interruptions, about);
 
     let interruptions = host.interruptions(message.notes.interruptions);
@@ -180,7 +181,7 @@ async fn handle_with_care<E: Entity>(
         message.notes.interruptions = interruptions;
         return Some(Err(Undone::Failed(format!(
             "{} has a message that is not run: {reason}",
-            host.the(&entity.key)
+            host.describe(&entity.key)
         ))));
     }
 
@@ -236,7 +237,7 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
                 "a message from {} is parked: {reason}; see `entity parked {}`, and retry or drop it",
                 pair.sender, host.kind
             );
-            host.occurred(Concern::Parked, text.escape_debug().collect());
+            host.health.note_incident(Concern::Parked, text.escape_debug().collect());
             return None;
         }
     };
@@ -250,7 +251,7 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
                 failure.reason.escape_debug(),
                 host.argument(pair.receiver)
             );
-            host.occurred(Concern::Message, text);
+            host.health.note_incident(Concern::Message, text);
             None
         }
         failure => {
@@ -266,7 +267,7 @@ fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage 
     let is_retried = attempts < host.settings.outbox.message_attempts
         && message.notes.interruptions.reason_to_park().is_none();
     if !is_retried {
-        host.outbox_figures.parked.add(1);
+        host.health.outbox_figures.parked.add(1);
     }
 
     let retry_us = is_retried.then(|| unix_us_in(&host.runtime, host.back_off(attempts)));

@@ -61,7 +61,7 @@ pub(crate) fn caught<T>(work: impl Future<Output = T>) -> impl Future<Output = R
 pub(crate) fn failure(entity: &ActiveEntity, reason: &str) -> String {
     let host = &entity.term.host;
     let text = format!("the {} `{}` {}", host.kind, entity.key, shortened(reason));
-    host.failed(&text);
+    host.health.note_failure(&text);
     spans::note_failure();
     text
 }

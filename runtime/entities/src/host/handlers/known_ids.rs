@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::Page;
 use crate::host::terms::job::ActiveEntity;
 use crate::outbox::{StoredRequest, keys_under};
@@ -65,7 +65,7 @@ pub(crate) async fn read_committed(
         return Err(Answer::Moving);
     }
 
-    let pages = term.host.noted(Concern::Reads, term.host.read(spans, bytes_max).await);
+    let pages = term.host.health.note_store(Concern::Reads, term.host.read(spans, bytes_max).await);
     pages.map_err(|error| Answer::Store(error.to_string()))
 }
 

@@ -81,7 +81,7 @@ impl<E: Entity> Live<E> {
             Recall::New => {}
             Recall::Replied(reply) => return Ok(Step { reply: reply.to_vec(), ..Step::default() }),
             Recall::Forgotten { horizon_us } => {
-                host.figures.forgotten.add(1);
+                host.health.figures.forgotten.add(1);
                 return Err(Answer::Forgotten { horizon_us });
             }
         }
@@ -303,7 +303,7 @@ impl<E: Entity> Live<E> {
     pub(crate) fn delete(&mut self, entity: &ActiveEntity) -> Step {
         let term = &entity.term;
         let mut step = Step { change: Some(self.expire(entity)), ..Step::default() };
-        term.host.note_timers_changed(&entity.key);
+        term.host.health.findings.timers_changed(&entity.key);
         if !term.host.settings.outbox.projections.is_empty() {
             let mark = StoredEvent::of_mark(&Mark::Removed(Some(entity.key.to_string())), term.host.now_us());
             step.writes.push(term.write(Table::Events, Vec::new(), Some(encode(&mark))));

@@ -43,7 +43,7 @@ impl Once {
                 return Ok(Step { reply: first.reply, ..Step::default() });
             }
             Some(_) => {
-                host.figures.failures.add(1);
+                host.health.figures.failures.add(1);
                 return Err(Answer::IdReused);
             }
             None => {}
@@ -51,7 +51,7 @@ impl Once {
         if entity.term.notes.lock().request_bytes.values().sum::<u64>()
             >= host.settings.outbox.request_bytes_max
         {
-            host.figures.overloaded.add(1);
+            host.health.figures.overloaded.add(1);
             return Err(Answer::Overloaded);
         }
 

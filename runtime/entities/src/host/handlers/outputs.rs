@@ -9,7 +9,7 @@ use regatta::telemetry::TraceContext;
 use super::failure::Undone;
 use crate::entity::Output;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::terms::job::{ActiveEntity, bytes_of};
 use crate::outbox::{Address, EffectNotes, Pair, StoredEffect, StoredEvent, StoredMessage};
 use crate::placement::{Layout, shard_of};
@@ -98,7 +98,7 @@ pub(crate) async fn stage(
         writes.push(write);
     }
 
-    host.outbox_figures.backlog.add(waiting);
+    host.health.outbox_figures.backlog.add(waiting);
     Ok(writes)
 }
 
@@ -124,11 +124,11 @@ impl Ids<'_> {
 pub(crate) fn check_room(host: &Host, outputs: &[Output]) -> Result<(), Undone> {
     match &host.outbox {
         Some(outbox)
-            if host.outbox_figures.backlog.value() >= host.settings.outbox.backlog_max
+            if host.health.outbox_figures.backlog.value() >= host.settings.outbox.backlog_max
                 && outputs.iter().any(waits) =>
         {
             outbox.recount.notify_one();
-            host.figures.overloaded.add(1);
+            host.health.figures.overloaded.add(1);
             Err(Undone::Backlog)
         }
         _ => Ok(()),
@@ -189,7 +189,7 @@ async fn receiver(host: &Host, kind: &str) -> Result<(Arc<str>, u32), Undone> {
         )
         .into());
     }
-    let enabled = host.noted(Concern::Reads, host.outbox_store().enabled().await);
+    let enabled = host.health.note_store(Concern::Reads, host.outbox_store().enabled().await);
     let enabled = enabled.map_err(|error| Undone::Store(error.to_string()))?;
     let Some((_, shards)) = enabled.into_iter().find(|(other, _)| other == kind) else {
         return Err(format!(

@@ -11,7 +11,6 @@ use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
 use crate::entity::Entity;
 use crate::host::alarm;
-use crate::host::health::concerns::Concern;
 use crate::host::health::stuck::watched;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::terms::care::{in_turn, noted_attempt};
@@ -115,15 +114,15 @@ async fn fire<E: Entity>(
 ) -> Option<()> {
     let host = &entity.term.host;
     let mut notes = live.record.timer_notes.get(name).cloned().unwrap_or_default();
-    let about = || format!("the timer `{}` of {}", name.escape_debug(), host.the(&entity.key));
+    let about = || format!("the timer `{}` of {}", name.escape_debug(), host.describe(&entity.key));
     host.note_interruption(notes.interruptions, about);
     notes.interruptions = host.interruptions(notes.interruptions);
 
     // It stays due now and then, so that each owner reports it.
     if let Some(reason) = notes.interruptions.reason_to_park() {
         let remedy = host.timer_remedy(&entity.key);
-        host.occurred(
-            Concern::Timer,
+        host.health.note_timer_incident(
+            &entity.key,
             format!("{} is parked: {reason}; {remedy}, and retry or cancel it", about()),
         );
         put_off(live, entity, name, notes, TIMER_RETRY);
@@ -155,7 +154,7 @@ async fn fire<E: Entity>(
         Err(Undone::Store(_) | Undone::Backlog) => put_off(live, entity, name, notes, TIMER_WAIT),
         Err(Undone::Failed(reason)) => {
             let remedy = host.timer_remedy(&entity.key);
-            host.occurred(Concern::Timer, format!("{}; {remedy}", reason.escape_debug()));
+            host.health.note_timer_incident(&entity.key, format!("{}; {remedy}", reason.escape_debug()));
             notes.attempts = notes.attempts.saturating_add(1);
             notes.error = Some(reason);
             put_off(live, entity, name, notes, TIMER_RETRY);

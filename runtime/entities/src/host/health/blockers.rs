@@ -46,11 +46,11 @@ impl Blockers {
 
     /// Why a key is refused, if it is.
     pub(crate) fn refusal(host: &Host, key: &str) -> Option<String> {
-        let known = host.blockers.known.lock();
+        let known = host.health.blockers.known.lock();
         if known.is_empty() {
             return None;
         }
-        Some(format!("{} {}", host.the(key), known.get(&label(host.kind, key))?.reason(host.now())?))
+        Some(format!("{} {}", host.describe(key), known.get(&label(host.kind, key))?.reason(host.now())?))
     }
 
     /// A sentence about the keys that are refused, if there are any.

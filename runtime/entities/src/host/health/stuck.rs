@@ -16,7 +16,7 @@ use crate::time::sleep;
 
 /// The handlers of a host that wait for something. An entity has at most one.
 #[derive(Default)]
-pub(crate) struct Waiting(Mutex<Table>);
+pub(crate) struct SlowHandlers(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
@@ -27,7 +27,7 @@ struct Table {
 
 /// Lists a handler until it is dropped, also by the end of its process.
 struct Listed<'a> {
-    waiting: &'a Waiting,
+    waiting: &'a SlowHandlers,
     number: u64,
 }
 
@@ -49,7 +49,7 @@ pub(crate) async fn watched<T>(
 
 async fn wait_for<T>(entity: &ActiveEntity, handler: Pin<&mut impl Future<Output = T>>) -> Result<T, String> {
     let host = &entity.term.host;
-    let _listed = host.waiting.list(entity.key.clone(), host.runtime.clock().now());
+    let _listed = host.health.slow_handlers.list(entity.key.clone(), host.runtime.clock().now());
 
     // Without a store, there is no state to return to.
     let Some(limit) = host.settings.handler_timeout.filter(|_| host.store().is_some()) else {
@@ -62,7 +62,7 @@ async fn wait_for<T>(entity: &ActiveEntity, handler: Pin<&mut impl Future<Output
     }
 }
 
-impl Waiting {
+impl SlowHandlers {
     /// A sentence about those that have waited too long, if there are any.
     pub(crate) fn stuck(&self, kind: &str, now: Instant) -> Option<String> {
         let table = self.0.lock();
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn the_oldest_stuck_handler_is_named_and_the_others_are_counted() {
-        let waiting = Waiting::default();
+        let waiting = SlowHandlers::default();
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let first = waiting.list("a\nb".into(), at(0));

@@ -16,7 +16,7 @@ use tokio::task::unconstrained;
 use super::position::Position;
 use crate::host::Host;
 use crate::host::handlers::delivery::Progress;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES, READ_ROWS};
 use crate::host::outbox::state::ERROR_PAUSE;
 use crate::host::shards::shard::{KeyRequest, Shard};
@@ -129,7 +129,7 @@ impl Inboxes {
         for key in keys {
             if self.open.contains(&key) {
                 self.named_again.insert(key);
-            } else if let Some(term) = self.host.term(shard_of(&key, self.host.layout.shards)) {
+            } else if let Some(term) = self.host.terms.of(shard_of(&key, self.host.layout.shards)) {
                 self.open.insert(key.clone());
                 round.push(Inbox { term, position: Position::new(&key), key, rows_max: DELIVERY_FIRST });
             }
@@ -152,7 +152,7 @@ impl Inboxes {
         let begun = host.now();
         let revisions: Vec<_> = round.iter().map(|inbox| inbox.term.revision()).collect();
         let pages = host.read(round.iter().map(span).collect(), READ_BYTES.min(self.bytes_max())).await;
-        let Ok(pages) = host.noted(Concern::Reads, pages) else {
+        let Ok(pages) = host.health.note_store(Concern::Reads, pages) else {
             round.into_iter().for_each(|inbox| self.wait(inbox));
             return sleep(&host.runtime, ERROR_PAUSE).await;
         };
@@ -226,7 +226,7 @@ impl Inboxes {
             Some(Answer::Reply(progress)) => progress,
             Some(Answer::Overloaded) => return self.wait(inbox),
             Some(Answer::Failed(reason)) => {
-                self.host.occurred(Concern::Message, reason.escape_debug().collect());
+                self.host.health.note_incident(Concern::Message, reason.escape_debug().collect());
                 return self.close(&inbox);
             }
             _ => return self.close(&inbox),

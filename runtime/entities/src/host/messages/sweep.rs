@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::mpsc::Sender;
 
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
 use crate::host::outbox::state::POLL_EVERY;
 use crate::outbox::{Pair, key_after, keys_from};
@@ -29,7 +29,8 @@ pub(crate) async fn run(host: Arc<Host>, found: Sender<String>) {
 
 /// Goes through all open shards side by side, as fast as the reader of inboxes takes their keys. Returns the time of its reads.
 async fn pass(host: &Host, found: &Sender<String>) -> Duration {
-    let mut places: Vec<(u32, Vec<u8>)> = host.terms().iter().map(|term| (term.shard, Vec::new())).collect();
+    let mut places: Vec<(u32, Vec<u8>)> =
+        host.terms.all().iter().map(|term| (term.shard, Vec::new())).collect();
     let mut reading = Duration::ZERO;
 
     while !places.is_empty() {
@@ -38,7 +39,8 @@ async fn pass(host: &Host, found: &Sender<String>) -> Duration {
             .iter()
             .map(|(shard, first)| Span::new(Table::Messages, *shard, keys_from(first.clone()), max));
         let begun = host.now();
-        let Ok(pages) = host.noted(Concern::Reads, host.read(spans.collect(), READ_BYTES).await) else {
+        let Ok(pages) = host.health.note_store(Concern::Reads, host.read(spans.collect(), READ_BYTES).await)
+        else {
             break;
         };
         reading += host.now() - begun;
@@ -53,7 +55,7 @@ async fn pass(host: &Host, found: &Sender<String>) -> Duration {
                     }
                     None => {
                         first = key_after(&row.key);
-                        host.occurred(
+                        host.health.note_incident(
                             Concern::Message,
                             format!("its key in shard {shard} of `{}` is damaged", host.kind),
                         );

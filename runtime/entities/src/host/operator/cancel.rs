@@ -195,7 +195,7 @@ pub(crate) async fn edit_timers<'a>(
     let Some(mut record) = editor.load(key).await? else { return Ok(0) };
     let count = change_all(&mut record);
     editor.commit(Some(record.change(&key.into(), &editor.host.runtime)), Vec::new()).await?;
-    editor.host.note_timers_changed(key);
+    editor.host.health.findings.timers_changed(key);
     Ok(count)
 }
 
@@ -226,7 +226,7 @@ fn is_spared(filter: &Filter, row: &Row) -> bool {
 
 fn note_cancelled(editor: &Editor<'_>, key: &str, count: u64) {
     if count > 0 {
-        editor.host.outbox_figures.cancelled.add(count as usize);
+        editor.host.health.outbox_figures.cancelled.add(count as usize);
         tracing::warn!(
             kind = editor.kind.name,
             count,

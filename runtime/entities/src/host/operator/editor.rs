@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use crate::error::Cause;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{RowScan, StoredKind};
 use crate::host::shards::opener::claim_in_store;
 use crate::host::shards::shard::{Hold, KeyRequest, Shard};
@@ -77,7 +77,7 @@ impl<'a> Editor<'a> {
 
     /// Whether the kind has the tables of an outbox.
     pub(crate) const fn has_tables(&self) -> bool {
-        self.host.has_tables || matches!(self.fence, Fence::Claim { .. })
+        self.host.tables.exist || matches!(self.fence, Fence::Claim { .. })
     }
 
     /// Whether the owner of the shard handles its messages and effects.
@@ -117,7 +117,7 @@ impl<'a> Editor<'a> {
                         format!("its handler can be ended with `entity stop {}`", self.host.argument(key));
                     return Err(OperationError::Interrupted(format!(
                         "{} is busy; {remedy}",
-                        self.host.the(key)
+                        self.host.describe(key)
                     )));
                 }
                 _ => return Err(moving()),
@@ -268,7 +268,7 @@ async fn commit_in_term(term: &Arc<Term>, change: Option<Change>, writes: Vec<Wr
         let reason = writer
             .refusal()
             .map(|refusal| refusal.reason.clone())
-            .or_else(|| term.host.concerns.text(Concern::Writes));
+            .or_else(|| term.host.health.findings.text(Concern::Writes));
         return Err(reason.map_or_else(moving, OperationError::Interrupted));
     }
 

@@ -36,9 +36,9 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     editor
         .commit(Some(Change { key: key.into(), record: None, due_us: None }), Vec::from_iter(add_mark))
         .await?;
-    host.note_timers_changed(key);
+    host.health.findings.timers_changed(key);
     if !editor.has_tables() {
-        host.outbox_figures.erased.add(1);
+        host.health.outbox_figures.erased.add(1);
         return Ok(Done { changed, projections: Vec::new() });
     }
 
@@ -66,7 +66,7 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     };
     editor.edit(Table::Events, first_mark..StoredEvent::key(head), without_key).await?;
 
-    host.outbox_figures.erased.add(1);
+    host.health.outbox_figures.erased.add(1);
     tracing::info!(kind = editor.kind.name, shard = editor.shard, changed, "a key was erased");
     Ok(Done { changed, projections })
 }

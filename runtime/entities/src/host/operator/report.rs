@@ -8,13 +8,13 @@ use crate::store::erased::AnyStore;
 
 impl Reporter for Host {
     fn report(&self, report: &mut Report) {
-        self.figures.report(report, self.kind, self.open.lock().len());
-        if self.has_tables {
-            self.outbox_figures.report(report, self.kind);
+        self.health.figures.report(report, self.kind, self.terms.shards().len());
+        if self.tables.exist {
+            self.health.outbox_figures.report(report, self.kind);
         }
         let of_store = self.store().map(AnyStore::concerns).unwrap_or_default();
         let of_store = of_store.into_iter().map(|text| format!("the store of `{}`: {text}", self.kind));
-        for text in self.concerns.sentences().into_iter().chain(of_store) {
+        for text in self.health.findings.sentences().into_iter().chain(of_store) {
             report.concern("entities", text);
         }
     }

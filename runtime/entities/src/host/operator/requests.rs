@@ -15,7 +15,7 @@ use super::waiting::Listing;
 use crate::error::Cause;
 use crate::host::Host;
 use crate::host::health::blockers::Blockers;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::health::usage::{KEYS_MAX, row_of};
 use crate::host::projections::projector::{Projector, Reason};
 use crate::host::projections::status::list_projections;
@@ -33,8 +33,8 @@ impl EntityDesk for Host {
 
     fn busiest(&self) -> Vec<KeyUsage> {
         let now = self.now();
-        let mut rows = self.busiest.report(self.kind, now);
-        for (key, waited) in self.waiting.longest(now, KEYS_MAX) {
+        let mut rows = self.health.busiest.report(self.kind, now);
+        for (key, waited) in self.health.slow_handlers.longest(now, KEYS_MAX) {
             let row = row_of(&mut rows, self.kind, &key);
             row.longest_ns = row.longest_ns.max(waited.as_nanos() as u64);
             row.queue = row.queue.max(1);
@@ -93,7 +93,7 @@ impl Host {
             _ if request.dry_run => {}
             EntityAction::Delete => drop(self.work(&key, Work::Delete).await?),
             _ => {
-                self.blockers.forget(self.kind, &key);
+                self.health.blockers.forget(self.kind, &key);
                 report.process.map(|pid| self.runtime.kill(pid.into()));
             }
         }
@@ -169,7 +169,7 @@ impl Host {
             return listing.waiting(&request.after).await;
         }
 
-        if kind.name == self.kind && !self.has_tables {
+        if kind.name == self.kind && !self.tables.exist {
             self.check_outbox("messages")
                 .map_err(|why| OperationError::Refused(format!("`{}` {why}", self.kind)))?;
         }
@@ -209,7 +209,8 @@ impl Host {
         let key = &request.key;
         let mut report = self.locate(key)?;
         let found = self.find(key).await.ok().flatten();
-        report.handler_ns = self.waiting.of(key, self.now()).map(|waited| waited.as_nanos() as u64);
+        report.handler_ns =
+            self.health.slow_handlers.of(key, self.now()).map(|waited| waited.as_nanos() as u64);
         report.trouble = Blockers::refusal(self, key);
         if let Some((pid, entity)) = &found {
             report.process = Some((*pid).into());
@@ -229,7 +230,7 @@ impl Host {
             Record::decode(&bytes).map_err(|why| format!("its record cannot be read: {why}"))
         };
         match record.and_then(|bytes| bytes.map(decode).transpose()) {
-            Ok(Some(record)) => self.describe(&mut report, &record, payloads.then_some(request.offset)),
+            Ok(Some(record)) => self.add_record(&mut report, &record, payloads.then_some(request.offset)),
             Ok(None) => {}
             Err(why) if payloads => return Err(why),
             Err(why) => report.trouble = Some(why),
@@ -237,7 +238,7 @@ impl Host {
         Ok(report)
     }
 
-    fn describe(&self, report: &mut EntityReport, record: &Record, state_from: Option<u64>) {
+    fn add_record(&self, report: &mut EntityReport, record: &Record, state_from: Option<u64>) {
         let now_us = self.runtime.clock().unix_us().cast_signed();
         report.version = Some(record.version);
         report.state_bytes = record.state.len() as u64;
@@ -284,7 +285,10 @@ impl Host {
             Ok(_) => Err(MOVING.to_owned()),
             Err(_) => Err(format!(
                 "{}; it may have happened",
-                self.concerns.text(Concern::Writes).unwrap_or_else(|| "the store has failed".to_owned())
+                self.health
+                    .findings
+                    .text(Concern::Writes)
+                    .unwrap_or_else(|| "the store has failed".to_owned())
             )),
         }
     }

@@ -60,7 +60,7 @@ impl OperationServer {
         if self.operations.values().filter(|progress| matches!(*progress.borrow(), Progress::Running)).count()
             >= RUNNING_MAX
         {
-            self.host.figures.overloaded.add(1);
+            self.host.health.figures.overloaded.add(1);
             return Err(Progress::Interrupted("too many operations are under way".to_owned()));
         }
 
@@ -184,7 +184,7 @@ async fn run(host: &Host, request: &Request) -> Edited<Done> {
 
 async fn editor_for<'a>(host: &'a Host, request: &Request) -> Edited<Editor<'a>> {
     if request.kind == host.kind {
-        if !host.has_tables && host.stored_kinds().await?.iter().any(|kind| kind.name == host.kind) {
+        if !host.tables.exist && host.stored_kinds().await?.iter().any(|kind| kind.name == host.kind) {
             let text = format!(
                 "`{}` has got its outbox after node `{}` has started; restart that node",
                 host.kind,
@@ -192,7 +192,7 @@ async fn editor_for<'a>(host: &'a Host, request: &Request) -> Edited<Editor<'a>>
             );
             return Err(OperationError::Refused(text));
         }
-        let term = host.term(shard_for(request, host.layout.shards)).filter(|term| term.is_open());
+        let term = host.terms.of(shard_for(request, host.layout.shards)).filter(|term| term.is_open());
         return Ok(Editor::of_term(host, term.ok_or_else(moving)?));
     }
 

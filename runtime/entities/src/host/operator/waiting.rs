@@ -232,7 +232,7 @@ impl Listing<'_> {
         }
 
         let is_own = self.kind.name == host.kind;
-        if is_own && host.term(shard).is_some_and(|term| term.attempts.lock().contains_key(&row.key)) {
+        if is_own && host.terms.of(shard).is_some_and(|term| term.attempts.lock().contains_key(&row.key)) {
             work.set_state(WorkState::Running);
         } else if let Some(reason) = effect.notes.interruptions.reason_to_park() {
             return Some(parked(work, reason));

@@ -96,7 +96,7 @@ impl Heads {
 
     /// Hosts that have never had a reader get none. The first build of a projection reads before there is a query server.
     fn ask_for_hints(&self, host: &Host) {
-        if let Some(query_server) = host.query_server.get()
+        if let Some(query_server) = host.servers.query.get()
             && !self.has_asked_for_hints.swap(true, SeqCst)
             && let Err(error) = host.runtime.join_group(readers_group(host.kind), *query_server)
         {

@@ -13,6 +13,17 @@ use crate::host::Host;
 use crate::host::settings::OutboxSettings;
 use crate::protocol::{Hint, is_key};
 
+/// The tables of the outbox in the store. A kind keeps them if a later build has no outbox.
+#[derive(Default)]
+pub(crate) struct Tables {
+    /// Whether the kind had them when this host started.
+    pub(crate) exist: bool,
+    /// Tells that it has got them since.
+    pub(crate) added: Notify,
+    /// The names of the kinds that were found to have them.
+    pub(super) kinds: Mutex<BTreeSet<&'static str>>,
+}
+
 pub(crate) struct Outbox {
     /// The kinds that were found to have an outbox in this store, with their numbers of shards.
     pub(crate) receivers: Mutex<BTreeMap<Arc<str>, u32>>,
@@ -36,6 +47,12 @@ pub(crate) struct NewEffects {
     /// The least key in each shard.
     pub(crate) first_keys: Mutex<BTreeMap<u32, Vec<u8>>>,
     pub(crate) added: Notify,
+}
+
+impl Tables {
+    pub(crate) fn new(exist: bool) -> Self {
+        Self { exist, ..Self::default() }
+    }
 }
 
 impl Outbox {
@@ -88,7 +105,7 @@ impl Host {
     }
 
     pub(crate) fn take_hint(&self, hint: Hint) {
-        let Some(outbox) = &self.outbox else { return self.got_tables.notify_one() };
+        let Some(outbox) = &self.outbox else { return self.tables.added.notify_one() };
         let room = HINTED_MAX.saturating_sub(outbox.hinted.lock().len());
         match hint {
             Hint::Heads(heads) => outbox.heads.raise(&heads),
@@ -96,7 +113,7 @@ impl Host {
                 outbox.add_hinted(keys.into_iter().filter(|key| is_key(key)));
             }
             Hint::Messages(_) => {
-                self.outbox_figures.hints_lost.add(1);
+                self.health.outbox_figures.hints_lost.add(1);
                 outbox.sweep.notify_one();
             }
         }

@@ -17,7 +17,7 @@ use crate::host::Host;
 use crate::host::alarm;
 use crate::host::commits::committer;
 use crate::host::handlers::activation::Activate;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::operator::server::OperationServer;
 use crate::host::peers::peer_server::PeerServer;
 use crate::host::peers::reach::{self, BackOff};
@@ -107,7 +107,7 @@ impl Balancer {
             ServerOptions { label: Some(format!("steward of {}", host.kind)), ..ServerOptions::default() };
         let peer_server = runtime.spawn_server::<PeerServer>(options, host.clone()).pid();
         ctx.link(peer_server);
-        host.peer_server.get_or_init(|| peer_server);
+        host.servers.peer.get_or_init(|| peer_server);
 
         if host.store().is_some() {
             ctx.link(QueryServer::spawn(&host));
@@ -164,27 +164,31 @@ impl Balancer {
         let is_leaving = readiness.reasons().contains(&NotReady::Leaving);
         let disagreement = self.host.layout.disagreement(&self.host.runtime, self.host.kind);
         let now = self.host.now();
-        if self.host.blockers.take_given_up() {
+        if self.host.health.blockers.take_given_up() {
             self.rests_until = now + self.back_off.next(now);
             self.back_off.ended(self.rests_until);
         }
 
         // Without a store, its shards have ended with the lease. With one, the prober decides.
         let has_no_lease = self.host.store().is_none() && !self.host.node.has_lease();
-        let cannot_serve = self.host.concerns.has(Concern::Cut) || has_no_lease || now < self.rests_until;
+        let cannot_serve =
+            self.host.health.findings.has(Concern::Cut) || has_no_lease || now < self.rests_until;
         let steps_down = is_leaving || disagreement.is_some() || cannot_serve;
-        self.host.concerns.set(Concern::Disagreement, disagreement);
-        self.host.concerns.set(Concern::Stuck, self.host.waiting.stuck(self.host.kind, now));
-        self.host.concerns.set(Concern::Refused, self.host.blockers.concern(now));
-        self.host.concerns.expire(now);
+        self.host.health.findings.set(Concern::Disagreement, disagreement);
+        self.host
+            .health
+            .findings
+            .set(Concern::Stuck, self.host.health.slow_handlers.stuck(self.host.kind, now));
+        self.host.health.findings.set(Concern::Refused, self.host.health.blockers.concern(now));
+        self.host.health.findings.expire(now);
         self.set_member(readiness.is_ready() && !steps_down);
 
         if cannot_serve {
             // Their calls would not be committed anyway.
-            self.host.terms().iter().for_each(|term| term.end());
+            self.host.terms.all().iter().for_each(|term| term.end());
         }
         if steps_down {
-            self.host.concerns.set(Concern::NoOwner, None);
+            self.host.health.findings.set(Concern::NoOwner, None);
             self.shards.iter_mut().for_each(|shard| shard.is_closing = shard.process.is_some());
         }
         let is_settled = steps_down || self.follow_plan();
@@ -270,7 +274,7 @@ impl Balancer {
             0 => format!("the shard {} has no owner that this node reaches", first.name),
             more => format!("the shard {} and {more} more have no owner that this node reaches", first.name),
         });
-        self.host.concerns.set(Concern::NoOwner, text);
+        self.host.health.findings.set(Concern::NoOwner, text);
     }
 
     fn ask_for(&self, shard: u32) -> Pid {

@@ -23,7 +23,7 @@ pub(crate) async fn wait_for_shards(hosts: &[Arc<Host>]) {
 fn is_settled(host: &Host) -> bool {
     (0..host.layout.shards).all(|shard| match host.node.whereis_global_pid(&shard_name(host.kind, shard)) {
         Some(owner) if owner.incarnation() == host.runtime.incarnation() => {
-            host.term(shard).is_some_and(|term| term.is_open())
+            host.terms.of(shard).is_some_and(|term| term.is_open())
         }
         owner => owner.is_some(),
     })

@@ -27,22 +27,21 @@ pub(crate) fn give_up(host: &Host, blocked: &Blocked) {
         .filter(|(label, _)| label.starts_with(&prefix))
         .map(|(label, pid)| (label.to_owned(), pid))
         .collect();
-    host.blockers.note(culprits.clone(), host.now());
+    host.health.blockers.note(culprits.clone(), host.now());
     for peer_server in peer_servers.iter().filter(|_| !culprits.is_empty()) {
         let told = Question::Blocked(culprits.clone());
         let _again_in_a_second =
             runtime.cast(&ServerRef::<PeerServer>::from_pid(*peer_server), told).now_or_never();
     }
 
-    if host.blockers.has_given_up.swap(true, Ordering::SeqCst) {
+    if host.health.blockers.has_given_up.swap(true, Ordering::SeqCst) {
         return;
     }
     tracing::warn!(kind = host.kind, "every worker is blocked, so the node gives its shards to other hosts");
     if let Some(balancer) = runtime.whereis(balancer_name(host.kind)) {
         runtime.leave_group(host.layout.group(host.kind), balancer);
     }
-    host.terms().iter().for_each(|term| term.end());
-    host.open.lock().clear();
+    host.terms.end_all();
 
     for name in (0..host.layout.shards).map(|shard| shard_name(host.kind, shard)) {
         // Killed, so that it claims nothing when a worker is free again.

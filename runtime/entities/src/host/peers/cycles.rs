@@ -49,7 +49,7 @@ impl Nesting {
         timeout: Duration,
     ) -> Result<Answer, CallError> {
         let host = &self.caller.term.host;
-        let peer_server = *host.peer_server.get().expect("it starts before any shard");
+        let peer_server = *host.servers.peer.get().expect("it starts before any shard");
         let from = Place { peer_server, kind: host.kind.to_owned(), key: self.caller.key.to_string() };
         let to = Place { peer_server: self.peer_server, kind: self.kind.to_owned(), key: key.to_owned() };
 
@@ -100,8 +100,8 @@ async fn find(host: &Host, from: &Place, to: &Place, id: RequestId) -> Option<St
 }
 
 async fn waiters_of(host: &Host, place: &Place, to: &Place, id: RequestId) -> Vec<Waiter> {
-    if host.peer_server.get() == Some(&place.peer_server) {
-        return host.waiters.of(&place.key, to, id);
+    if host.servers.peer.get() == Some(&place.peer_server) {
+        return host.terms.waiters.of(&place.key, to, id);
     }
     match peer_server::ask(
         host,

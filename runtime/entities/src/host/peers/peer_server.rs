@@ -97,10 +97,10 @@ impl PeerServer {
     fn answer(&self, question: Question) -> Reply {
         let host = &self.host;
         match question {
-            Question::Waiters { key, to, id } => return Reply::Waiters(host.waiters.of(&key, &to, id)),
+            Question::Waiters { key, to, id } => return Reply::Waiters(host.terms.waiters.of(&key, &to, id)),
             Question::Probe => return Reply::Reaches(false),
             Question::Withdraw { key, id, path } => waiters::withdraw(host, &key, id, &path),
-            Question::Blocked(culprits) => host.blockers.note(culprits, host.now()),
+            Question::Blocked(culprits) => host.health.blockers.note(culprits, host.now()),
         }
         Reply::Done
     }

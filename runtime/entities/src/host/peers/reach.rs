@@ -13,7 +13,7 @@ use regatta::cluster::{NotReady, Report, Reporter};
 use super::peer_server::{self, Question, Reply};
 use crate::error::HostError;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::settings::Settings;
 use crate::store::{Scope, StoreError, StoreFuture};
 use crate::time::sleep;
@@ -81,17 +81,17 @@ pub(crate) async fn watch(host: Arc<Host>) {
             "the node has given up its shards of `{}`, because it alone does not reach the store",
             host.kind
         );
-        host.concerns.set(Concern::Cut, Some(text));
+        host.health.findings.set(Concern::Cut, Some(text));
         sleep(&host.runtime, back_off.next(host.now())).await;
 
         // If no other host is left, callers should get the store's error.
-        while host.noted(Concern::Writes, probe(&host).await).is_err()
+        while host.health.note_store(Concern::Writes, probe(&host).await).is_err()
             && !peer_server::of_other_hosts(&host).is_empty()
         {
             sleep(&host.runtime, LOOK_EVERY).await;
         }
-        host.concerns.set(Concern::Reads, None);
-        host.concerns.set(Concern::Cut, None);
+        host.health.findings.set(Concern::Reads, None);
+        host.health.findings.set(Concern::Cut, None);
         back_off.ended(host.now());
     }
 }
@@ -113,7 +113,10 @@ async fn is_cut_alone(host: &Host) -> bool {
 }
 
 async fn fails(host: &Host) -> bool {
-    if !host.concerns.has(Concern::Writes) && !host.concerns.has(Concern::Reads) && host.node.has_lease() {
+    if !host.health.findings.has(Concern::Writes)
+        && !host.health.findings.has(Concern::Reads)
+        && host.node.has_lease()
+    {
         return false;
     }
     tokio::select! {

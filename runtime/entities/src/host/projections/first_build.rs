@@ -13,7 +13,7 @@ use crate::entity::AnyProjection;
 use crate::error::HostError;
 use crate::host::Host;
 use crate::host::handlers::failure::caught;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::queries::feed;
 use crate::outbox::{Checkpoint, Cursor, Defect, TableSet, TableSetId};
@@ -56,7 +56,7 @@ async fn keep_up_to_date(host: &Host, projection: AnyProjection, behind: &Behind
     while !behind.lock().is_empty() {
         let result = match caught(look(host, &projection, &mut projector, &mut goal)).await {
             Ok(Ok(None)) => {
-                host.concerns.set(Concern::Projection(name), None);
+                host.health.findings.set(Concern::Projection(name), None);
                 behind.lock().remove(&(host.kind, name));
                 advanced_at = host.now();
                 if let Some(goal) = &mut goal {
@@ -106,7 +106,7 @@ async fn pause_unless_done(host: &Host, behind: &Behind) {
 }
 
 async fn report(host: &Host, name: &'static str, reason: String) -> Result<(), String> {
-    host.concerns.set(Concern::Projection(name), Some(reason.clone()));
+    host.health.findings.set(Concern::Projection(name), Some(reason.clone()));
     sleep(&host.runtime, POLL_EVERY).await;
     Err(reason)
 }

@@ -26,7 +26,7 @@ impl Host {
         projectors.retain(|projector| is_among(*projector, &servers));
         let owner = self.node.whereis_global_pid(&shard_name(self.kind, shard));
         if owner.is_none_or(|owner| is_among(owner, &projectors)) {
-            return self.term(shard).is_some();
+            return self.terms.of(shard).is_some();
         }
 
         let first = self.balancers().into_iter().filter(|balancer| is_among(*balancer, &projectors)).min();

@@ -10,7 +10,7 @@ use super::unused::drop_tables;
 use crate::entity::AnyProjection;
 use crate::host::Host;
 use crate::host::handlers::failure::{caught, shortened};
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::READ_ROWS;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::queries::feed;
@@ -29,7 +29,7 @@ pub(crate) async fn run(host: Arc<Host>, projection: AnyProjection) {
             continue;
         }
 
-        host.concerns.set(concern, None);
+        host.health.findings.set(concern, None);
         projector.step_down();
         if host.now() >= help_at {
             // Only the host that runs it reports.
@@ -107,7 +107,7 @@ impl<'a> Projector<'a> {
             Err(why) => Some(format!("it {why}")),
         };
         let reason = reason.map(|reason| shortened(&reason).replace(char::is_control, " "));
-        self.host.concerns.set(Concern::Projection(self.projection.name), reason.clone());
+        self.host.health.findings.set(Concern::Projection(self.projection.name), reason.clone());
 
         if !has_stepped {
             self.sets = None;
@@ -182,7 +182,7 @@ impl<'a> Projector<'a> {
         if self.store.transact(guard, statements).await? {
             let why = if let Reason::Found(why) = &reason { why } else { "an operator has asked for it" };
             tracing::info!(kind = self.host.kind, projection = name, "rebuilds a projection, because {why}");
-            self.host.outbox_figures.rebuilds.add(1);
+            self.host.health.outbox_figures.rebuilds.add(1);
         }
         Ok(())
     }
@@ -334,8 +334,11 @@ impl<'a> Projector<'a> {
             next_page_max(page_max, keys.len(), result.is_ok().then(|| self.host.now() - begun));
 
         let is_applied = result.map_err(|error| {
-            let subject =
-                if let [key] = &keys[..] { format!(" for {}", self.host.the(key)) } else { String::new() };
+            let subject = if let [key] = &keys[..] {
+                format!(" for {}", self.host.describe(key))
+            } else {
+                String::new()
+            };
             let remedy = format!(
                 "mend the cause, or use `entity rebuild {} {}`",
                 self.host.kind, self.projection.name
@@ -349,7 +352,7 @@ impl<'a> Projector<'a> {
             return Ok(None);
         }
 
-        self.host.outbox_figures.projected.add(events);
+        self.host.health.outbox_figures.projected.add(events);
         if let Some(known) = self.sets.iter_mut().flatten().find(|known| known.id == set.id) {
             known.clone_from(&next);
         }

@@ -6,7 +6,7 @@ use regatta::attach::ProjectionReport;
 
 use crate::entity::AnyProjection;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::health::outbox_figures::ProjectionFigures;
 use crate::host::outbox::rows::StoredKind;
 use crate::outbox::{Checkpoint, Defect, TableSet};
@@ -18,8 +18,8 @@ pub(crate) async fn measure_projections(host: &Host) {
     for projection in &host.settings.outbox.projections {
         let concern = Concern::ProjectionBehind(projection.name);
         if !host.runs(projection) {
-            host.outbox_figures.projections.lock().remove(projection.name);
-            host.concerns.set(concern, None);
+            host.health.outbox_figures.projections.lock().remove(projection.name);
+            host.health.findings.set(concern, None);
             continue;
         }
 
@@ -40,8 +40,8 @@ pub(crate) async fn measure_projections(host: &Host) {
         let lag = Duration::from_micros(lag_us);
         let figures =
             ProjectionFigures { lag_s: lag.as_secs(), is_incomplete: checkpoint.trouble().is_some() };
-        host.outbox_figures.projections.lock().insert(projection.name, figures);
-        host.concerns.set(concern, finding(host, projection, checkpoint, lag));
+        host.health.outbox_figures.projections.lock().insert(projection.name, figures);
+        host.health.findings.set(concern, finding(host, projection, checkpoint, lag));
     }
 }
 

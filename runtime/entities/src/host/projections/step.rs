@@ -173,7 +173,10 @@ impl<'a> Stepper<'a> {
             // The tables are rebuilt anyway.
             Err(_) if self.advance.checkpoint.notes.defect >= Some(Defect::EventSkipped) => {}
             Err(why) => {
-                return Err(Obstacle::UnreadableEvent(format!("{} {why}", self.host.the(&event.entity))));
+                return Err(Obstacle::UnreadableEvent(format!(
+                    "{} {why}",
+                    self.host.describe(&event.entity)
+                )));
             }
         }
         Ok(())
@@ -203,7 +206,7 @@ impl<'a> Stepper<'a> {
         let unreadable = |why| {
             Obstacle::Other(format!(
                 "{} {why}; deploy a build that reads it, or erase it",
-                self.host.the(&key)
+                self.host.describe(&key)
             ))
         };
         let statements = statements.map_err(unreadable)?;

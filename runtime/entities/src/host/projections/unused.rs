@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::status::is_replaced;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::outbox::{Checkpoint, TableSet, TableSetId};
 use crate::store::Sql;
 
@@ -17,7 +17,7 @@ impl UnusedSets {
     /// The owner of shard 0 does this, whichever projections it has.
     pub(crate) async fn drop_expired(&mut self, host: &Host) {
         let mut before = std::mem::take(&mut self.0);
-        let Some(store) = host.store().and_then(|store| store.sql()).filter(|_| host.term(0).is_some())
+        let Some(store) = host.store().and_then(|store| store.sql()).filter(|_| host.terms.of(0).is_some())
         else {
             return;
         };
@@ -41,7 +41,7 @@ impl UnusedSets {
                     "old tables of the projection `{}/{name}` cannot be dropped: {error}; end what uses them",
                     host.kind
                 );
-                host.occurred(Concern::OldTables, text);
+                host.health.note_incident(Concern::OldTables, text);
             }
         }
     }

@@ -68,7 +68,7 @@ pub(crate) async fn read(
         biased;
         turn = heads.reads.acquire() => turn,
         () = sleep(&host.runtime, 2 * POLL_EVERY) => {
-            host.figures.overloaded.add(1);
+            host.health.figures.overloaded.add(1);
             return Err(Refusal::Unavailable("the store does not keep up with the readers of the feed".to_owned()));
         }
     };

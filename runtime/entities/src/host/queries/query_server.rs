@@ -26,7 +26,7 @@ impl QueryServer {
         let options =
             ServerOptions { label: Some(format!("clerk of {}", host.kind)), ..ServerOptions::default() };
         let query_server = host.runtime.spawn_server::<Self>(options, host.clone()).pid();
-        host.query_server.get_or_init(|| query_server);
+        host.servers.query.get_or_init(|| query_server);
 
         // The name is for access control lists, which grant by name. The right to call entities must not include their store.
         let _taken = host.runtime.register(format!("entity-store/{}", host.kind), query_server);
@@ -58,7 +58,7 @@ impl Server for QueryServer {
         let host = self.host.clone();
         let places = if matches!(query, Query::Scan { .. }) { &self.scans } else { &self.queries };
         let Ok(place) = places.clone().try_acquire_owned() else {
-            host.figures.overloaded.add(1);
+            host.health.figures.overloaded.add(1);
             caller.reply(Err(Refusal::Unavailable(
                 "too many queries are under way; try again later".to_owned(),
             )));

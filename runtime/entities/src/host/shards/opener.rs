@@ -8,7 +8,7 @@ use regatta::Pid;
 use regatta::cluster::ConfirmName;
 
 use crate::host::Host;
-use crate::host::health::concerns::{Concern, LASTS};
+use crate::host::health::findings::{Concern, LASTS};
 use crate::host::terms::care::Care;
 use crate::host::terms::term::{Channels, Claimed, Term};
 use crate::outbox::{Mark, StoredEvent};
@@ -56,8 +56,8 @@ impl Opener {
         loop {
             claims.explained = claims.explained.map(|epoch| epoch.saturating_add(1));
             claims.tries += 1;
-            if let Ok(claimed) = self.host.noted(Concern::Writes, self.try_claim().await) {
-                self.host.figures.claims.add(1);
+            if let Ok(claimed) = self.host.health.note_store(Concern::Writes, self.try_claim().await) {
+                self.host.health.figures.claims.add(1);
                 self.look_for_rival(claims, claimed.epoch);
                 if let Some(term) = self.begin(claims, claimed).await {
                     claims.tries = 0;
@@ -98,7 +98,7 @@ impl Opener {
             projections: projections.clone(),
         });
         if previous.as_ref().is_some_and(|previous| previous.has_outbox) {
-            host.got_tables.notify_one();
+            host.tables.added.notify_one();
         }
 
         let is_released = !follows_unknown && previous.as_ref().is_none_or(|previous| previous.has_released);
@@ -132,7 +132,7 @@ impl Opener {
             let text = format!(
                 "nodes outside of this cluster keep claiming {name} in the store; give each cluster its own store"
             );
-            self.host.occurred(Concern::Rival, text);
+            self.host.health.note_incident(Concern::Rival, text);
         }
     }
 
@@ -143,7 +143,7 @@ impl Opener {
 
         // Without a lease, the shard may have another owner. A claim would interrupt that, and a commit would outdate its reads.
         self.host.require_lease()?;
-        let claimed = claim_in_store(&self.host, self.host.kind, self.shard, self.host.has_tables).await?;
+        let claimed = claim_in_store(&self.host, self.host.kind, self.shard, self.host.tables.exist).await?;
         self.host.require_lease().map(|()| claimed)
     }
 }

@@ -16,7 +16,7 @@ use super::release::Release;
 use crate::host::Host;
 use crate::host::handlers::activation::{Activate, Activation};
 use crate::host::health::blockers::Blockers;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::terms::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
 use crate::host::terms::term::Term;
 use crate::host::terms::waiters::ListedCall;
@@ -114,7 +114,7 @@ impl Server for Shard {
             Ask::Once { key, id, body } => (key, Work::Once(Box::new(Once { id, body })), None),
             Ask::Migrate { key, version } => (key, Work::Migrate(version), None),
         };
-        self.host.figures.calls.add(1);
+        self.host.health.figures.calls.add(1);
         self.dispatch(&key, work, from, Responder::new(caller), ctx).await;
         Next::Continue
     }
@@ -124,10 +124,10 @@ impl Server for Shard {
             Notice::Opened(term) => {
                 // A timer may have been due when the previous term ended.
                 if std::mem::replace(&mut self.has_had_term, true) {
-                    self.host.alarm.notify_one();
+                    self.host.terms.alarm.notify_one();
                 }
                 self.end_term();
-                self.host.open.lock().insert(self.number, Arc::downgrade(&term));
+                self.host.terms.insert(&term);
                 self.term = Some(term);
                 self.host.outbox.iter().for_each(|outbox| outbox.sweep.notify_one());
             }
@@ -214,7 +214,7 @@ impl Shard {
         if work.has_handler()
             && let Some(reason) = Blockers::refusal(&self.host, key)
         {
-            self.host.figures.failures.add(1);
+            self.host.health.figures.failures.add(1);
             return responder.answer(Answer::Failed(reason));
         }
         let index = match self.admit(key, &work) {
@@ -231,10 +231,10 @@ impl Shard {
             {
                 let text = format!(
                     "{} has {} calls under way, and takes no more",
-                    self.host.the(key),
+                    self.host.describe(key),
                     slot.entity.jobs()
                 );
-                self.host.occurred(Concern::Flooded, text);
+                self.host.health.note_incident(Concern::Flooded, text);
                 return responder.answer(self.overloaded());
             }
             Work::Call(attempt) => {
@@ -270,13 +270,18 @@ impl Shard {
     fn admit(&mut self, key: &str, work: &Work) -> Result<usize, Answer> {
         let is_open = self.closes_by.is_none() && self.term.as_ref().is_some_and(|term| !term.is_over());
         if !is_open {
-            return Err(self.host.concerns.text(Concern::Writes).map_or(Answer::Moving, Answer::Store));
+            return Err(self
+                .host
+                .health
+                .findings
+                .text(Concern::Writes)
+                .map_or(Answer::Moving, Answer::Store));
         }
         if self.held.iter().any(|(held, holder)| held == key && holder.strong_count() > 0) {
             return Err(Answer::Moving);
         }
         // The reader of inboxes has a separate bound, so a flood of calls does not keep messages out.
-        let is_full = self.host.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max;
+        let is_full = self.host.health.figures.queued_bytes.value() >= self.host.settings.queued_bytes_max;
         if is_full && !matches!(work, Work::Deliver(_)) {
             return Err(self.overloaded());
         }
@@ -292,14 +297,14 @@ impl Shard {
         if !is_key(key) || shard_of(key, self.host.layout.shards) != self.number {
             return Err(Answer::Moving);
         }
-        if self.host.figures.live.value() >= self.host.settings.entities_max && !self.make_room() {
+        if self.host.health.figures.live.value() >= self.host.settings.entities_max && !self.make_room() {
             return Err(self.overloaded());
         }
         Ok(self.start(key.into()))
     }
 
     fn overloaded(&self) -> Answer {
-        self.host.figures.overloaded.add(1);
+        self.host.health.figures.overloaded.add(1);
         Answer::Overloaded
     }
 
@@ -309,7 +314,7 @@ impl Shard {
             ServerOptions { label: Some(format!("{}/{key}", self.host.kind)), ..ServerOptions::default() };
         let pid = self.host.runtime.spawn_server::<Activation>(options, (self.activate)()).pid();
 
-        self.host.figures.live.add(1);
+        self.host.health.figures.live.add(1);
         let entity = Arc::new(ActiveEntity::new(term, key.clone()));
         self.entities.insert_full(key, Slot { entity, pid, idle_sweeps: 0 }).0
     }
@@ -318,7 +323,7 @@ impl Shard {
     fn stop(&mut self, index: usize) {
         let (_, slot) = self.entities.swap_remove_index(index).expect("the index is that of an entity");
         self.host.runtime.exit(slot.pid, ExitReason::Shutdown);
-        self.host.figures.live.subtract(1);
+        self.host.health.figures.live.subtract(1);
     }
 
     /// Stops the entity that has been idle for longest among the next few, if it loses nothing by that. A shard without
@@ -377,11 +382,7 @@ impl Shard {
     fn end_term(&mut self) {
         let Some(term) = self.term.take() else { return };
         term.end();
-        let mut open = self.host.open.lock();
-        if open.get(&self.number).is_some_and(|listed| listed.as_ptr() == Arc::as_ptr(&term)) {
-            open.remove(&self.number);
-        }
-        drop(open);
+        self.host.terms.remove(&term);
         (0..self.entities.len()).rev().for_each(|index| self.stop(index));
     }
 }

@@ -70,7 +70,7 @@ impl Host {
     pub(crate) fn note_interruption(&self, stored: Interruptions, work: impl FnOnce() -> String) {
         let interruptions = self.interruptions(stored).count();
         if interruptions > stored.count() {
-            self.outbox_figures.interrupted.add(1);
+            self.health.outbox_figures.interrupted.add(1);
             tracing::warn!(kind = self.kind, interruptions, "a node has ended while it ran {}", work());
         }
     }
@@ -87,7 +87,7 @@ pub(crate) async fn in_turn<F: Future>(
     let host = &term.host;
     let mut suspect = None;
     if interruptions.count() > 1 {
-        suspect = Some(host.turns.suspects.lock().await);
+        suspect = Some(host.terms.turns.suspects.lock().await);
     }
 
     let turn = if interruptions.count() > 0 {
@@ -140,8 +140,8 @@ pub(crate) async fn noted_attempt<T, N: Future<Output = bool>>(
 
 impl<'a> Turn<'a> {
     async fn take(host: &'a Host) -> Self {
-        let queue = host.turns.queue.lock().await;
-        let holder = *host.peer_server.get().expect("it starts before any shard");
+        let queue = host.terms.turns.queue.lock().await;
+        let holder = *host.servers.peer.get().expect("it starts before any shard");
         // Any other error means that the host has ended.
         while matches!(host.runtime.register(TURN_NAME, holder), Err(RegisterError::Taken { .. })) {
             sleep(&host.runtime, TURN_POLL).await;

@@ -128,7 +128,7 @@ impl Ticket {
     pub(crate) fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
         self.entity.bytes.add(bytes);
-        self.entity.term.host.figures.queued_bytes.add(bytes);
+        self.entity.term.host.health.figures.queued_bytes.add(bytes);
     }
 }
 
@@ -138,7 +138,7 @@ impl Drop for Ticket {
             span.in_scope(spans::note_failure);
         }
 
-        self.entity.term.host.figures.queued_bytes.subtract(self.bytes);
+        self.entity.term.host.health.figures.queued_bytes.subtract(self.bytes);
         self.entity.bytes.subtract(self.bytes);
         if self.is_wake {
             self.entity.is_waking.store(false, Ordering::SeqCst);

@@ -5,3 +5,60 @@ pub(crate) mod job;
 pub(crate) mod spans;
 pub(crate) mod term;
 pub(crate) mod waiters;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use self::care::Turns;
+use self::term::Term;
+use self::waiters::Waiters;
+use super::health::figures::Count;
+
+/// The terms of the shards that take calls, and what their jobs share.
+#[derive(Default)]
+pub(crate) struct Terms {
+    open: Mutex<BTreeMap<u32, Weak<Term>>>,
+    /// Has the alarm look at once.
+    pub(crate) alarm: Notify,
+    pub(crate) waiters: Waiters,
+    pub(crate) turns: Turns,
+    /// The current bound on the rows of a batch. Only the committer changes it.
+    pub(crate) batch_rows: Count,
+}
+
+impl Terms {
+    pub(crate) fn all(&self) -> Vec<Arc<Term>> {
+        self.open.lock().values().filter_map(Weak::upgrade).collect()
+    }
+
+    /// The term of a shard, if it is open here.
+    pub(crate) fn of(&self, shard: u32) -> Option<Arc<Term>> {
+        self.open.lock().get(&shard)?.upgrade().filter(|term| !term.is_over())
+    }
+
+    /// The numbers of the open shards.
+    pub(crate) fn shards(&self) -> Vec<u32> {
+        self.open.lock().keys().copied().collect()
+    }
+
+    pub(crate) fn insert(&self, term: &Arc<Term>) {
+        self.open.lock().insert(term.shard, Arc::downgrade(term));
+    }
+
+    /// Leaves a later term of the same shard alone.
+    pub(crate) fn remove(&self, term: &Arc<Term>) {
+        let mut open = self.open.lock();
+        if open.get(&term.shard).is_some_and(|listed| listed.as_ptr() == Arc::as_ptr(term)) {
+            open.remove(&term.shard);
+        }
+    }
+
+    /// Ends and removes all terms, without the help of their shards' processes.
+    pub(crate) fn end_all(&self) {
+        self.all().iter().for_each(|term| term.end());
+        self.open.lock().clear();
+    }
+}

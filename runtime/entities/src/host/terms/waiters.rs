@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::job::{ActiveEntity, Responder};
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::protocol::{Answer, Place, RequestId};
 
 tokio::task_local! {
@@ -61,12 +61,12 @@ impl Waiters {
 pub(crate) fn withdraw(host: &Host, key: &str, id: RequestId, path: &str) {
     let key = Arc::<str>::from(key);
     let is_meant = |_: &_, entry: &mut Entry| entry.waiter.id == id && entry.waiter.is_queued;
-    let found = host.waiters.0.lock().extract_if((key.clone(), 0)..=(key, u64::MAX), is_meant).next();
+    let found = host.terms.waiters.0.lock().extract_if((key.clone(), 0)..=(key, u64::MAX), is_meant).next();
     let Some((_, entry)) = found else { return };
 
     let path = &path[..path.floor_char_boundary(PATH_BYTES_MAX)];
-    host.figures.cycles.add(1);
-    host.occurred(Concern::Cycle, path.replace(char::is_control, " "));
+    host.health.figures.cycles.add(1);
+    host.health.note_incident(Concern::Cycle, path.replace(char::is_control, " "));
     entry.responder.answer(Answer::Cycle(path.to_owned()));
 }
 
@@ -75,13 +75,13 @@ impl ListedCall {
         let host = entity.term.host.clone();
         let index = (entity.key.clone(), host.runtime.new_reference().raw());
         let entry = Entry { waiter: Waiter { from, id, is_queued: true }, responder };
-        host.waiters.0.lock().insert(index.clone(), entry);
+        host.terms.waiters.0.lock().insert(index.clone(), entry);
         Self { host, index }
     }
 
     /// From now on, the call is not withdrawn. Returns whether its caller still waits, or `None` if it was withdrawn.
     pub(crate) fn begin(&self) -> Option<bool> {
-        self.host.waiters.0.lock().get_mut(&self.index).map(|entry| {
+        self.host.terms.waiters.0.lock().get_mut(&self.index).map(|entry| {
             entry.waiter.is_queued = false;
             entry.responder.is_awaited()
         })
@@ -89,7 +89,13 @@ impl ListedCall {
 
     /// Takes the call off the list, and returns its responder.
     pub(crate) fn end(&self) -> Responder {
-        self.host.waiters.0.lock().remove(&self.index).map_or_else(Responder::none, |entry| entry.responder)
+        self.host
+            .terms
+            .waiters
+            .0
+            .lock()
+            .remove(&self.index)
+            .map_or_else(Responder::none, |entry| entry.responder)
     }
 }
 

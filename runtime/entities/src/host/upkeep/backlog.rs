@@ -1,20 +1,20 @@
 //! Counts the messages and effects of all kinds in the store.
 
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::time::sleep;
 
 /// A large backlog takes long to count, so it is counted less often.
 pub(crate) async fn count_backlog(host: &Host) {
     let outbox = host.outbox();
-    let backlog = &host.outbox_figures.backlog;
+    let backlog = &host.health.outbox_figures.backlog;
     let max = host.settings.outbox.backlog_max;
 
     loop {
         let begun = host.now();
         let before = backlog.value();
-        if let Ok(count) = host.noted(Concern::Reads, host.outbox_store().backlog(max).await) {
+        if let Ok(count) = host.health.note_store(Concern::Reads, host.outbox_store().backlog(max).await) {
             // What this host has sent during the count stays in the figure.
             backlog.add(count as usize);
             backlog.subtract(before as usize);
@@ -24,7 +24,7 @@ pub(crate) async fn count_backlog(host: &Host) {
                     host.kind
                 )
             };
-            host.concerns.set(Concern::Backlog, (count >= max).then(text));
+            host.health.findings.set(Concern::Backlog, (count >= max).then(text));
         }
 
         // Counting takes a hundredth of the time, or a tenth while calls wait for it.

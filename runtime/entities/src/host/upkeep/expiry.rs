@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
 use crate::host::terms::term::Term;
 use crate::outbox::{StoredEvent, StoredRequest, keys_from};
@@ -23,7 +23,7 @@ pub(crate) async fn expire(host: &Host, noted: &mut NotedBytes) {
 
     let first_day = first_day_kept(host);
     let erased_before_us = host.now_us().saturating_sub(ERASURES_KEPT.as_micros() as u64);
-    let terms = host.terms();
+    let terms = host.terms.all();
     let before = std::mem::take(noted);
     let mut changed = Vec::new();
     for term in &terms {
@@ -42,7 +42,7 @@ pub(crate) async fn expire(host: &Host, noted: &mut NotedBytes) {
 }
 
 fn report_request_bytes(host: &Host, noted: &NotedBytes) {
-    host.outbox_figures.request_bytes.set(noted.values().sum());
+    host.health.outbox_figures.request_bytes.set(noted.values().sum());
     let max = host.settings.outbox.request_bytes_max;
     let fullest = noted
         .iter()
@@ -55,7 +55,7 @@ fn report_request_bytes(host: &Host, noted: &NotedBytes) {
             host.kind
         )
     });
-    host.concerns.set(Concern::RequestIds, text);
+    host.health.findings.set(Concern::RequestIds, text);
 }
 
 fn first_day_kept(host: &Host) -> u32 {
@@ -65,14 +65,15 @@ fn first_day_kept(host: &Host) -> u32 {
 /// Deletes from the front of each open shard, until it meets a row that has not expired.
 async fn delete_expired(host: &Host, table: Table) {
     let mut places: Vec<(Arc<Term>, Vec<u8>)> =
-        host.terms().into_iter().map(|term| (term, Vec::new())).collect();
+        host.terms.all().into_iter().map(|term| (term, Vec::new())).collect();
     // The first look mostly finds nothing.
     let mut max = 2;
 
     while !places.is_empty() {
         let spans =
             places.iter().map(|(term, first)| Span::new(table, term.shard, keys_from(first.clone()), max));
-        let Ok(pages) = host.noted(Concern::Reads, host.read(spans.collect(), READ_BYTES).await) else {
+        let Ok(pages) = host.health.note_store(Concern::Reads, host.read(spans.collect(), READ_BYTES).await)
+        else {
             return;
         };
 

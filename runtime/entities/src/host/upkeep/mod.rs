@@ -22,7 +22,7 @@ use self::expiry::{NotedBytes, expire};
 use self::orphans::UnhostedKinds;
 use self::survey::Survey;
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::projections::status::measure_projections;
 use crate::host::projections::unused::UnusedSets;
@@ -31,8 +31,8 @@ use crate::time::sleep;
 /// Works once the kind has an outbox in the store, also if this build has none.
 pub(crate) async fn keep_up(host: Arc<Host>) {
     let host = &*host;
-    if !host.has_tables {
-        host.got_tables.notified().await;
+    if !host.tables.exist {
+        host.tables.added.notified().await;
     }
 
     let pause = || sleep(&host.runtime, LOOK_EVERY);
@@ -87,7 +87,7 @@ pub(crate) async fn read_paused(host: &Host) {
         )
     });
     // One host says it for all.
-    host.concerns.set(Concern::Paused, text.filter(|_| host.term(0).is_some()));
+    host.health.findings.set(Concern::Paused, text.filter(|_| host.terms.of(0).is_some()));
     if outbox.paused.lock().replace(paused.clone()) != Some(paused) {
         outbox.new_effects.values().for_each(|new| new.added.notify_one());
     }

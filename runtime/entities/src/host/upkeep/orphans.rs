@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::host::Host;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::operator::editor::Editor;
 use crate::operation::Successor;
 use crate::outbox::{StoredEffect, key_after, keys_under};
@@ -28,7 +28,7 @@ pub(crate) async fn give_up_orphans(host: &Host, rows: &[(u32, Row)]) {
     for rows in rows.chunk_by(|one, other| one.0 == other.0) {
         let overdue: Vec<_> = rows.iter().filter(|(_, row)| result(row).is_some()).collect();
         let (Some((shard, first)), Some((_, last))) = (overdue.first(), overdue.last()) else { continue };
-        let Some(term) = host.term(*shard) else { continue };
+        let Some(term) = host.terms.of(*shard) else { continue };
 
         let editor = Editor::of_term(host, term);
         let replace = |row: &Row| {
@@ -58,9 +58,9 @@ pub(crate) struct UnhostedKinds(BTreeSet<&'static str>);
 impl UnhostedKinds {
     /// Reports a kind for which messages or effects wait, and that has had no host at two looks. The owner of shard 0 does this.
     pub(crate) async fn look(&mut self, host: &Host) {
-        if host.term(0).is_none() {
+        if host.terms.of(0).is_none() {
             self.0.clear();
-            host.concerns.set(Concern::Unhosted, None);
+            host.health.findings.set(Concern::Unhosted, None);
             return;
         }
         // Others report a store that fails.
@@ -71,7 +71,7 @@ impl UnhostedKinds {
                  or see `entity waiting {kind}` and use `entity cancel {kind} --all`"
             )
         });
-        host.concerns.set(Concern::Unhosted, text);
+        host.health.findings.set(Concern::Unhosted, text);
     }
 
     async fn find(&mut self, host: &Host) -> Result<Option<&'static str>, StoreError> {

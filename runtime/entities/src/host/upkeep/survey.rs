@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::orphans::give_up_orphans;
 use crate::host::Host;
 use crate::host::effects::attempt::report_failure;
-use crate::host::health::concerns::Concern;
+use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::RowScan;
 use crate::outbox::{Pair, StoredEffect, StoredMessage, keys_under};
 use crate::store::{Row, StoreError, Table};
@@ -50,7 +50,7 @@ struct Oldest {
 
 impl Survey {
     pub(crate) async fn go_on(&mut self, host: &Host) {
-        let shards = || host.terms().into_iter().map(|term| term.shard);
+        let shards = || host.terms.all().into_iter().map(|term| term.shard);
         let mut pass = self.pass.take().unwrap_or_else(|| Pass {
             messages: RowScan::new(host.kind, Table::Messages, shards(), keys_under(&[])).of_pairs(),
             effects: RowScan::new(host.kind, Table::Effects, shards(), keys_under(&[])),
@@ -105,7 +105,7 @@ impl Survey {
         let seen = &self.last;
         let kind = host.kind;
         let age = |oldest: &Oldest| Duration::from_micros(host.now_us().saturating_sub(oldest.since_us));
-        let figures = &host.outbox_figures;
+        let figures = &host.health.outbox_figures;
         figures.oldest_message_s.set(seen.oldest_message.as_ref().map_or(0, |oldest| age(oldest).as_secs()));
         figures.oldest_effect_s.set(seen.oldest_effect.as_ref().map_or(0, |oldest| age(oldest).as_secs()));
         figures.parked_now.set(seen.parked);
@@ -116,7 +116,7 @@ impl Survey {
                 "messages or effects of `{kind}` wait, and this host has no outbox; call `outbox` on its builder, \
                  or see `entity waiting {kind}` and cancel them"
             );
-            host.concerns.set(Concern::NoOutbox, waits.then_some(text));
+            host.health.findings.set(Concern::NoOutbox, waits.then_some(text));
             return;
         }
 
@@ -126,14 +126,18 @@ impl Survey {
             let entity = host.argument(&oldest.key);
             Some(format!(
                 "{work} {} has waited for {} s; see `entity show {entity}`, and {remedy}",
-                host.the(&oldest.key),
+                host.describe(&oldest.key),
                 age(oldest).as_secs()
             ))
         };
         let remedy = "mend what fails or hangs, cancel it, or spread the load over more keys";
-        host.concerns.set(Concern::OverdueMessage, overdue(&seen.oldest_message, "a message to", remedy));
+        host.health
+            .findings
+            .set(Concern::OverdueMessage, overdue(&seen.oldest_message, "a message to", remedy));
         let remedy = "mend what fails, cancel it, or raise its `CONCURRENCY` or `RATE`";
-        host.concerns.set(Concern::OverdueEffect, overdue(&seen.oldest_due_effect, "an effect of", remedy));
+        host.health
+            .findings
+            .set(Concern::OverdueEffect, overdue(&seen.oldest_due_effect, "an effect of", remedy));
 
         for (name, (key, reason)) in &seen.failing {
             report_failure(host, name, key, reason);
@@ -145,7 +149,7 @@ impl Survey {
                  or use `entity cancel {kind} --effect {name}`"
             )
         });
-        host.concerns.set(Concern::Orphans, orphans);
+        host.health.findings.set(Concern::Orphans, orphans);
     }
 }
 

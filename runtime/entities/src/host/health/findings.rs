@@ -53,50 +53,59 @@ pub(crate) enum Concern {
     OldTables,
 }
 
-pub(crate) struct Concerns {
-    kind: &'static str,
-    /// Each text, and for trouble that comes and goes, until when it counts.
-    raised: Mutex<BTreeMap<Concern, (String, Option<Instant>)>>,
+/// One problem that a host has now.
+struct Finding {
+    text: String,
+    /// The entity that it is about, if a change to that entity ends it.
+    key: Option<String>,
+    /// For trouble that comes and goes: until when it counts.
+    until: Option<Instant>,
 }
 
-impl Concerns {
+/// The latest finding of each concern.
+pub(crate) struct Findings {
+    kind: &'static str,
+    raised: Mutex<BTreeMap<Concern, Finding>>,
+}
+
+impl Findings {
     pub(crate) fn new(kind: &'static str) -> Self {
         Self { kind, raised: Mutex::default() }
     }
 
-    /// Raises or clears a concern. Returns whether it was raised before.
+    /// Raises or clears a finding. Returns whether it was raised before.
     pub(crate) fn set(&self, concern: Concern, text: Option<String>) -> bool {
         let Some(text) = text else {
             let before = self.raised.lock().remove(&concern);
-            return before.map(|(text, _)| self.log_end(concern, &text)).is_some();
+            return before.map(|finding| self.log_end(concern, &finding.text)).is_some();
         };
-        self.raise(concern, text, None)
+        self.raise(concern, Finding { text, key: None, until: None })
     }
 
-    /// Notes trouble that is over at once. It counts until it has not come back for a while.
-    pub(crate) fn occurred(&self, concern: Concern, text: String, now: Instant) {
+    pub(super) fn raise_for_a_while(&self, concern: Concern, key: Option<&str>, text: String, now: Instant) {
         let lasts = if concern == Concern::Timer { RETRY_LASTS } else { LASTS };
-        self.raise(concern, text, Some(now + lasts));
+        self.raise(concern, Finding { text, key: key.map(str::to_owned), until: Some(now + lasts) });
     }
 
-    /// Clears a concern whose text names this remedy, because an operator has applied it.
-    pub(crate) fn remedied(&self, concern: Concern, remedy: &str) {
-        if self.text(concern).is_some_and(|text| text.contains(remedy)) {
-            self.set(concern, None);
+    /// Ends the finding of a timer of this key, which would otherwise last until the timer's next try.
+    pub(crate) fn timers_changed(&self, key: &str) {
+        let is_about_key = |finding: &Finding| finding.key.as_deref() == Some(key);
+        if self.raised.lock().get(&Concern::Timer).is_some_and(is_about_key) {
+            self.set(Concern::Timer, None);
         }
     }
 
     pub(crate) fn expire(&self, now: Instant) {
         let mut raised = self.raised.lock();
-        for (concern, (text, _)) in
-            raised.extract_if(.., |_, (_, until)| until.is_some_and(|until| until <= now))
+        for (concern, finding) in
+            raised.extract_if(.., |_, finding| finding.until.is_some_and(|until| until <= now))
         {
-            self.log_end(concern, &text);
+            self.log_end(concern, &finding.text);
         }
     }
 
     pub(crate) fn text(&self, concern: Concern) -> Option<String> {
-        self.raised.lock().get(&concern).map(|(text, _)| text.clone())
+        self.raised.lock().get(&concern).map(|finding| finding.text.clone())
     }
 
     pub(crate) fn has(&self, concern: Concern) -> bool {
@@ -104,15 +113,15 @@ impl Concerns {
     }
 
     pub(crate) fn sentences(&self) -> Vec<String> {
-        self.raised.lock().iter().map(|(concern, (text, _))| self.describe(*concern, text)).collect()
+        self.raised.lock().iter().map(|(concern, finding)| self.describe(*concern, &finding.text)).collect()
     }
 
-    fn raise(&self, concern: Concern, text: String, until: Option<Instant>) -> bool {
+    fn raise(&self, concern: Concern, finding: Finding) -> bool {
         let mut raised = self.raised.lock();
         if !raised.contains_key(&concern) {
-            tracing::warn!(kind = self.kind, "{}", self.describe(concern, &text));
+            tracing::warn!(kind = self.kind, "{}", self.describe(concern, &finding.text));
         }
-        raised.insert(concern, (text, until)).is_some()
+        raised.insert(concern, finding).is_some()
     }
 
     fn log_end(&self, concern: Concern, text: &str) {

@@ -8,6 +8,7 @@
 //! for all requests, and may do without a store.
 //!
 //! In the repository, `docs/ENTITIES.md`, `docs/OUTBOX.md` and `docs/PROJECTIONS.md` state the guarantees and the limits.
+//! `docs/STORES.md` says how to run the database.
 //!
 //! # Cargo features
 //!

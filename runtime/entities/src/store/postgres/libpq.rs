@@ -16,7 +16,7 @@ impl Postgres {
     /// variables. Needs the feature `postgres-tls`.
     ///
     /// `sslmode`, `sslrootcert`, `sslcert` and `sslkey` mean what they do in libpq, and their files are read now. But `allow` is
-    /// taken as `prefer`, which uses plain text only if the server offers no TLS. `docs/ENTITIES.md` lists the other settings, and
+    /// taken as `prefer`, which uses plain text only if the server offers no TLS. `docs/STORES.md` lists the other settings, and
     /// the few that are refused.
     ///
     /// The server needs TLS 1.2 or 1.3. Its key must be RSA with at least 2,048 bits, P-256, P-384 or Ed25519, so a

@@ -11,6 +11,7 @@ mod entities {
     mod calls;
     mod cycles;
     mod databases;
+    mod deletion;
     mod failover;
     mod hosts;
     mod libpq;
@@ -25,4 +26,5 @@ mod entities {
     mod transfer;
     mod troubles;
     mod typed;
+    mod versions;
 }

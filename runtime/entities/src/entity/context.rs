@@ -36,6 +36,7 @@ pub struct EntityContext<'a> {
     pub(crate) sender: Option<Address<'a>>,
     pub(crate) outputs: Vec<Output>,
     pub(crate) is_deleted: bool,
+    pub(crate) has_timer_after_delete: bool,
     /// Whether the request is a message whose sender gets no reply.
     pub(crate) is_one_way: bool,
     pub(crate) ending: Ending,
@@ -64,6 +65,7 @@ impl<'a> EntityContext<'a> {
             sender: None,
             outputs: Vec::new(),
             is_deleted: false,
+            has_timer_after_delete: false,
             is_one_way: false,
             ending: Ending::Commit,
         }
@@ -102,6 +104,10 @@ impl<'a> EntityContext<'a> {
 
     /// Deletes the state and all timers when this handler returns. Its reply and its events are still sent, and the next
     /// call meets the default.
+    ///
+    /// That includes the state and the timers that the handler sets after this call. The node logs a warning if a handler that
+    /// deletes sets a timer afterwards, or leaves a changed state other than the default. To start anew, assign `Self::default()`
+    /// to the state instead.
     ///
     /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
     pub const fn delete(&mut self) {
@@ -144,6 +150,7 @@ impl<'a> EntityContext<'a> {
         let timers = self.timers.as_mut().expect("only entities with a store have timers");
         timers.insert(name.to_owned(), unix_us_in(self.runtime, delay));
         self.timer_data.remove(name);
+        self.has_timer_after_delete |= self.is_deleted;
         assert!(timers.len() <= TIMERS_MAX, "an entity has at most {TIMERS_MAX} timers");
         assert!(
             name.len() <= TIMER_NAME_BYTES_MAX,

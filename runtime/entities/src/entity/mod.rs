@@ -16,6 +16,7 @@ use std::any::TypeId;
 use std::cmp::Ordering;
 
 use regatta::server::{Codec, CodecError, Message};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use context::EntityContext;
@@ -79,8 +80,8 @@ pub trait Entity: Message + Default {
     /// Tells these entities from others, in the cluster and in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
     const KIND: &'static str;
 
-    /// The version of the state. Raise it with each change of the fields: a build refuses state of a later version, where
-    /// it would otherwise drop the fields that it does not know.
+    /// The version of the state. Raise it by one with each change of the fields. A build refuses state of a later version, so
+    /// the release that raises it needs [`to_previous_version`](Self::to_previous_version), or it cannot be rolled back.
     const VERSION: u32 = 1;
 
     /// A request.
@@ -144,6 +145,14 @@ pub trait Entity: Message + Default {
         stored.decode()
     }
 
+    /// The state in the version before [`VERSION`](Self::VERSION), if that version can hold it. The host then stores that
+    /// value, so the previous release can still read the entity. The default returns `None`.
+    ///
+    /// [`Durable::to_previous_version`](crate::typed::Durable::to_previous_version) has the rules and an example.
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        None::<()>
+    }
+
     /// What a typed entity needs of its host.
     #[doc(hidden)]
     #[must_use]
@@ -190,7 +199,7 @@ impl StoredState<'_> {
         let state = match version.cmp(&E::VERSION) {
             Ordering::Greater => {
                 return Err(format!(
-                    "has state of version {version}, and this build reads up to {}",
+                    "has state of version {version}, and this build reads up to {}; deploy the later build again",
                     E::VERSION
                 ));
             }

@@ -55,7 +55,8 @@ impl<E: Entity> Entities<E> {
     }
 
     /// Has every entity with state of an earlier [version](Entity::VERSION) store it in the current one, and returns their
-    /// number. Call it once all hosts run this build. After that, [`Entity::migrate`] can forget those versions.
+    /// number. Call it once all hosts run this build, which must not have [`Entity::to_previous_version`]. After
+    /// that, [`Entity::migrate`] can forget those versions.
     ///
     /// The entities go on taking calls. If this fails or is dropped, it can be called again.
     ///

@@ -51,7 +51,7 @@ pub(crate) struct TimerNotes {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// The [`Entity::VERSION`](crate::Entity::VERSION) of the state.
+    /// The [`Entity::VERSION`](crate::Entity::VERSION) of the state. A build may also write the version before its own.
     pub(crate) version: u32,
     /// In CBOR.
     #[serde(with = "serde_bytes")]

@@ -53,6 +53,10 @@ impl<E: Durable> Entity for E {
         <E as Durable>::migrate(stored)
     }
 
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        <E as Durable>::to_previous_version(self)
+    }
+
     fn declaration() -> Option<Declaration> {
         Some(Declaration { effects: E::EFFECTS, effect_names: E::EFFECT_NAMES, clash: clash_of_forms::<E>() })
     }

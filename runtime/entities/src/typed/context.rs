@@ -250,6 +250,12 @@ impl<'a, E: Durable> Context<'a, E> {
     }
 
     /// Resets the state and cancels all timers when this handler returns. Its reply, messages, effects and events are still sent.
+    ///
+    /// That includes the state and the timers that the handler sets after this call. The node logs a warning if a handler that
+    /// deletes sets a timer afterwards, or leaves a changed state other than the default. To start anew, assign `Self::default()`
+    /// to the state instead.
+    ///
+    /// The store keeps the key and the recent replies for ten minutes more, so that no retry takes effect twice.
     pub const fn delete(&mut self) {
         self.inner.delete();
     }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use regatta::server::{CodecError, Message};
+use serde::Serialize;
 
 use super::list::Handlers;
 use crate::entity::StoredState;
@@ -18,8 +19,8 @@ pub trait Durable: Handlers + Message + Default {
     /// Tells these entities from others, in the cluster and in the store: 1 to 64 of `a-z`, `0-9`, `-` and `_`.
     const KIND: &'static str;
 
-    /// The version of the state. Raise it with each change of the fields: a build refuses state of a later version, where
-    /// it would otherwise drop the fields that it does not know.
+    /// The version of the state. Raise it by one with each change of the fields. A build refuses state of a later version, so
+    /// the release that raises it needs [`to_previous_version`](Self::to_previous_version), or it cannot be rolled back.
     const VERSION: u32 = 1;
 
     /// What it [emits](super::Context::emit) to the feed of its kind, or [`Never`](super::Never).
@@ -59,6 +60,45 @@ pub trait Durable: Handlers + Message + Default {
     /// The state cannot be read. It stays in the store, and calls to the entity fail.
     fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
         stored.decode()
+    }
+
+    /// The state in the version before [`VERSION`](Self::VERSION), if that version can hold it. The host then stores that
+    /// value, so the previous release can still read the entity. The default returns `None`.
+    ///
+    /// Change a state in two releases, each of which can be rolled back. The first changes the type, raises `VERSION` and adds
+    /// this method, but does not use the change yet. The second uses the change, and removes this method.
+    ///
+    /// ```
+    /// # use regatta_entities::typed::{Durable, Never, handlers};
+    /// # use serde::{Deserialize, Serialize};
+    /// # handlers! { Account {} }
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Account {
+    ///     cents: u64,
+    ///     /// New in version 2.
+    ///     #[serde(default)]
+    ///     spent: u64,
+    /// }
+    ///
+    /// impl Durable for Account {
+    ///     const KIND: &str = "account";
+    ///     const VERSION: u32 = 2;
+    ///     type Event = Never;
+    ///
+    ///     fn to_previous_version(&self) -> Option<impl Serialize> {
+    ///         // Version 1 ignores the field, which loses nothing while it is 0.
+    ///         (self.spent == 0).then_some(self)
+    ///     }
+    /// }
+    /// # fn main() {}
+    /// ```
+    ///
+    /// After each handler, the host checks that [`migrate`](Self::migrate) turns the value back into the same state, apart from the
+    /// order of its lists and maps. If it does not, the host stores the current version, and reports that in the log and in `check`.
+    ///
+    /// In the repository, `docs/VERSIONS.md` has the steps for other changes, and for messages and events.
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        None::<()>
     }
 
     /// The address of the entity with this key, which has 1 to 512 bytes.

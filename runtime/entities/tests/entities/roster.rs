@@ -57,7 +57,7 @@ async fn writes_only_on_its_condition(one: &dyn RosterStore, other: &dyn RosterS
     assert_eq!(other.read_roster(0).await, Ok(vec![]));
 }
 
-fn replica(name: &str, identity: &Identity, store: &SharedStore) -> ClusterNode {
+pub(crate) fn replica(name: &str, identity: &Identity, store: &SharedStore) -> ClusterNode {
     let builder = ClusterNode::builder(name, Runtime::new(), identity).roster(store.clone());
     builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts")
 }

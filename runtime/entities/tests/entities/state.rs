@@ -65,7 +65,8 @@ fn a_later_build_migrates_state_when_it_writes_and_the_earlier_one_then_refuses_
         assert_eq!(old.call("read", Do::Read).await, Ok(1));
         assert_eq!(
             old.call("written", Do::Add).await.expect_err("it is too new").to_string(),
-            "the tally `written` has state of version 2, and this build reads up to 1; the call has had no effect"
+            "the tally `written` has state of version 2, and this build reads up to 1; deploy the later build again; \
+             the call has had no effect"
         );
         assert_eq!(third.runtime().stats().refused_typed, 1);
     });

@@ -9,8 +9,8 @@ use tracing::Instrument;
 
 use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Origin, Step};
+use super::resumed::is_for_build;
 use crate::entity::{Entity, StoredReply};
-use crate::host::Host;
 use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
 use crate::host::outbox::state::BACK_OFF_MAX;
@@ -59,7 +59,7 @@ impl Delivery {
             if is_full && !delivery.messages.is_empty() {
                 return (delivery, Some(rest));
             }
-            let Some(message) = due(&term.host, &row) else {
+            let Some(message) = due(term, &row) else {
                 rest = Pair::end_of(&row.key);
                 continue;
             };
@@ -128,6 +128,9 @@ impl Delivery {
             };
             match result {
                 Ok(handled) => {
+                    if message.failure.is_some() {
+                        term.unreadable.set(&key, false);
+                    }
                     has_changed |= handled.has_changed;
                     step.add(handled);
                     progress.next = key_after(&key);
@@ -135,11 +138,8 @@ impl Delivery {
                 }
                 Err(Undone::Failed(reason)) => {
                     progress.next = pair.keys().end;
-                    step.writes.push(term.write(
-                        Table::Messages,
-                        key,
-                        Some(failed(host, message, reason).encode()),
-                    ));
+                    let row = failed(term, &key, message, reason).encode();
+                    step.writes.push(term.write(Table::Messages, key, Some(row)));
                 }
                 Err(undone) if progress.passed == 0 => return Err(undone.into()),
                 Err(_) => break,
@@ -228,10 +228,13 @@ async fn handle<E: Entity>(
 }
 
 /// The message of a row, unless it waits for its retry or for an operator. That is reported.
-fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
+fn due(term: &Term, row: &Row) -> Option<StoredMessage> {
+    let host = &term.host;
     let pair = Pair::of(&row.key)?;
+    let is_resumed = |failure: &Failure| term.unreadable.is_resumed(host.kind, &row.key, failure);
     let message = match StoredMessage::unless_parked(&row.value) {
         Ok(message) => message,
+        Err(failure) if is_resumed(&failure) => return StoredMessage::decode(&row.value).ok(),
         Err(Failure { reason, .. }) => {
             let text = format!(
                 "a message from {} is parked: {reason}; see `entity parked {}`, and retry or drop it",
@@ -245,7 +248,7 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
     // A time beyond the longest pause was set by a clock that is ahead.
     let is_ahead = |at: u64| (host.now_us()..=unix_us_in(&host.runtime, BACK_OFF_MAX)).contains(&at);
     match &message.failure {
-        Some(failure) if failure.retry_us.is_some_and(is_ahead) => {
+        Some(failure) if failure.retry_us.is_some_and(is_ahead) && !is_resumed(failure) => {
             let text = format!(
                 "{}; see `entity waiting {}`",
                 failure.reason.escape_debug(),
@@ -262,11 +265,19 @@ fn due(host: &Host, row: &Row) -> Option<StoredMessage> {
 }
 
 /// The message after one more failure.
-fn failed(host: &Host, message: StoredMessage, reason: String) -> StoredMessage {
-    let attempts = message.failure.map_or(0, |failure| failure.attempts).saturating_add(1);
+fn failed(term: &Term, key: &[u8], message: StoredMessage, reason: String) -> StoredMessage {
+    let host = &term.host;
+    let is_unreadable = is_for_build(host.kind, key, &reason);
+    term.unreadable.set(key, is_unreadable);
+
+    // The attempts of builds that could not read the message do not count against a build that can.
+    let before =
+        message.failure.filter(|before| is_unreadable || !is_for_build(host.kind, key, &before.reason));
+    let was_parked = before.as_ref().is_some_and(|before| before.retry_us.is_none());
+    let attempts = before.map_or(0, |before| before.attempts).saturating_add(1);
     let is_retried = attempts < host.settings.outbox.message_attempts
         && message.notes.interruptions.reason_to_park().is_none();
-    if !is_retried {
+    if !is_retried && !was_parked {
         host.health.outbox_figures.parked.add(1);
     }
 

@@ -5,9 +5,11 @@ use std::sync::{Arc, atomic};
 use regatta::server::Codec;
 use regatta::sometimes;
 
+use super::discards::note_discards;
 use super::failure::{Undone, guarded};
 use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
+use super::versions::{blank_form, is_in, note_dropped_field, stored_form};
 use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::health::stuck::watched;
 use crate::host::terms::job::ActiveEntity;
@@ -190,7 +192,13 @@ impl<E: Entity> Live<E> {
                 )
                 .into());
             }
-            Ok(self.take_state(entity)?)
+
+            let state = self.take_state(entity)?;
+            if self.record.version < version && !self.record.state.is_empty() {
+                let remedy = "deploy a build without `to_previous_version` first";
+                return Err(format!("is still stored in version {}; {remedy}", self.record.version).into());
+            }
+            Ok(state)
         };
         self.state = Some(guarded(entity, read).await?);
         Ok(Step { change: Some(self.change(entity)), ..Step::default() })
@@ -217,23 +225,29 @@ impl<E: Entity> Live<E> {
         let host = &entity.term.host;
         let note =
             |why: &String| host.runtime.note_refusal("record", host.kind, &format_args!("an entity {why}"));
-        self.state.take().map_or_else(|| self.read_state().inspect_err(note), Ok)
+        self.state.take().map_or_else(|| self.read_state(entity).inspect_err(note), Ok)
     }
 
-    fn read_state(&mut self) -> Result<E, String> {
+    fn read_state(&mut self, entity: &ActiveEntity) -> Result<E, String> {
         let state = StoredState { version: self.record.version, bytes: &self.record.state }.read()?;
         if self.record.state.is_empty() {
+            // A new record may be stored only for its requests, and that must not prevent a rollback either.
+            self.record.version = self.record.version.min(blank_form(&state).version);
             return Ok(state);
         }
 
         // A migration, or the order of a hash map, is no change that a read should store.
-        let encoded =
+        let current =
             Codec::Cbor.encode(&state).map_err(|error| format!("cannot encode its state: {error}"))?;
-        if self.record.version != E::VERSION {
-            check_readable::<E>(&encoded)?;
+        if self.record.version == E::VERSION {
+            note_dropped_field(entity, &self.record.state, &current);
+        } else {
+            check_readable::<E>(&current)?;
         }
-        self.record.state = encoded;
-        self.record.version = E::VERSION;
+
+        let stored = stored_form(entity, &state, current);
+        self.record.state = stored.bytes;
+        self.record.version = stored.version;
         Ok(state)
     }
 
@@ -246,6 +260,7 @@ impl<E: Entity> Live<E> {
         source: Option<Source<'_>>,
     ) -> Result<bool, String> {
         if ctx.is_deleted {
+            note_discards(entity, &self.record, &state, ctx);
             state = E::default();
             ctx.timers.iter_mut().for_each(Timers::clear);
             ctx.timer_data.clear();
@@ -256,25 +271,23 @@ impl<E: Entity> Live<E> {
 
         let mut has_changed = false;
         if let Some(timers) = ctx.timers.take() {
-            let mut encoded = encode_within(entity, "state", &state)?;
-            if ctx.is_deleted
-                || self.record.state != encoded
-                    && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == encoded)
-            {
-                encoded = Vec::new();
+            let current = encode_within(entity, "state", &state)?;
+            let is_blank = ctx.is_deleted
+                || self.record.state != current
+                    && Codec::Cbor.encode(&E::default()).is_ok_and(|blank| blank == current);
+            let mut stored = if is_blank { blank_form(&state) } else { stored_form(entity, &state, current) };
+
+            // A state in the previous version has been read again already.
+            let is_new = !is_in(&self.record, &stored);
+            if is_new && !is_blank && stored.version == E::VERSION {
+                check_readable::<E>(&stored.bytes)?;
             }
 
-            if self.record.state != encoded && !encoded.is_empty() {
-                check_readable::<E>(&encoded)?;
-            }
-
-            has_changed = self.record.state != encoded
-                || self.record.timers != timers
-                || self.record.timer_data != ctx.timer_data;
+            has_changed = is_new || self.record.timers != timers || self.record.timer_data != ctx.timer_data;
             if has_changed {
-                encoded.shrink_to_fit();
-                self.record.state = encoded;
-                self.record.version = E::VERSION;
+                stored.bytes.shrink_to_fit();
+                self.record.state = stored.bytes;
+                self.record.version = stored.version;
                 let host = &entity.term.host;
                 // Only what a timer puts into the outbox needs its id.
                 let source = source.filter(|_| host.outbox.is_some());

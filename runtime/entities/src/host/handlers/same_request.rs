@@ -2,63 +2,14 @@
 
 use regatta::server::{Codec, Message};
 
+use super::cbor::Item;
+
 /// Compares them as this build reads them, so a field that one of them lacks counts as its default.
 pub(crate) fn is_same_request<T: Message>(one: &[u8], other: &[u8]) -> bool {
-    let normal = |bytes| {
-        let encoded = Codec::Cbor.encode(&Codec::Cbor.decode::<T>(bytes).ok()?).ok()?;
-        take_sorted(&mut &encoded[..])
-    };
-    normal(one).is_some_and(|one| Some(one) == normal(other))
+    let normal = |bytes| Codec::Cbor.encode(&Codec::Cbor.decode::<T>(bytes).ok()?).ok();
+    let (Some(one), Some(other)) = (normal(one), normal(other)) else { return false };
+    Item::of(&one).is_some_and(|one| Some(one) == Item::of(&other))
 }
-
-/// Takes one item of CBOR (RFC 8949, section 3), and returns it with the entries of each map in order. The codec has bounded its depth.
-fn take_sorted(input: &mut &[u8]) -> Option<Vec<u8>> {
-    let first = *input.first()?;
-    let extra_bytes = match first & 0x1f {
-        width @ 24..=27 => 1 << (width - 24),
-        _ => 0,
-    };
-    let mut item = input.split_off(..1 + extra_bytes)?.to_vec();
-    let number = match first & 0x1f {
-        INDEFINITE => None,
-        small @ ..24 => Some(u64::from(small)),
-        _ => Some(item[1..].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))),
-    };
-
-    match first >> 5 {
-        BYTES | TEXT => item.extend(input.split_off(..usize::try_from(number?).ok()?)?),
-        TAG => item.extend(take_sorted(input)?),
-        major @ (ARRAY | MAP) => {
-            let mut entries = Vec::new();
-            while number.map_or_else(|| input.first() != Some(&BREAK), |count| (entries.len() as u64) < count)
-            {
-                let mut entry = take_sorted(input)?;
-                if major == MAP {
-                    entry.extend(take_sorted(input)?);
-                }
-                entries.push(entry);
-            }
-            if major == MAP {
-                entries.sort_unstable();
-            }
-            item.extend(entries.concat());
-            if number.is_none() {
-                item.push(*input.split_off_first()?);
-            }
-        }
-        _ => {}
-    }
-    Some(item)
-}
-
-// The major types that have content, and the marks of content without a length.
-const BYTES: u8 = 2;
-const TEXT: u8 = 3;
-const ARRAY: u8 = 4;
-const MAP: u8 = 5;
-const TAG: u8 = 6;
-const INDEFINITE: u8 = 31;
-const BREAK: u8 = 0xff;
 
 #[cfg(test)]
 mod tests {

@@ -26,6 +26,8 @@ pub(crate) enum Concern {
     /// An entity gets more calls than it handles.
     Flooded,
     Timer,
+    /// A state cannot be stored in the previous version, although its type offers that.
+    Rollback,
     /// Keys that have blocked nodes are refused.
     Refused,
     /// A message fails, or is parked.

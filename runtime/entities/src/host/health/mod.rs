@@ -18,6 +18,7 @@ use self::findings::{Concern, Findings, LASTS};
 use self::outbox_figures::OutboxFigures;
 use self::stuck::SlowHandlers;
 use self::usage::Busiest;
+use crate::host::handlers::discards::Discards;
 use crate::store::StoreError;
 
 pub(crate) struct Health {
@@ -27,6 +28,7 @@ pub(crate) struct Health {
     pub(crate) slow_handlers: SlowHandlers,
     pub(crate) blockers: Blockers,
     pub(crate) busiest: Busiest,
+    pub(crate) discards: Discards,
     kind: &'static str,
     runtime: Runtime,
     store_recovered_at: Mutex<Option<Instant>>,
@@ -42,6 +44,7 @@ impl Health {
             slow_handlers: SlowHandlers::default(),
             blockers: Blockers::default(),
             busiest: Busiest::new(runtime.clock().now()),
+            discards: Discards::default(),
             kind,
             runtime: runtime.clone(),
             store_recovered_at: Mutex::default(),

@@ -12,6 +12,7 @@ use super::care::Care;
 use super::job::{ActiveEntity, Outcome, Ticket};
 use crate::entity::Event;
 use crate::host::Host;
+use crate::host::handlers::resumed::Unreadable;
 use crate::outbox::StoredEffect;
 use crate::record::{ShardNotes, ShardRecord};
 use crate::store::{Change, Epoch, Table, Write};
@@ -36,6 +37,7 @@ pub(crate) struct Term {
     revision: AtomicU64,
     /// The attempts of effects, by the keys of their rows.
     pub(crate) attempts: Mutex<BTreeMap<Vec<u8>, RunningAttempt>>,
+    pub(crate) unreadable: Unreadable,
     pub(crate) channels: Channels,
     is_closing: AtomicBool,
     is_over: AtomicBool,
@@ -87,6 +89,7 @@ impl Term {
             edits: RwLock::default(),
             revision: 0.into(),
             attempts: Mutex::default(),
+            unreadable: Unreadable::default(),
             channels,
             is_closing: false.into(),
             is_over: false.into(),

@@ -1,0 +1,109 @@
+//! Encoded values as trees, to compare them without their types.
+
+/// One item of CBOR (RFC 8949, section 3).
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Item<'a> {
+    /// A number, a `bool` or `null`, in its encoding.
+    Plain(&'a [u8]),
+    Bytes(&'a [u8]),
+    Text(&'a [u8]),
+    Tagged(u64, Box<Self>),
+    List(Vec<Self>),
+    /// The entries are sorted, because those of a hash map are encoded in any order.
+    Map(Vec<(Self, Self)>),
+}
+
+impl<'a> Item<'a> {
+    /// Reads bytes that the codec has written or read, and whose depth it has thereby bounded.
+    pub(super) fn of(mut bytes: &'a [u8]) -> Option<Self> {
+        Self::take(&mut bytes)
+    }
+
+    /// Sorts all lists too, because a hash set is encoded as a list in any order.
+    pub(super) fn unordered(self) -> Self {
+        match self {
+            Self::Tagged(tag, item) => Self::Tagged(tag, Box::new(item.unordered())),
+            Self::List(items) => Self::List(sorted(items.into_iter().map(Self::unordered).collect())),
+            Self::Map(entries) => {
+                Self::Map(entries.into_iter().map(|(key, value)| (key, value.unordered())).collect())
+            }
+            plain => plain,
+        }
+    }
+
+    /// Whether it is `null`, `false`, zero or empty, or is a struct with only such fields.
+    pub(super) fn is_blank(&self) -> bool {
+        match self {
+            Self::Plain([ZERO | FALSE | NULL]) => true,
+            Self::Plain([FLOAT_16..=FLOAT_64, bits @ ..]) => bits.iter().all(|byte| *byte == 0),
+            Self::Plain(_) => false,
+            Self::Bytes(content) | Self::Text(content) => content.is_empty(),
+            Self::Tagged(_, item) => item.is_blank(),
+            Self::List(items) => items.is_empty(),
+            Self::Map(entries) => entries.iter().all(|(_, value)| value.is_blank()),
+        }
+    }
+
+    fn take(input: &mut &'a [u8]) -> Option<Self> {
+        let first = *input.first()?;
+        let extra_bytes = match first & 0x1f {
+            width @ 24..=27 => 1 << (width - 24),
+            _ => 0,
+        };
+        let head = input.split_off(..1 + extra_bytes)?;
+        let number = match first & 0x1f {
+            INDEFINITE => None,
+            small @ ..24 => Some(u64::from(small)),
+            _ => Some(head[1..].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))),
+        };
+
+        Some(match first >> 5 {
+            BYTES => Self::Bytes(input.split_off(..usize::try_from(number?).ok()?)?),
+            TEXT => Self::Text(input.split_off(..usize::try_from(number?).ok()?)?),
+            TAG => Self::Tagged(number?, Box::new(Self::take(input)?)),
+            ARRAY => Self::List(take_many(input, number, Self::take)?),
+            MAP => {
+                let take_entry = |input: &mut &'a [u8]| Some((Self::take(input)?, Self::take(input)?));
+                Self::Map(sorted(take_many(input, number, take_entry)?))
+            }
+            _ => Self::Plain(head),
+        })
+    }
+}
+
+/// Takes so many parts, or without a count all parts up to the mark that ends them.
+fn take_many<'a, T>(
+    input: &mut &'a [u8],
+    count: Option<u64>,
+    take: impl Fn(&mut &'a [u8]) -> Option<T>,
+) -> Option<Vec<T>> {
+    let mut parts = Vec::new();
+    while count.map_or_else(|| input.first() != Some(&BREAK), |count| (parts.len() as u64) < count) {
+        parts.push(take(input)?);
+    }
+    if count.is_none() {
+        input.split_off_first()?;
+    }
+    Some(parts)
+}
+
+fn sorted<T: Ord>(mut parts: Vec<T>) -> Vec<T> {
+    parts.sort_unstable();
+    parts
+}
+
+// The major types that have content, and the marks of content without a length.
+const BYTES: u8 = 2;
+const TEXT: u8 = 3;
+const ARRAY: u8 = 4;
+const MAP: u8 = 5;
+const TAG: u8 = 6;
+const INDEFINITE: u8 = 31;
+const BREAK: u8 = 0xff;
+
+// First bytes of plain items.
+const ZERO: u8 = 0;
+const FALSE: u8 = 0xf4;
+const NULL: u8 = 0xf6;
+const FLOAT_16: u8 = 0xf9;
+const FLOAT_64: u8 = 0xfb;

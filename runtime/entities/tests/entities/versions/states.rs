@@ -1,0 +1,217 @@
+//! In which version a state is stored, and what is said when a value would be lost.
+
+use std::collections::HashSet;
+
+use regatta::server::CodecError;
+use regatta_entities::typed::{Client, Durable, Never, Service, handlers};
+use regatta_entities::{Entity, EntityContext, StoredState};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Deployment;
+use super::accounts::{Sums, original, prepared, using};
+use crate::entities::world::{health, run, until, until_concern};
+
+const PLAIN: Sums = Sums { cents: 7, tips: 0 };
+const TIPPED: Sums = Sums { cents: 7, tips: 2 };
+
+#[test]
+fn the_first_release_stores_the_previous_version_unless_that_would_lose_a_value() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let client = deployment.deploy(prepared::service()).await;
+        for (to, sums) in [("plain", PLAIN), ("tipped", TIPPED)] {
+            prepared::pay(&client, "payer", to, sums).await.expect("a reply");
+            until(async || prepared::show(&client, to).await == Ok(sums)).await;
+        }
+        let refusal = client.kind::<prepared::Account>().migrate_all().await.expect_err("it would be undone");
+        assert!(refusal.to_string().contains("deploy a build without `to_previous_version`"), "{refusal}");
+
+        // Without the projection, which could not be built from all states.
+        let client = deployment.deploy(Service::new().entity::<original::Account>()).await;
+        assert_eq!(original::show(&client, "plain").await, Ok(PLAIN));
+        assert_eq!(original::show(&client, "payer").await, Ok(Sums::default()), "its record has no state");
+        let refusal = original::show(&client, "tipped").await.expect_err("its tips would be dropped");
+        assert!(refusal.contains("reads up to 1; deploy the later build again"), "{refusal}");
+
+        let client = deployment.deploy(using::service()).await;
+        assert_eq!(client.kind::<using::Account>().migrate_all().await, Ok(1));
+        assert_eq!(using::show(&client, "tipped").await, Ok(TIPPED));
+    });
+}
+
+/// Version 1 of a `Price`.
+#[derive(Default, Serialize, Deserialize)]
+struct InEuros {
+    euros: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Price {
+    cents: u64,
+}
+
+handlers! { Price {} }
+
+impl Durable for Price {
+    const KIND: &str = "price";
+    const VERSION: u32 = 2;
+    type Event = Never;
+
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        Ok(Self { cents: 100 * stored.decode::<InEuros>()?.euros })
+    }
+
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        self.cents.is_multiple_of(100).then_some(InEuros { euros: self.cents / 100 })
+    }
+}
+
+/// A state of version 1. A request replaces it, and the reply is the state before.
+#[derive(Default, Serialize, Deserialize)]
+struct First<T>(T);
+
+/// The same in version 2, with the conversions of `T`.
+#[derive(Default, Serialize, Deserialize)]
+struct Second<T>(T);
+
+impl<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static> Entity for First<T> {
+    const KIND: &'static str = "price";
+    type Call = Option<T>;
+    type Reply = Value;
+
+    async fn call(&mut self, next: Option<T>, _: &mut EntityContext<'_>) -> Value {
+        replace(&mut self.0, next)
+    }
+}
+
+impl<T: Durable + Sync> Entity for Second<T> {
+    const KIND: &'static str = "price";
+    const VERSION: u32 = 2;
+    type Call = Option<T>;
+    type Reply = Value;
+
+    async fn call(&mut self, next: Option<T>, _: &mut EntityContext<'_>) -> Value {
+        replace(&mut self.0, next)
+    }
+
+    fn migrate(stored: StoredState<'_>) -> Result<Self, CodecError> {
+        <T as Durable>::migrate(stored).map(Self)
+    }
+
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        <T as Durable>::to_previous_version(&self.0)
+    }
+}
+
+fn replace<T: Serialize>(state: &mut T, next: Option<T>) -> Value {
+    let before = json!(state);
+    if let Some(next) = next {
+        *state = next;
+    }
+    before
+}
+
+async fn read<T: Serialize + DeserializeOwned + Default + Send + Sync + 'static>(
+    client: &Client,
+    key: &str,
+) -> Option<Value> {
+    client.kind::<First<T>>().call(key, None).await.ok()
+}
+
+#[test]
+fn a_state_changes_its_shape_and_is_rolled_back() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let prices =
+            deployment.deploy(Service::new().entity::<Second<Price>>()).await.kind::<Second<Price>>();
+        for (key, cents) in [("whole", 300), ("odd", 350), ("whole again", 350), ("whole again", 400)] {
+            prices.call(key, Some(Price { cents })).await.expect("a reply");
+        }
+        assert_eq!(prices.call("whole", None).await, Ok(json!({ "cents": 300 })));
+
+        let client = deployment.deploy(Service::new().entity::<First<InEuros>>()).await;
+        assert_eq!(read::<InEuros>(&client, "whole").await, Some(json!({ "euros": 3 })));
+        assert_eq!(read::<InEuros>(&client, "whole again").await, Some(json!({ "euros": 4 })));
+        assert_eq!(read::<InEuros>(&client, "odd").await, None);
+    });
+}
+
+/// Its previous version rounds, by mistake.
+#[derive(Default, Serialize, Deserialize)]
+struct Rounded {
+    cents: u64,
+    /// Each copy has these in another order, which is no loss.
+    tags: HashSet<u32>,
+}
+
+handlers! { Rounded {} }
+
+impl Durable for Rounded {
+    const KIND: &str = "price";
+    const VERSION: u32 = 2;
+    type Event = Never;
+
+    fn to_previous_version(&self) -> Option<impl Serialize> {
+        Some(Self { cents: self.cents / 100 * 100, tags: self.tags.clone() })
+    }
+}
+
+#[test]
+fn a_previous_version_that_loses_a_value_is_reported_and_not_stored() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let service = Service::new().entity::<Second<Rounded>>();
+        let prices = deployment.deploy(service).await.kind::<Second<Rounded>>();
+        prices.call("k", Some(Rounded { cents: 300, tags: (0..50).collect() })).await.expect("a reply");
+        let concerns = health(deployment.node()).await.concerns;
+        assert!(concerns.iter().all(|concern| !concern.text.contains("roll back")), "{concerns:?}");
+
+        // The previous version of this state is the one that is stored already.
+        prices.call("k", Some(Rounded { cents: 350, tags: (0..50).collect() })).await.expect("a reply");
+        until_concern(deployment.node(), "the price `k` is stored in version 2").await;
+        let stored = prices.scan("", 1).await.expect("a page").entities;
+        assert!(matches!(&stored[..], [(_, Ok(Second(Rounded { cents: 350, .. })))]));
+    });
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Menu {
+    prices: Vec<InEuros>,
+}
+
+#[test]
+fn a_value_in_a_field_that_the_build_lacks_is_counted_unless_it_is_blank() {
+    run(async {
+        let mut deployment = Deployment::new();
+        let menus = deployment.deploy(Service::new().entity::<First<Value>>()).await.kind::<First<Value>>();
+        let blanks = json!({ "a": null, "b": false, "c": 0, "d": 0.0, "e": "", "f": [] });
+        for (key, menu) in [
+            ("blank", json!({ "prices": [{ "euros": 1, "new": 0 }], "new": blanks })),
+            ("outer", json!({ "prices": [], "new": "text" })),
+            ("inner", json!({ "prices": [{ "euros": 1, "new": 0 }, { "euros": 2, "new": [0] }] })),
+        ] {
+            menus.call(key, Some(menu)).await.expect("a reply");
+        }
+
+        let client = deployment.deploy(Service::new().entity::<First<Menu>>()).await;
+        for (key, counted) in [("blank", 0), ("outer", 1), ("inner", 2)] {
+            assert!(read::<Menu>(&client, key).await.is_some(), "the state is not refused");
+            assert_eq!(deployment.node().runtime().stats().refused_typed, counted, "{key}");
+        }
+    });
+}
+
+#[test]
+fn the_manual_shows_the_code_of_these_tests() {
+    let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let tests = words(concat!(include_str!("accounts.rs"), include_str!("states.rs")));
+    let blocks = include_str!("../../../../../docs/VERSIONS.md").split("```").skip(1).step_by(2);
+
+    let quotes: Vec<_> = blocks.filter_map(|block| block.strip_prefix("rust,ignore\n")).collect();
+    assert!(!quotes.is_empty());
+    for quote in quotes {
+        assert!(tests.contains(&words(quote)), "no test has:\n{quote}");
+    }
+}

@@ -1,4 +1,4 @@
-//! Why a call or a query failed, and why a node does not host.
+//! Why a call, a query or a wait failed, and why a node does not host.
 
 use regatta::CallError;
 use regatta::server::CodecError;
@@ -170,6 +170,34 @@ impl From<Refusal> for QueryError {
             Refusal::Expired => Self::Expired,
             Refusal::BadCursor => Self::BadCursor,
             Refusal::Unavailable(reason) => Self::Unavailable(reason),
+        }
+    }
+}
+
+/// Why a [wait](crate::typed::Client::wait_until) has no result. The work that it has waited for goes on, and may be done.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum WaitError {
+    /// The state had not met the condition when it was last read.
+    #[error("the entity has not reached the awaited state in time, and may still do so; wait again")]
+    TimedOut,
+    /// The node that waits leaves the cluster.
+    #[error(
+        "this node leaves the cluster, and the entity may still reach the awaited state; wait on another node"
+    )]
+    Leaving,
+    /// The key is not valid, no host could read the state before the time was over, or this build cannot read the state.
+    #[error("the awaited state cannot be read: {0}")]
+    Query(#[from] QueryError),
+}
+
+impl WaitError {
+    /// The status with which an HTTP front can answer: 400 for a bad key, and otherwise 504, because the outcome is unknown.
+    #[must_use]
+    pub const fn http_status(&self) -> u16 {
+        match self {
+            Self::Query(QueryError::BadKey(_)) => 400,
+            _ => 504,
         }
     }
 }

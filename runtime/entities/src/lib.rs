@@ -9,6 +9,7 @@
 //!
 //! In the repository, `docs/ENTITIES.md`, `docs/OUTBOX.md` and `docs/PROJECTIONS.md` state the guarantees and the limits.
 //! `docs/STORES.md` says how to run the database.
+//! `docs/PATTERNS.md` shows work that spans entities, and `docs/VERSIONS.md` how to change their types.
 //!
 //! # Cargo features
 //!
@@ -62,7 +63,7 @@ pub use entity::{
     Effect, EffectAttempt, EffectError, Emits, Entity, EntityContext, Projection, Rate, StoredReply,
     StoredState,
 };
-pub use error::{Cause, EntityError, HostError, QueryError};
+pub use error::{Cause, EntityError, HostError, QueryError, WaitError};
 pub use operation::Erased;
 pub use outbox::Cursor;
 pub use query::{Feed, FeedEvent, ScanPage, Start, Tables, TablesStatus};

@@ -1,6 +1,7 @@
 //! Entities on nodes over UDP on loopback, with real stores. Tests that need PostgreSQL are ignored; `.ci/run` runs them.
 
 mod bank;
+mod patterns;
 
 mod entities {
     mod cluster;
@@ -17,6 +18,7 @@ mod entities {
     mod libpq;
     mod operator;
     mod outbox;
+    mod patterns;
     mod processes;
     mod released;
     mod roster;

@@ -11,6 +11,7 @@
 //! `DELETE_APART`, `GLOBAL_SEQUENCE`, `IGNORE_STAMPS` and `RENEW_IN_VAIN`: see `simulated/sabotage.rs`.
 
 mod bank;
+mod patterns;
 
 mod simulated {
     // It comes first, because the others use its macro.
@@ -22,6 +23,7 @@ mod simulated {
     mod drills;
     pub(crate) mod generator;
     pub(crate) mod operations;
+    pub(crate) mod patterns;
     mod promises;
     pub(crate) mod punctual;
     pub(crate) mod replicas;
@@ -48,6 +50,7 @@ fn main() -> ExitCode {
     behaviours.add_client("client", Keyed(model), draw, perform);
     simulated::bad_day::add(&mut behaviours);
     simulated::operations::add(&mut behaviours);
+    simulated::patterns::add(&mut behaviours);
     simulated::replicas::add(&mut behaviours);
     simulated::rig::add(&mut behaviours);
     simulated::transfers::add(&mut behaviours);

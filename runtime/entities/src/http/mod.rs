@@ -1,7 +1,8 @@
 //! What an HTTP front needs, for [axum](https://docs.rs/axum). This needs the feature `axum`.
 //!
-//! - The errors of calls and queries are responses: see [`Problem`].
+//! - The errors of calls, queries and waits are responses: see [`Problem`].
 //! - [`IdempotencyKey`](crate::typed::IdempotencyKey) is an extractor, so that a client can repeat its request.
+//! - [`PreferWait`] is an extractor, so that a client can ask for the result of work that goes on after a call.
 //! - [`EventStream`] sends a state and then its changes, as server-sent events.
 //! - [`serve`] ends the requests when the node leaves.
 //!
@@ -38,9 +39,11 @@
 
 mod events;
 mod idempotency;
+mod prefer;
 mod problem;
 mod serve;
 
 pub use events::EventStream;
+pub use prefer::PreferWait;
 pub use problem::Problem;
 pub use serve::serve;

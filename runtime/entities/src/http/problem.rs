@@ -5,22 +5,25 @@ use std::fmt::Display;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
-use crate::error::{EntityError, QueryError};
+use crate::error::{EntityError, QueryError, WaitError};
 use crate::typed::{Never, RequestError};
 
 /// A response that tells of an error, as `application/problem+json` (RFC 9457): `{"status": 409, "detail": "the cart is empty"}`.
 ///
 /// Use it for your own errors. A [`RequestError`] then answers with that response if the request was rejected. Otherwise it answers
-/// as follows, and so does a [`QueryError`]:
+/// as follows, and so do a [`QueryError`] and a [`WaitError`]:
 ///
 /// | Status | When |
 /// |---|---|
 /// | 400 | a key, an id or a cursor is not valid |
 /// | 410 | a cursor has expired |
 /// | 422 | an `Idempotency-Key` was used for a different request |
-/// | 500 | the handler has failed, without an effect |
-/// | 503 | the request has had no effect, and may succeed later. It has the header `Retry-After` |
-/// | 504 | the request may have taken effect |
+/// | 500 | the handler has failed, or a query has met data that this build cannot read |
+/// | 503 | the call or the query may succeed later. It has the header `Retry-After` |
+/// | 504 | the call may have taken effect, or a wait has ended without a result |
+///
+/// For a call, 500 and 503 say that the request has had no effect. A query cannot know what its route has done before, and says so.
+/// Once a route has changed something, pass the errors of its later steps to [`after_change`](Self::after_change).
 ///
 /// From 500 on, the cause goes to the log and not to the client, because it may quote a panic or the database.
 ///
@@ -49,18 +52,26 @@ impl Problem {
         Self { status, detail: detail.to_string() }
     }
 
-    fn of_library(status: u16, cause: impl Display) -> Self {
+    /// The problem for any error that follows a change, such as that of a route's second call. Its status is 504, so that the
+    /// client does not take the request for undone. The cause goes to the log.
+    ///
+    /// ```
+    /// # use regatta_entities::{Projection, Tables, http::Problem};
+    /// async fn catch_up<P: Projection>(tables: &Tables<P>, changed_key: &str) -> Result<(), Problem> {
+    ///     tables.wait_for_key(changed_key).await.map_err(Problem::after_change)
+    /// }
+    /// ```
+    pub fn after_change(cause: impl Display) -> Self {
+        Self::of_library(StatusCode::GATEWAY_TIMEOUT.as_u16(), cause, MAY_HAVE_HAPPENED)
+    }
+
+    /// `detail` takes the place of a cause that is not the client's fault.
+    fn of_library(status: u16, cause: impl Display, detail: &str) -> Self {
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let detail = match status {
-            _ if status.is_client_error() => return Self::new(status, cause),
-            StatusCode::SERVICE_UNAVAILABLE => {
-                "the service is unavailable, and the request has had no effect; try again"
-            }
-            StatusCode::GATEWAY_TIMEOUT => {
-                "the request may have taken effect; only a request with an Idempotency-Key is safe to repeat"
-            }
-            _ => "the request has failed, and has had no effect",
-        };
+        if status.is_client_error() {
+            return Self::new(status, cause);
+        }
+
         tracing::warn!(
             status = status.as_u16(),
             "a request has failed: {}",
@@ -72,13 +83,29 @@ impl Problem {
 
 impl From<EntityError> for Problem {
     fn from(error: EntityError) -> Self {
-        Self::of_library(error.http_status(), error)
+        let status = error.http_status();
+        let detail = if error.may_have_happened() {
+            MAY_HAVE_HAPPENED
+        } else if status == StatusCode::SERVICE_UNAVAILABLE {
+            "the service is unavailable, and the request has had no effect; try again"
+        } else {
+            "the request has failed, and has had no effect"
+        };
+        Self::of_library(status, error, detail)
     }
 }
 
 impl From<QueryError> for Problem {
     fn from(error: QueryError) -> Self {
-        Self::of_library(error.http_status(), error)
+        let detail =
+            "the service cannot read its data; if the request changes something, it may have taken effect";
+        Self::of_library(error.http_status(), error, detail)
+    }
+}
+
+impl From<WaitError> for Problem {
+    fn from(error: WaitError) -> Self {
+        Self::of_library(error.http_status(), error, MAY_HAVE_HAPPENED)
     }
 }
 
@@ -131,11 +158,19 @@ impl IntoResponse for QueryError {
     }
 }
 
+impl IntoResponse for WaitError {
+    fn into_response(self) -> Response {
+        Problem::from(self).into_response()
+    }
+}
+
 impl IntoResponse for Never {
     fn into_response(self) -> Response {
         match self {}
     }
 }
 
+const MAY_HAVE_HAPPENED: &str =
+    "the request may have taken effect; only a request with an Idempotency-Key is safe to repeat";
 /// The call has waited for its whole timeout already, so the client need not wait long.
 const RETRY_AFTER_S: &str = "1";

@@ -10,11 +10,12 @@ use futures_util::{Stream, stream};
 use regatta::server::Codec;
 
 use super::client::{QueryClient, wrong_answer};
+use super::wait::snapshot;
 use crate::caller::Entities;
-use crate::entity::{Emits, StoredState};
+use crate::entity::Emits;
 use crate::error::QueryError;
 use crate::outbox::{Cursor, StoredEvent, Witness};
-use crate::protocol::{EventPage, Found, Query, Snapshot, State, is_key};
+use crate::protocol::{EventPage, Found, Query, is_key};
 
 /// Reads the events that entities have [emitted](crate::EntityContext::emit): each once, without a gap, and those of one key
 /// in order. Events of different keys have no order.
@@ -127,16 +128,7 @@ impl<E: Emits> Entities<E> {
             return Err(QueryError::BadKey(key.len()));
         }
         let mut client = QueryClient::of(self);
-        let Found::Snapshot(Snapshot { state, cursor }) =
-            client.ask(&Query::Snapshot { key: key.to_owned() }).await?
-        else {
-            return Err(wrong_answer());
-        };
-
-        let read = |State { version, bytes }| StoredState { version, bytes: &bytes }.read();
-        let state = state
-            .and_then(|state| state.map_or_else(|| Ok(E::default()), read))
-            .map_err(|why| QueryError::Entity(format!("the {} `{}` {why}", E::KIND, key.escape_debug())))?;
+        let (state, cursor) = snapshot(&mut client, key).await?;
         Ok((state, Feed::open(client, Some(key.to_owned()), Start::After(cursor)).await?))
     }
 }

@@ -9,10 +9,10 @@ use parking_lot::RwLock;
 use regatta::Runtime;
 use regatta::server::CodecError;
 
-use super::{Accepts, Address, AnyReply, AnyRequest, Callable, RequestError, View, Viewable};
+use super::{Accepts, Address, AnyReply, AnyRequest, Callable, Durable, RequestError, View, Viewable};
 use crate::caller::{Entities, Router, TIMEOUT};
 use crate::entity::Entity;
-use crate::error::{Cause, EntityError};
+use crate::error::{Cause, EntityError, WaitError};
 use crate::time::FOREVER;
 
 /// Calls entities of any kind, wherever they are. Clones are cheap; keep one rather than making it for each call.
@@ -75,6 +75,40 @@ impl Client {
         let IdempotencyKey(Some(id)) = id.into() else { return self.call(to, request).await };
         let reply = self.kind::<E>().call_once(to.key, &id, AnyRequest::new(request)).await?;
         result_of(reply)?.map_err(RequestError::Rejected)
+    }
+
+    /// Waits until the committed state of an entity meets a condition, and returns that state. Use it to answer with the result
+    /// of work that goes on after a call.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use regatta_entities::{WaitError, typed::*};
+    /// # use serde::{Deserialize, Serialize};
+    /// # #[derive(Default, Serialize, Deserialize)] struct Ticket { is_paid: Option<bool> }
+    /// # impl Durable for Ticket { const KIND: &str = "ticket"; type Event = Never; }
+    /// # handlers! { Ticket {} }
+    /// async fn is_paid(client: &Client, id: &str) -> Result<bool, WaitError> {
+    ///     let client = client.with_timeout(Duration::from_secs(5));
+    ///     let ticket = client.wait_until(Ticket::at(id), |ticket| ticket.is_paid.is_some()).await?;
+    ///     Ok(ticket.is_paid == Some(true))
+    /// }
+    /// # fn main() {}
+    /// ```
+    ///
+    /// The wait reads the state from the store: at once, after each event of the entity, and otherwise after a pause that grows
+    /// from 50 to 400 ms. So it can miss a state that does not last. It does not start the entity.
+    ///
+    /// It goes on until the [timeout](Self::with_timeout) while shards move, hosts leave or crash, and the store is away. If this
+    /// node leaves, the wait normally goes on through another host, and holds the node up for at most 5 s. Cancel safe.
+    ///
+    /// # Errors
+    /// [`WaitError`]. No error tells whether the work is done.
+    pub async fn wait_until<E: Durable>(
+        &self,
+        of: Address<'_, E>,
+        is_met: impl FnMut(&E) -> bool,
+    ) -> Result<E, WaitError> {
+        self.kind::<E>().wait_until(of.key, is_met).await
     }
 
     /// All entities of a kind: their [feed](Entities::feed), their [states](Entities::scan), the [tables](Entities::tables) of their

@@ -7,16 +7,16 @@ use std::sync::atomic::Ordering::SeqCst;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::routing::{get, post};
+use axum::routing::{get, post, put};
 use regatta::{ClusterNode, Runtime};
-use regatta_entities::http::{EventStream, Problem, serve};
+use regatta_entities::http::{EventStream, PreferWait, Problem, serve};
 use regatta_entities::store::Simulated;
 use regatta_entities::typed::{Client, Durable, IdempotencyKey};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-use super::bank::{Account, Book, Garble, Outages, Overdrawn, open};
+use super::bank::{Account, Book, Garble, Outages, Overdrawn, Show, open};
 use crate::entities::world::{LONG, SHORT, alone, identity, run};
 
 struct Front {
@@ -59,8 +59,14 @@ impl Front {
         let all = async |State(bank): State<Client>, stream: EventStream| {
             stream.of_kind(bank.kind::<Account>(), async |_| Ok("all"))
         };
-        let routes =
-            Router::new().route("/{key}/{cents}", post(book)).route("/{key}", get(one)).route("/", get(all));
+        let routes = Router::new()
+            .route("/{key}/{cents}", post(book))
+            .route("/{key}", get(one))
+            .route("/", get(all))
+            .route("/feed", put(book_and_follow))
+            .route("/wait", put(book_and_wait))
+            .route("/twice", put(book_twice))
+            .route("/prefer", put(async |PreferWait(wait)| format!("{wait:?}")));
 
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("it is bound");
@@ -133,6 +139,28 @@ impl Reader {
     }
 }
 
+/// Waits in the feed for an event that never comes.
+async fn book_and_follow(State(bank): State<Client>) -> Result<(), Problem> {
+    bank.call(Account::at("ann"), Book(1)).await?;
+    let (_, mut feed) = bank.kind::<Account>().watch("nobody").await?;
+    feed.next().await?;
+    Ok(())
+}
+
+/// Waits until the account has two cents.
+async fn book_and_wait(State(bank): State<Client>, PreferWait(wait): PreferWait) -> Result<(), Problem> {
+    bank.call(Account::at("ann"), Book(1)).await?;
+    bank.with_timeout(wait.unwrap_or(LONG)).wait_until(Account::at("ann"), |ann| ann.cents == 2).await?;
+    Ok(())
+}
+
+/// Its second call fails without an effect.
+async fn book_twice(State(bank): State<Client>) -> Result<(), Problem> {
+    bank.call(Account::at("ann"), Book(1)).await?;
+    bank.call(Account::at(""), Show).await.map_err(Problem::after_change)?;
+    Ok(())
+}
+
 fn booked(cents: i64) -> String {
     format!(r#"change {{"key":"ann","event":{{"Booked":{cents}}}}}"#)
 }
@@ -171,6 +199,49 @@ fn errors_are_responses_and_a_request_with_a_key_can_be_repeated() {
             "the cause is not for clients: {failed}"
         );
         assert_eq!(front.answer("POST /ann/1", &[]).await, "200 11");
+    });
+}
+
+#[test]
+fn a_route_that_fails_after_its_call_does_not_say_that_it_has_had_no_effect() {
+    run(async {
+        let front = Front::start().await;
+        let may_have_happened = |answer: &str, status: &str| {
+            let is_true = answer.contains("may have taken effect") && !answer.contains("no effect");
+            assert!(answer.starts_with(status) && is_true, "{answer}");
+        };
+        may_have_happened(&front.answer("PUT /wait", &["Prefer: wait=0"]).await, "504");
+        assert_eq!(front.answer("PUT /wait", &[]).await, "200 ");
+        may_have_happened(&front.answer("PUT /twice", &[]).await, "504");
+
+        let leave = async {
+            let booked = front.bank.wait_until(Account::at("ann"), |ann| ann.cents == 5).await;
+            booked.expect("both calls are committed");
+            front.node.leave(LONG).await;
+        };
+        let (followed, waited, ()) =
+            tokio::join!(front.answer("PUT /feed", &[]), front.answer("PUT /wait", &[]), leave);
+        may_have_happened(&followed, "503");
+        may_have_happened(&waited, "504");
+    });
+}
+
+#[test]
+fn the_time_to_wait_is_read_from_any_list_of_preferences() {
+    run(async {
+        let front = Front::start().await;
+        for (headers, wait) in [
+            (&[][..], "None"),
+            (&["Prefer: wait=5"], "Some(5s)"),
+            (&["Prefer: respond-async, WAIT = \"7\"; a=b"], "Some(7s)"),
+            (&["Prefer: return=minimal", "Prefer: wait=1, wait=2"], "Some(1s)"),
+            (&[r#"Prefer: note="a\", wait=9", wait=3"#], "Some(3s)"),
+            (&["Prefer: wait=99999999999999999999999"], "Some(18446744073709551615s)"),
+            (&["Prefer: wait=-1"], "None"),
+            (&["Prefer: wait, waiting=1, a; wait=1"], "None"),
+        ] {
+            assert_eq!(front.answer("PUT /prefer", headers).await, format!("200 {wait}"), "{headers:?}");
+        }
     });
 }
 

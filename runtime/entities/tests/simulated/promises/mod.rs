@@ -14,6 +14,7 @@ mod scans;
 mod state;
 mod timers;
 mod waiting;
+mod waits;
 
 use super::rig::Body;
 
@@ -55,6 +56,8 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "overdue" => |rig| Box::pin(waiting::overdue(rig)),
         "orphans" => |rig| Box::pin(waiting::orphans(rig)),
         "erase" => |rig| Box::pin(waiting::erase(rig)),
+        "waits" => |rig| Box::pin(waits::conditions(rig)),
+        "waits-elsewhere" => |rig| Box::pin(waits::departures(rig)),
         "after-import" => |rig| Box::pin(projections::after_import(rig)),
         "after-rollback" => |rig| Box::pin(projections::after_rollback(rig)),
         "older-build" => |rig| Box::pin(projections::beside_an_older_build(rig)),

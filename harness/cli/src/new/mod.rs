@@ -168,6 +168,7 @@ const FILES: &[(&str, &str)] = &[
     ("scenarios/load/counts.toml", template!("scenarios/load/counts.toml")),
     ("scenarios/load/crash.toml", template!("scenarios/load/crash.toml")),
     ("scenarios/web/restarts.toml", template!("scenarios/web/restarts.toml")),
+    ("scenarios/web/results.toml", template!("scenarios/web/results.toml")),
     ("scenarios/web/slow-database.toml", template!("scenarios/web/slow-database.toml")),
     ("deploy/.dockerignore", template!("deploy/dockerignore")),
     ("deploy/Dockerfile", template!("deploy/Dockerfile")),

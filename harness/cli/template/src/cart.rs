@@ -22,10 +22,16 @@ pub struct Cart {
 
 impl Durable for Cart {
     const KIND: &str = "cart";
-    /// A new field needs `#[serde(default)]`, or stored carts cannot be read. Raise this with each
-    /// change of the fields, so that an older build cannot drop those that it does not know. It
-    /// refuses the carts that this one has stored instead, so you cannot roll back past that
-    /// release. Release a new field on its own, before the code that uses it.
+    /// Change the fields in two releases, so that you can roll each back. The first adds the field
+    /// with `#[serde(default)]`, raises this number, and keeps storing the previous version:
+    ///
+    /// ```text
+    /// fn to_previous_version(&self) -> Option<impl Serialize> {
+    ///     (self.coupons == 0).then_some(self)
+    /// }
+    /// ```
+    ///
+    /// The second uses the field, and removes that method. See `docs/VERSIONS.md` of Regatta.
     const VERSION: u32 = 1;
     type Event = Never;
 }

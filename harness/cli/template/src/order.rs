@@ -39,12 +39,10 @@ pub struct Order {
     reserved: usize,
 }
 
-/// What a customer sees of an order. The state, the events and the list all store it, so a new
-/// field needs `#[serde(default)]`, and a higher `VERSION` of `Order` and of `OrderList`.
+/// What a customer sees of an order. The state, the events and the list all store it.
 ///
-/// An older build can read neither a higher version nor a new `Status`, so it could not rebuild
-/// its list, and would not start. So release such a change on its own, before the code that uses
-/// it. That release is the earliest that you can roll back to.
+/// So add a field or a `Status` in two releases, as `Cart::VERSION` explains. The first raises the
+/// `VERSION` of `Order` and of `OrderList`, and only the second sets the field or the status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Details {
     pub customer: String,
@@ -193,6 +191,12 @@ impl OnEffect<Receipt> for Order {
 }
 
 impl Order {
+    /// Whether its status is final.
+    pub fn has_ended(&self) -> bool {
+        let status = self.details.as_ref().map(|details| details.status);
+        !matches!(status, None | Some(Status::Reserving | Status::Paying))
+    }
+
     /// Asks for one item at a time. So only one answer is ever due, and `reserved` is exact.
     fn reserve_or_pay(&mut self, ctx: &mut Context<'_, Self>) -> Result<(), Failure> {
         let details = self.details.as_ref().ok_or(WasDeleted)?;

@@ -4,6 +4,8 @@
 //! client can then repeat it, on any node, and gets the first answer. A later repeat may take
 //! effect again.
 //!
+//! A checkout with the header `Prefer: wait=5` waits for up to 5 s, and answers with its result.
+//!
 //! Errors are JSON with a `detail`. Only a path or a body that axum cannot read gets plain text.
 //!
 //! The front has no authentication, and limits neither the number of connections nor the time
@@ -18,9 +20,11 @@ use axum::response::{Html, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use regatta_entities::Tables;
-use regatta_entities::http::{EventStream, Problem};
+use regatta_entities::http::{EventStream, PreferWait, Problem};
 use regatta_entities::store::SharedStore;
 use regatta_entities::typed::{Client, Durable, IdempotencyKey};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::cart::{Add, Cart, CartIsEmpty, CartIsFull, CheckedOut, Checkout, Clear, ListItems};
 use crate::name::Name;
@@ -33,6 +37,17 @@ use crate::wallet::{CountCoins, Deposit, Wallet};
 pub const ORDERS_LISTED: u32 = 100;
 /// A call to an entity gives up after 10 s, and its own error tells more.
 const ANSWER_WITHIN: Duration = Duration::from_secs(12);
+/// Less than that, so that a client which waits in vain still gets the id of its order.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The answer to a checkout.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Purchase {
+    pub order: String,
+    /// Only if the client has waited, and the order has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub details: Option<Details>,
+}
 
 #[derive(Clone)]
 struct App {
@@ -133,15 +148,38 @@ async fn clear(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The status is 202, because the order goes on after this answer.
+/// The status is 200 with the result of the order, and 202 while the order goes on.
 async fn checkout(
     State(app): State<App>,
     Path(customer): Path<Name>,
     key: IdempotencyKey,
-) -> Result<(StatusCode, Json<CheckedOut>), Problem> {
+    PreferWait(wait): PreferWait,
+) -> Result<(StatusCode, Json<Purchase>), Problem> {
+    let begun = Instant::now();
     let cart = Cart::at(customer.as_str());
-    let checked_out = app.client.call_once(cart, key, Checkout).await?;
-    Ok((StatusCode::ACCEPTED, Json(checked_out)))
+    let CheckedOut { order } = app.client.call_once(cart, key, Checkout).await?;
+
+    let time_left = wait.map(|wait| wait.min(WAIT_MAX).saturating_sub(begun.elapsed()));
+    let details = match time_left {
+        Some(time) => result_of(&order, app.client.with_timeout(time)).await,
+        None => None,
+    };
+    let status = match details {
+        Some(_) => StatusCode::OK,
+        None => StatusCode::ACCEPTED,
+    };
+    Ok((status, Json(Purchase { order, details })))
+}
+
+/// The checkout is committed, so a wait that fails is no error for the client.
+async fn result_of(order: &str, client: Client) -> Option<Details> {
+    match client.wait_until(Order::at(order), Order::has_ended).await {
+        Ok(ended) => ended.details,
+        Err(error) => {
+            tracing::info!(order, %error, "a checkout is answered without its result");
+            None
+        }
+    }
 }
 
 async fn list_orders(State(app): State<App>) -> Result<Json<Vec<Listed>>, Problem> {

@@ -27,6 +27,7 @@ fn main() -> ExitCode {
     behaviours.add_service("web", node::web);
     behaviours.add("page", page::follow);
     behaviours.add("patient", patient::top_up);
+    behaviours.add("waiter", patient::wait_for_result);
     behaviours.add_request("visit", load::connect, load::visit);
 
     // Each key is a cart of its own, which starts empty.

@@ -1,4 +1,4 @@
-//! A patient customer, whose requests meet a database that is slow.
+//! Patient customers: one meets a database that is slow, and one waits for the result of an order.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,6 +9,9 @@ use regatta_harness::behaviour::{Failure, Inbox, Setup};
 use regatta_harness::http::Request;
 use serde_json::json;
 use tokio::time::sleep;
+
+use shop::order::Status;
+use shop::web::Purchase;
 
 use crate::browser::send;
 use crate::node;
@@ -48,6 +51,38 @@ pub async fn top_up(_: Inbox, setup: Setup) {
         );
     }
     setup.report_state("done", true);
+}
+
+/// Buys an item that is not in stock, until a checkout is answered with its result.
+pub async fn wait_for_result(_: Inbox, setup: Setup) {
+    let front = node::front(&setup);
+    let cart = format!("/carts/waiting-{}", setup.node);
+    let add = Request::new("POST", &cart).json(&json!({ "item": "unicorn" }));
+    let checkout = Request::new("POST", format!("{cart}/checkout")).header("Prefer", "wait=5");
+
+    loop {
+        sleep(Duration::from_millis(100)).await;
+        let _may_fail = send(&add, front).await;
+        let answer = match send(&checkout, front).await {
+            // The cart is empty if the item could not be added.
+            Ok(answer) if answer.status != 409 => answer,
+            _ => continue,
+        };
+
+        let purchase: Purchase = answer.json().unwrap();
+        let result = purchase.details.map(|details| details.status);
+        always!(
+            matches!(
+                (answer.status, result),
+                (200, Some(Status::SoldOut)) | (202, None)
+            ),
+            "a checkout has its final status or none",
+            "{answer:?}"
+        );
+        if result.is_some() {
+            return setup.report_state("done", true);
+        }
+    }
 }
 
 /// Asks until the front answers.

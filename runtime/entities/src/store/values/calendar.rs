@@ -3,6 +3,8 @@
 use std::ops::Range;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use time::{Date, Month, OffsetDateTime};
+
 use crate::store::StoreError;
 
 /// Microseconds since 1970, rounded down.
@@ -23,16 +25,13 @@ pub(in crate::store) fn time_text(unix_us: i64) -> Result<String, StoreError> {
 
 /// Such as `2026-01-31`.
 pub(in crate::store) fn date_text(unix_days: i64) -> Result<String, StoreError> {
-    if !(days_before(YEARS.start, 1)..days_before(YEARS.end, 1)).contains(&unix_days) {
-        return Err(StoreError::new("a time is outside of the years 1 to 9999; use NULL for `never`"));
+    let julian_day = i32::try_from(unix_days.saturating_add(JULIAN_DAY_OF_1970)).ok();
+    match julian_day.and_then(|day| Date::from_julian_day(day).ok()) {
+        Some(date) if YEARS.contains(&date.year().into()) => {
+            Ok(format!("{:04}-{:02}-{:02}", date.year(), u8::from(date.month()), date.day()))
+        }
+        _ => Err(StoreError::new("a time is outside of the years 1 to 9999; use NULL for `never`")),
     }
-
-    // The estimate is at most one year off.
-    let estimate = 1970 + (unix_days * 400).div_euclid(DAYS_OF_400_YEARS);
-    let year =
-        (estimate..=estimate + 1).rfind(|year| days_before(*year, 1) <= unix_days).unwrap_or(estimate - 1);
-    let month = (2..=12).rfind(|month| days_before(year, *month) <= unix_days).unwrap_or(1);
-    Ok(format!("{year:04}-{month:02}-{:02}", unix_days - days_before(year, month) + 1))
 }
 
 /// The microseconds since 1970 of those texts, and of SQLite's own `2026-01-31 10:00:00`.
@@ -43,7 +42,7 @@ pub(super) fn parse(text: &str) -> Option<i64> {
     let [year, month, day] = numbers(date, '-', [YEARS, 1..13, 1..32])?;
     let [hour, minute, second] = numbers(time, ':', [0..24, 0..60, 0..60])?;
 
-    let days = days_before(year, month) + day - 1;
+    let days = unix_days(year, month, day)?;
     if date_text(days).ok()? != date || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
@@ -56,20 +55,17 @@ fn numbers(text: &str, separator: char, ranges: [Range<i64>; 3]) -> Option<[i64;
     text.splitn(3, separator).zip(ranges).map(number).collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-/// The days from 1970 to the first of a month.
-fn days_before(year: i64, month: i64) -> i64 {
-    let leap_days_through = |year: i64| year / 4 - year / 100 + year / 400;
-    let last_february = if month > 2 { year } else { year - 1 };
-    let in_year: i64 = MONTH_DAYS.iter().take(month as usize - 1).sum();
-    (year - 1970) * 365 + leap_days_through(last_february) - leap_days_through(1969) + in_year
+/// The days since 1970. `None` if there is no such date.
+fn unix_days(year: i64, month: i64, day: i64) -> Option<i64> {
+    let month = Month::try_from(u8::try_from(month).ok()?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, day.try_into().ok()?).ok()?;
+    Some(i64::from(date.to_julian_day()) - JULIAN_DAY_OF_1970)
 }
 
 /// The years that have four digits in both databases.
 const YEARS: Range<i64> = 1..10_000;
-/// In a year without a leap day.
-const MONTH_DAYS: [i64; 12] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-/// The calendar repeats after these.
-const DAYS_OF_400_YEARS: i64 = 146_097;
+/// That of its first day.
+const JULIAN_DAY_OF_1970: i64 = OffsetDateTime::UNIX_EPOCH.to_julian_day() as i64;
 /// PostgreSQL counts microseconds.
 pub(super) const SECOND_US: i64 = 1_000_000;
 /// Neither database has leap seconds.

@@ -2,6 +2,8 @@
 //!
 //! As in libpq, the issuer is checked whenever there are roots. rustls does that for all but two kinds, which it refuses, and which
 //! PostgreSQL's manual has people make: a self-signed certificate that is itself the root, and one of version 1 that a root has signed.
+//!
+//! `harness/fuzz` compiles this file too, so it must use nothing of this crate.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};

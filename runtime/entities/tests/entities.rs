@@ -6,6 +6,7 @@ mod patterns;
 mod entities {
     mod cluster;
     mod postgres;
+    mod relay;
     mod world;
 
     mod blocked;
@@ -13,6 +14,7 @@ mod entities {
     mod cycles;
     mod databases;
     mod deletion;
+    mod dials;
     mod failover;
     mod hosts;
     mod libpq;
@@ -21,6 +23,7 @@ mod entities {
     mod patterns;
     mod processes;
     mod released;
+    mod replaced;
     mod roster;
     mod state;
     mod stores;

@@ -150,6 +150,8 @@ pub(crate) enum Scope {
     Unknown,
     /// Waiting does not help.
     Lasting,
+    /// The database does not hold the store that the client has found there first, or not all of it.
+    Replaced,
     /// A commit has had no effect, and would have had one without these keys.
     Keys(Vec<Arc<str>>),
     /// The same for the rows of these writes to the outbox.
@@ -196,6 +198,13 @@ impl StoreError {
         Self::new(text.replace('\n', "; "))
     }
 
+    /// Whether the database has no store, an incomplete one, or another one than this client has used, as during a restore. The
+    /// operation has had no effect. The client works again once its own store is back.
+    #[must_use]
+    pub fn is_replaced(&self) -> bool {
+        self.scope == Scope::Replaced
+    }
+
     pub(crate) fn no_outbox() -> Self {
         Self::new("an outbox needs a store that implements `Store::outbox`").lasting()
     }
@@ -208,9 +217,50 @@ impl StoreError {
     pub(crate) fn no_roster() -> Self {
         Self::new("this store keeps no roster; implement `Store::roster`").lasting()
     }
+}
+
+/// What the stores in databases share.
+#[cfg(any(feature = "postgres", feature = "sqlite"))]
+impl StoreError {
+    pub(super) fn replaced(text: impl Into<String>) -> Self {
+        Self { text: text.into(), scope: Scope::Replaced }
+    }
+
+    pub(super) fn store_gone(known: StoreId) -> Self {
+        Self::replaced(format!(
+            "this node's store {known} is gone from the database; restore the store, or restart the nodes to begin with an empty one"
+        ))
+    }
+
+    pub(super) fn unless_same_store(known: StoreId, found: StoreId) -> Result<(), Self> {
+        if known == found {
+            return Ok(());
+        }
+        Err(Self::replaced(format!(
+            "the database has the store {found} in place of this node's store {known}; restore the store, or restart the nodes to \
+             use the new one"
+        )))
+    }
+
+    pub(super) fn incomplete_store(why: &str) -> Self {
+        Self::replaced(format!(
+            "the store is incomplete, as during a restore: {why}; let the restore finish, or restore the store again"
+        ))
+    }
+
+    pub(super) fn mixed_stores(rows: u64) -> Self {
+        Self::replaced(format!(
+            "`regatta_store` has {rows} rows, so a dump was restored over another store, and the tables may mix the two; stop the \
+             nodes, and restore the dump into an empty database"
+        ))
+    }
+
+    /// A client that has seen the mark must not create the roster again.
+    pub(super) fn unless_still_marked(mode: super::StoreMode) -> Result<(), Self> {
+        if mode == super::StoreMode::Roster { Ok(()) } else { Err(Self::other_mode()) }
+    }
 
     /// The error of a claim by a client that has not seen the store get its mark, or lose it.
-    #[cfg(any(feature = "postgres", feature = "sqlite"))]
     pub(super) fn other_mode() -> Self {
         Self::new(
             "the store has changed between majorities and a roster since this node started; stop the node",
@@ -219,7 +269,6 @@ impl StoreError {
     }
 
     /// Refuses tables of a later release.
-    #[cfg(any(feature = "postgres", feature = "sqlite"))]
     pub(super) fn unless_known_format(format: i32) -> Result<(), Self> {
         match format {
             1..=3 => Ok(()),

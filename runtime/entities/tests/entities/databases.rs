@@ -22,10 +22,10 @@ fn connect(url: &str) -> Postgres {
 }
 
 /// PgBouncer, on a socket beside that of its server.
-struct Pooler(Child);
+pub(super) struct Pooler(Child);
 
 impl Pooler {
-    fn start(server: &Server, settings: &str) -> (Self, String) {
+    pub(super) fn start(server: &Server, settings: &str) -> (Self, String) {
         let folder = server.folder().display();
         let file = format!(
             "[databases]\npostgres = host={folder}\n[pgbouncer]\nunix_socket_dir = {folder}\nlisten_port = 6432\n\

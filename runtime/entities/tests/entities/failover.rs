@@ -1,60 +1,17 @@
 //! PostgreSQL behind a URL with several hosts, of which some are silent as a dead machine is.
 
-use std::future::pending;
-use std::path::Path;
 use std::time::Instant;
 
 use futures_util::future::join_all;
 use regatta_entities::Entities;
-use regatta_entities::store::{Commit, Postgres, Store};
-use tempfile::TempDir;
-use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::watch;
+use regatta_entities::store::{Commit, Store};
 
 use super::postgres::Server;
 use super::processes::Load;
+use super::relay::{Relay, store};
 use super::world::{
     Do, LONG, SHARDS, Tally, alone, cluster, health, host, identity, run, until, until_spread,
 };
-
-const SOCKET: &str = ".s.PGSQL.5432";
-
-/// A way to a server that can fall silent. It then passes nothing on, and closes nothing.
-struct Relay {
-    folder: TempDir,
-    is_silent: watch::Sender<bool>,
-}
-
-impl Relay {
-    fn start(server: &Server, is_silent: bool) -> Self {
-        let folder = tempfile::tempdir_in("/tmp").expect("a folder");
-        let listener = UnixListener::bind(folder.path().join(SOCKET)).expect("it listens");
-        let target = server.folder().join(SOCKET);
-        let (is_silent, silence) = watch::channel(is_silent);
-
-        tokio::spawn(async move {
-            while let Ok((client, _)) = listener.accept().await {
-                let server = UnixStream::connect(&target).await.expect("the server runs");
-                tokio::spawn(pass_on(client, server, silence.clone()));
-            }
-        });
-        Self { folder, is_silent }
-    }
-}
-
-async fn pass_on(mut client: UnixStream, mut server: UnixStream, mut silence: watch::Receiver<bool>) {
-    tokio::select! {
-        biased;
-        _ = silence.wait_for(|is_silent| *is_silent) => {}
-        _ = tokio::io::copy_bidirectional(&mut client, &mut server) => return,
-    }
-    pending::<()>().await;
-}
-
-fn store(hosts: &[&Path], more: &str) -> Postgres {
-    let hosts: Vec<_> = hosts.iter().map(|folder| folder.display().to_string()).collect();
-    Postgres::new(&format!("host={} user=test dbname=postgres {more}", hosts.join(","))).expect("settings")
-}
 
 #[test]
 #[ignore = "needs PostgreSQL"]
@@ -105,7 +62,7 @@ fn postgres_gives_the_reason_of_each_host_if_none_takes_writes() {
 
         let error = store.open("cart", 8).await.expect_err("there is no primary").to_string();
         let (first, second) = error.split_once("; ").expect("two reasons");
-        assert_eq!(first, format!("{}: no answer within 2 s", dead.display()));
+        assert_eq!(first, format!("{}: the server has not answered within 2 s", dead.display()));
         assert!(second.starts_with(&standby.display().to_string()), "{error}");
         assert!(second.ends_with("does not allow writes"), "{error}");
     });

@@ -17,7 +17,7 @@ enum Expected {
     Connects,
     /// Both refuse, and the store's error has this remedy.
     Refused(&'static str),
-    /// Only the store refuses. The page on entities lists these.
+    /// Only the store refuses. The page on stores lists these.
     Stricter(&'static str),
 }
 

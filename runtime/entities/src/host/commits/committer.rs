@@ -129,7 +129,7 @@ fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
         Scope::Rows(rows) => group
             .writes()
             .any(|write| rows.iter().any(|(table, key)| *table == write.table && *key == write.key)),
-        Scope::Unknown | Scope::Lasting => false,
+        Scope::Unknown | Scope::Lasting | Scope::Replaced => false,
     };
     let blamed: Vec<_> = batch.iter().filter(is_blamed).map(|group| &group.entity).collect();
 

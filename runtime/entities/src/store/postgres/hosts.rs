@@ -1,39 +1,89 @@
-//! The hosts of a URL, and which of them to try first.
+//! The hosts of a URL and their addresses, and which of them to try first.
 //!
 //! tokio-postgres tries them in order too, but waits without end for one that is silent.
 
 use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::net::lookup_host;
+use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres::config::{Host, LoadBalanceHosts};
+
+use crate::store::StoreError;
 
 pub(super) struct Hosts {
     /// Each has one host. There is at least one.
     configs: Vec<Config>,
     /// The one that has answered last, or the next after one that has failed. So all connections lead to one server.
     first: AtomicUsize,
+    /// The same among the addresses of one name.
+    last_address: Mutex<Option<LastAddress>>,
+    /// Where in a list to begin. It is 0 unless `load_balance_hosts` is set.
+    offset: usize,
+}
+
+#[derive(Clone, Copy)]
+enum LastAddress {
+    Answered(IpAddr),
+    Silent(IpAddr),
+}
+
+/// Where a session leads.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place {
+    /// The number of its host.
+    pub(super) host: usize,
+    /// Set if the name of the host has several addresses.
+    pub(super) address: Option<IpAddr>,
 }
 
 impl Hosts {
     pub(super) fn new(config: Config) -> Self {
         let is_random = config.get_load_balance_hosts() == LoadBalanceHosts::Random;
+        let offset = if is_random { RandomState::new().hash_one(0) as usize } else { 0 };
         let configs = split(&config).unwrap_or_else(|| vec![config]);
-        let first = if is_random { RandomState::new().hash_one(0) as usize % configs.len() } else { 0 };
 
-        Self { configs, first: first.into() }
+        Self { first: (offset % configs.len()).into(), configs, last_address: Mutex::default(), offset }
     }
 
-    /// Each host with its number, in the order in which to try them.
-    pub(super) fn in_order(&self) -> Vec<(usize, &Config)> {
-        let mut all: Vec<_> = self.configs.iter().enumerate().collect();
+    /// The numbers of the hosts, in the order in which to try them.
+    pub(super) fn in_order(&self) -> Vec<usize> {
+        let mut all: Vec<_> = (0..self.configs.len()).collect();
         all.rotate_left(self.first.load(Relaxed));
         all
     }
 
-    pub(super) fn has_answered(&self, host: usize) {
-        self.first.store(host, Relaxed);
+    /// Each address of a host with its configuration, in the order in which to try them.
+    pub(super) async fn places(&self, host: usize) -> Result<Vec<(Place, Config)>, StoreError> {
+        let config = &self.configs[host];
+        let ([Host::Tcp(name)], []) = (config.get_hosts(), config.get_hostaddrs()) else {
+            return Ok(vec![(Place { host, address: None }, config.clone())]);
+        };
+
+        let mut addresses = resolve(name).await?;
+        let count = addresses.len();
+        addresses.rotate_left(self.offset % count);
+        match *self.last_address.lock() {
+            Some(LastAddress::Answered(last)) => addresses.sort_by_key(|address| *address != last),
+            Some(LastAddress::Silent(last)) => addresses.sort_by_key(|address| *address == last),
+            None => {}
+        }
+
+        let place = |address| {
+            let mut config = config.clone();
+            config.hostaddr(address);
+            (Place { host, address: (count > 1).then_some(address) }, config)
+        };
+        Ok(addresses.into_iter().map(place).collect())
+    }
+
+    pub(super) fn has_answered(&self, place: Place) {
+        self.first.store(place.host, Relaxed);
+        *self.last_address.lock() = place.address.map(LastAddress::Answered);
     }
 
     pub(super) fn has_failed(&self, host: usize) {
@@ -41,11 +91,39 @@ impl Hosts {
             self.first.compare_exchange(host, (host + 1) % self.configs.len(), Relaxed, Relaxed);
     }
 
-    /// How long a host has to set up a connection. `None` if there is no other to try.
-    pub(super) fn patience(&self) -> Option<Duration> {
-        let [first, _, ..] = &self.configs[..] else { return None };
-        Some(first.get_connect_timeout().map_or(PATIENCE, |timeout| PATIENCE_MAX.min(*timeout)))
+    pub(super) fn has_fallen_silent(&self, place: Place) {
+        self.has_failed(place.host);
+        *self.last_address.lock() = place.address.map(LastAddress::Silent);
     }
+
+    /// How long a server has for each of its answers during a dial.
+    pub(super) fn patience(&self, place: Place) -> Duration {
+        let wanted = self.configs[place.host].get_connect_timeout().copied();
+        if self.configs.len() > 1 || place.address.is_some() {
+            wanted.map_or(PATIENCE_AMONG_OTHERS, |wanted| wanted.min(PATIENCE))
+        } else {
+            wanted.map_or(PATIENCE, |wanted| wanted.max(PATIENCE))
+        }
+    }
+
+    /// A place as an error names it.
+    pub(super) fn name_of(&self, place: Place) -> String {
+        let host = name(&self.configs[place.host]);
+        place.address.map_or_else(|| host.clone(), |address| format!("{host} ({address})"))
+    }
+}
+
+/// At least one address.
+async fn resolve(name: &str) -> Result<Vec<IpAddr>, StoreError> {
+    let why = match timeout(RESOLVE_WITHIN, lookup_host((name, 0))).await {
+        Ok(Ok(found)) => match found.map(|address| address.ip()).collect::<Vec<_>>() {
+            addresses if addresses.is_empty() => "its name has no address".to_owned(),
+            addresses => return Ok(addresses),
+        },
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => format!("its name was not resolved within {} s", RESOLVE_WITHIN.as_secs()),
+    };
+    Err(StoreError::new(format!("error connecting to server: {why}")))
 }
 
 /// The host of one of these configurations, for an error.
@@ -105,9 +183,12 @@ fn without_hosts(from: &Config) -> Config {
     to
 }
 
-/// What each host has without a `connect_timeout`, and at most, so that it is passed over before the query gives up.
-const PATIENCE: Duration = Duration::from_secs(2);
-const PATIENCE_MAX: Duration = Duration::from_secs(4);
+/// A silent server is given up before a query gives up waiting for the dial, so that the query can tell why.
+const PATIENCE: Duration = Duration::from_secs(4);
+/// Without a `connect_timeout`, this leaves a query time for the next server.
+const PATIENCE_AMONG_OTHERS: Duration = Duration::from_secs(2);
+/// By default, the C library asks its second name server after 5 s.
+const RESOLVE_WITHIN: Duration = Duration::from_secs(8);
 
 #[cfg(test)]
 mod tests {

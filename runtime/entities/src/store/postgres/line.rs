@@ -1,36 +1,55 @@
-//! A connection to the server, which is made again after a failure.
+//! Runs the store's statements on one connection, and notices if the server falls silent.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed, Ordering::SeqCst};
 use std::time::Duration;
 
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
+use super::connection::{Connection, Need};
 use super::database::Database;
+use super::identity;
 use super::session::{Session, Trouble};
 use super::sql::{Query, Settings};
 use crate::store::contract::StoreError;
 
-/// A connection on which any number of queries are pipelined.
+/// A connection on which queries are pipelined.
 pub(super) struct Line {
-    database: Arc<Database>,
-    settings: Settings,
-    state: Mutex<State>,
+    pub(super) connection: Arc<Connection>,
+    turns: Semaphore,
+    /// The queries that run or wait.
+    queries: AtomicUsize,
+    query_ended: Notify,
 }
 
-#[derive(Default)]
-struct State {
-    session: Option<Arc<Session>>,
-    /// Why the last dial has failed, and until when queries get that error without another one.
-    refusal: Option<(StoreError, Instant)>,
+/// Counts a query until it ends or is dropped.
+struct Counted<'a>(&'a Line);
+
+impl<'a> Counted<'a> {
+    fn on(line: &'a Line) -> Self {
+        line.queries.fetch_add(1, SeqCst);
+        Self(line)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.queries.fetch_sub(1, SeqCst);
+        self.0.query_ended.notify_waiters();
+    }
 }
 
 impl Line {
-    pub(super) fn new(database: &Arc<Database>, settings: Settings) -> Self {
-        Self { database: database.clone(), settings, state: Mutex::default() }
+    pub(super) fn new(database: &Arc<Database>, settings: Settings, need: Need) -> Self {
+        Self {
+            connection: Connection::new(database, settings, need),
+            turns: Semaphore::new(PIPELINED_MAX),
+            queries: AtomicUsize::new(0),
+            query_ended: Notify::new(),
+        }
     }
 
     pub(super) async fn query(
@@ -38,70 +57,97 @@ impl Line {
         query: Query,
         values: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>, Trouble> {
-        let mut silences = self.database.silences.subscribe();
-        let mut used = None;
-        let exchange = async {
-            let session = self.session().await?;
-            let (_, session) = used.insert((session.answers.load(Relaxed), session));
-            let rows = session.run(query, values).await;
-            session.answers.fetch_add(1, Relaxed);
-            Ok(rows?)
-        };
-
-        let failed = |why| Err(Trouble::Other(StoreError::new(why)));
-        let (result, is_late) = tokio::select! {
-            biased;
-            result = exchange => (result, false),
-            _ = silences.changed() => (failed("the server has not answered another connection within 5 s"), false),
-            () = sleep(PATIENCE) => (failed("the server has not answered within 5 s"), true),
-        };
-
-        // After a fail-over, the connection may lead to a server that is gone or only reads.
-        if let (Err(trouble), Some((answers, session))) = (&result, used)
-            && !trouble.is_lock_timeout()
-        {
-            // A pooler that passes settings on has still lost or mixed up the prepared statements.
-            if matches!(trouble.code(), "26000" | "42P05") {
-                self.database.met_pooler();
-            }
-            if is_late && answers == session.answers.load(Relaxed) {
-                self.database.replace_all(&session);
-            }
-            self.state.lock().await.session.take_if(|current| Arc::ptr_eq(current, &session));
+        let attempt = || self.query_on(self.connection.session(), query, values);
+        match attempt().await {
+            // It has had no effect. A new session finds out what has become of the store, and whether that is back.
+            Err(trouble) if identity::is_changed(&trouble) => attempt().await.map_err(identity::explain),
+            result => result,
         }
-        result
     }
 
-    /// Makes the next query connect again.
-    pub(super) async fn reset(&self) {
-        self.state.lock().await.session = None;
+    /// One attempt, on a session of this line.
+    pub(super) async fn query_on(
+        &self,
+        session: impl Future<Output = Result<Arc<Session>, StoreError>>,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Trouble> {
+        let _counted = Counted::on(self);
+        let mut silences = self.connection.database.silences.subscribe();
+        let exchange = async {
+            let prepare = async {
+                let turn = self.turns.acquire().await;
+                session.await.map(|session| (turn, session))
+            };
+            let (_turn, session) = within_patience(prepare).await.map_err(Trouble::Other)?;
+            self.run(&session, query, values).await
+        };
+
+        tokio::select! {
+            biased;
+            result = exchange => result,
+            _ = silences.changed() => {
+                Err(Trouble::Other(StoreError::new("the server has not answered another connection within 5 s")))
+            }
+        }
     }
 
     /// Connects, unless it is connected.
     pub(super) async fn connect(&self) -> Result<(), Trouble> {
-        self.session().await.map(drop)
+        within_patience(self.connection.session()).await.map(drop).map_err(Trouble::Other)
     }
 
-    async fn session(&self) -> Result<Arc<Session>, Trouble> {
-        let mut state = self.state.lock().await;
-        let silences = *self.database.silences.borrow();
-        if let Some(session) = state.session.as_ref().filter(|it| !it.is_closed() && it.silences == silences)
-        {
-            return Ok(session.clone());
-        }
-        if let Some((error, _)) = state.refusal.as_ref().filter(|(_, until)| Instant::now() < *until) {
-            return Err(Trouble::Other(error.clone()));
-        }
+    /// The number of queries that run or wait.
+    pub(super) fn queries(&self) -> usize {
+        self.queries.load(SeqCst)
+    }
 
-        match self.database.connect(self.settings).await {
-            Ok(session) => Ok(state.session.insert(Arc::new(session)).clone()),
-            Err(error) => {
-                state.refusal = Some((error.clone(), Instant::now() + DIAL_PAUSE));
-                Err(Trouble::Other(error))
-            }
+    /// Waits until one query has ended, unless there is none.
+    pub(super) async fn until_progress(&self) {
+        let ended = self.query_ended.notified();
+        if self.queries() > 0 {
+            ended.await;
         }
+    }
+
+    /// The server's time begins only now. A query that has waited long must not make it look silent.
+    async fn run(
+        &self,
+        session: &Arc<Session>,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Trouble> {
+        let database = &self.connection.database;
+        let answers = session.answers.load(Relaxed);
+        let Ok(result) = timeout(PATIENCE, session.run(query, values)).await else {
+            if answers == session.answers.load(Relaxed) {
+                database.replace_all(session);
+            }
+            self.connection.discard(session);
+            return Err(Trouble::silence(PATIENCE));
+        };
+        session.answers.fetch_add(1, Relaxed);
+
+        // After a fail-over, the connection may lead to a server that is gone or only reads.
+        result.map_err(Trouble::Server).inspect_err(|trouble| {
+            // A pooler that passes settings on has still lost or mixed up the prepared statements.
+            if matches!(trouble.code(), "26000" | "42P05") {
+                database.met_pooler();
+            }
+            if !trouble.is_lock_timeout() {
+                self.connection.discard(session);
+            }
+        })
     }
 }
 
+async fn within_patience<T>(wait: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+    timeout(PATIENCE, wait).await.unwrap_or_else(|_| {
+        Err(StoreError::new("the statement was not sent: it has waited 5 s for a connection to the server"))
+    })
+}
+
+/// How long a query waits to be sent, and then for its answer.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-const DIAL_PAUSE: Duration = Duration::from_millis(200);
+/// The server runs them one after the other, and the last must end in time although each may wait 50 ms for the disk.
+const PIPELINED_MAX: usize = 64;

@@ -4,8 +4,11 @@
 //!
 //! | File | Its one job |
 //! |---|---|
-//! | `line`, `line_pair`, `session` | a connection that is made again after a failure; two of them for commits; one that was made, with or without a pooler |
+//! | `line`, `spare` | runs the store's statements on one connection; an optional line beside a necessary one |
+//! | `connection`, `session` | a connection that is made again after a failure; one that was made, with or without a pooler |
 //! | `database`, `hosts` | how connections are made, and where they lead |
+//! | `shortage` | closes the optional connections when the server has no room |
+//! | `facts`, `identity` | what a new session finds; keeps a client with its store |
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
@@ -15,21 +18,23 @@
 //! | `horizon` | notices a transaction that keeps dead rows from being removed |
 //! | `statements`, `values`, `escape` | runs the SQL of a program; its parameters and columns; its texts with zero bytes |
 //! | `replay` | repeats the SQL of a simulated store |
-//! | `refusal` | which errors no wait cures, and their remedies |
+//! | `refusal` | the remedies for refusals, and which of them no wait cures |
 //! | `libpq`, `keywords` | settings as libpq reads them; those that the client lacks (feature `postgres-tls`, as the two below) |
 //! | `tls`, `verifier` | the settings of TLS; which certificates of a server are accepted |
 
+mod connection;
 mod database;
 mod escape;
+mod facts;
 mod history;
 mod horizon;
 mod hosts;
+mod identity;
 #[cfg(feature = "postgres-tls")]
 mod keywords;
 #[cfg(feature = "postgres-tls")]
 mod libpq;
 mod line;
-mod line_pair;
 mod loads;
 mod locks;
 mod outbox;
@@ -39,6 +44,8 @@ mod refusal;
 mod replay;
 mod roster;
 mod session;
+mod shortage;
+mod spare;
 mod sql;
 mod statements;
 #[cfg(feature = "postgres-tls")]
@@ -57,15 +64,16 @@ use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::types::{FromSql, ToSql};
 use tokio_postgres::{Config, NoTls, Row, Socket};
 
+use self::connection::Need;
 use self::database::Database;
 use self::history::{History, Mark};
 use self::horizon::Horizon;
 use self::line::Line;
-use self::line_pair::LinePair;
 use self::loads::Loads;
 use self::locks::Locked;
 use self::roster::RosterQuery;
 use self::session::Trouble;
+use self::spare::Spare;
 use self::sql::{Query, Settings};
 use self::statements::Pool;
 use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
@@ -73,12 +81,15 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
-/// It connects when it is first used and after each failure, and creates its tables if they do not exist. It uses three
-/// connections, which clones share. Commits that overlap add one, a roster one, the outbox two, projections up to two, and queries up to two.
-/// They may lead through PgBouncer, in either mode.
+/// It connects when it is first used and after each failure. It needs three connections, which clones share, and one more each for a
+/// roster, for projections and for queries. Up to five further connections only add speed, and it does without them if the server is
+/// short of connections. They may lead through PgBouncer, in either mode.
 ///
-/// Of several hosts, it uses one that takes writes, and stays with it until it fails. Each has 2 s to answer a dial, or a
-/// `connect_timeout` of up to 4 s.
+/// At its first use, it creates its tables if they do not exist. From then on it keeps to that store: while the database has no
+/// store, another store or an incomplete one, every operation fails with an error that [says so](StoreError::is_replaced).
+///
+/// Of several hosts or addresses, it uses one that takes writes, and stays with it until it fails. Each has 2 s for each answer
+/// during a dial, or a `connect_timeout` of up to 4 s. A single server has 4 s, or a longer `connect_timeout`.
 ///
 /// Behind a pooler, the server has to plan a statement each time it runs.
 ///
@@ -105,11 +116,12 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 pub struct Postgres {
     /// Claims can wait for a lock, and commits for the disk. Reads wait for neither.
     claims: Arc<Line>,
-    commits: Arc<LinePair>,
+    /// On one line, commits would follow each other.
+    commits: Arc<Spare>,
     reads: Arc<Line>,
     /// Readers of the feed, and the count of the backlog, hold up nothing else.
-    feeds: Arc<Line>,
-    counts: Arc<Line>,
+    feeds: Arc<Spare>,
+    counts: Arc<Spare>,
     /// The renewal of the lease waits for nothing else.
     roster: Arc<Line>,
     shared: Arc<Shared>,
@@ -143,25 +155,26 @@ impl Postgres {
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send + TlsConnect<Socket, Future: Send>>,
         T: Clone + Send + Sync + 'static,
     {
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        // The first query of a session checks that the server takes writes, which saves a round trip.
+        config.target_session_attrs(TargetSessionAttrs::Any);
         let database = Arc::new(Database::new(config, tls));
-        let line = |lock_timeout| Arc::new(Line::new(&database, Settings { lock_timeout }));
-        let claims = line("1s");
-        let commits = Arc::new(LinePair::new(&database, Settings { lock_timeout: "100ms" }));
-        let reads = line("1s");
-        let feeds = line("1s");
-        let counts = line("1s");
-        let roster = line("1s");
+        let line = |settings| Arc::new(Line::new(&database, settings, Need::Necessary));
+        let claims = line(CLAIMS);
+        let commits = Arc::new(Spare::beside(&line(COMMITS), COMMITS));
+        let reads = line(READS);
+        let feeds = Arc::new(Spare::beside(&reads, READS));
+        let counts = Arc::new(Spare::beside(&reads, READS));
+        let roster = line(CLAIMS);
         let shared = Shared {
-            database,
             history: History::default(),
             horizon: Horizon::default(),
             loads: Loads::new(),
             locked: Locked::default(),
             is_lax: false.into(),
             has_seen_mark: false.into(),
-            projections: Pool::new(),
-            queries: Pool::new(),
+            projections: Pool::new(&database),
+            queries: Pool::new(&database),
+            database,
         };
         Self { claims, commits, reads, feeds, counts, roster, shared: Arc::new(shared) }
     }
@@ -206,7 +219,7 @@ impl Postgres {
         let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
         let is_check = columns.keys.is_empty() && parameters.is_empty();
         let rows = if is_check {
-            self.commits.query(Query::Check, &fence).await?
+            self.commits.query_on_either(Query::Check, &fence).await?
         } else {
             let values =
                 [&fence[..], &[&columns.homes, &columns.keys, &columns.records, &columns.dues], parameters]
@@ -228,7 +241,7 @@ impl Postgres {
 
         // The refusal may be that of a server which is no longer the primary.
         if accepted.len() < shards.len() {
-            self.commits.reset().await;
+            self.commits.reset_both();
         }
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
@@ -264,14 +277,14 @@ impl Postgres {
         }
 
         for _ in 1..LOCK_WAITS {
-            match self.commits.query(query, values).await {
+            match self.commits.query_on_either(query, values).await {
                 Err(trouble) if trouble.is_lock_timeout() => {
                     self.refuse_locked(kind, columns, writes).await?;
                 }
                 result => return Ok(result?),
             }
         }
-        Ok(self.commits.query(query, values).await?)
+        Ok(self.commits.query_on_either(query, values).await?)
     }
 }
 
@@ -307,7 +320,7 @@ impl Store for Postgres {
 
         // After a fail-over, the lines may lead to different servers.
         if loaded.epoch < claimed {
-            self.reads.reset().await;
+            self.reads.connection.reset();
             return Err(StoreError::new(
                 "the server lacks a claim that was committed: it is no longer the primary, or has lost data",
             ));
@@ -413,5 +426,11 @@ fn value<'a, T: FromSql<'a>>(row: &'a Row, column: usize) -> Result<T, StoreErro
 
 const LAX: &str =
     "`synchronous_commit` is off, so a crash of PostgreSQL loses writes that were acknowledged; turn it on";
+/// After this wait, the session that holds the lock is ended if it has stalled.
+const CLAIMS: Settings = Settings { lock_timeout: "1s" };
+/// A locked row must not hold up the other keys of its batch for long.
+const COMMITS: Settings = Settings { lock_timeout: "100ms" };
+/// Below the second after which the server ends one party to a deadlock, which could be a restore.
+const READS: Settings = Settings { lock_timeout: "800ms" };
 /// How often a commit waits for a lock.
 const LOCK_WAITS: u32 = 10;

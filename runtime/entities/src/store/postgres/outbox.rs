@@ -92,11 +92,9 @@ impl Postgres {
         bytes_max: usize,
     ) -> Result<Vec<Vec<Row>>, StoreError> {
         // An owner must see its own commits, or it would deliver a message again. A reader of the feed may lag.
-        let (line, mark) = match spans.first().map(|span| span.table) {
-            None => return Ok(Vec::new()),
-            Some(Table::Events | Table::Entities) => (&self.feeds, Mark::default()),
-            Some(_) => (&self.reads, self.shared.history.mark(kind)),
-        };
+        let Some(first) = spans.first() else { return Ok(Vec::new()) };
+        let may_lag = matches!(first.table, Table::Events | Table::Entities);
+        let mark = if may_lag { Mark::default() } else { self.shared.history.mark(kind) };
 
         let query = Query::Outbox(OutboxQuery::Read(Tables::of(spans.iter().map(|span| span.table))));
         let values: [&(dyn ToSql + Sync); 9] = [
@@ -111,11 +109,17 @@ impl Postgres {
             &mark.count,
         ];
 
+        let read = if may_lag {
+            self.feeds.query(query, &values).await?
+        } else {
+            self.reads.query(query, &values).await?
+        };
+
         let mut found = vec![Vec::new(); spans.len()];
-        for row in line.query(query, &values).await? {
+        for row in read {
             let index = usize::try_from(value::<i64>(&row, 0)? - 1);
             let Some(rows) = index.ok().and_then(|index| found.get_mut(index)) else {
-                line.reset().await;
+                self.reads.connection.reset();
                 return Err(StoreError::new(
                     "the server lacks a commit: it is no longer the primary, or has lost data",
                 ));

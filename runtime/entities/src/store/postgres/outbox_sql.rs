@@ -69,7 +69,9 @@ impl OutboxQuery {
         match self {
             Self::Format => "SELECT format FROM regatta_store".to_owned(),
             Self::Migrate => migrate(),
-            Self::Enable => "INSERT INTO regatta_outboxes VALUES ($1) ON CONFLICT DO NOTHING".to_owned(),
+            Self::Enable => {
+                "INSERT INTO regatta_outboxes VALUES ($1) ON CONFLICT DO NOTHING RETURNING kind".to_owned()
+            }
             Self::Enabled => ENABLED.to_owned(),
             Self::Commit { puts, deletes } => {
                 let parts: String = puts.iter().map(put).chain(deletes.iter().map(delete)).collect();
@@ -96,8 +98,7 @@ fn migrate() -> String {
     };
     let tables: String = Table::OF_OUTBOX.iter().map(create).collect();
     format!(
-        r#"DO $$ BEGIN
-            IF (SELECT format FROM regatta_store) <> 1 THEN RETURN; END IF;
+        r#"IF EXISTS (SELECT FROM regatta_store WHERE format = 1) THEN
             {IDENTITY};
             UPDATE regatta_store SET format = 2 WHERE format = 1;
             IF FOUND THEN
@@ -105,7 +106,7 @@ fn migrate() -> String {
                 CREATE TABLE regatta_outboxes (kind text COLLATE "C" PRIMARY KEY);
                 {PROJECTIONS};
             END IF;
-        END $$"#
+        END IF"#
     )
 }
 

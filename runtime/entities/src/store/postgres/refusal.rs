@@ -1,7 +1,11 @@
-//! Which errors no wait cures. A node that gets one at its start ends with the remedy, instead of trying for ever.
+//! The remedies for the refusals of a server, and which of them no wait cures. A node that gets such an error at its start ends with
+//! the remedy, instead of trying for ever.
+
+use std::time::Duration;
 
 use tokio_postgres::Error;
 
+use super::session::Trouble;
 use crate::store::contract::StoreError;
 
 pub(super) fn explain(error: &Error) -> StoreError {
@@ -15,6 +19,30 @@ pub(super) fn explain(error: &Error) -> StoreError {
         None => plain,
     }
 }
+
+/// Tells apart a refusal for lack of room, and leaves any other failure as it is.
+pub(super) fn tell_shortage(trouble: Trouble) -> Trouble {
+    let limit = match trouble.code() {
+        "53300" => "`max_connections`, or the `CONNECTION LIMIT` of the role or the database",
+        "08P01" if trouble.message().contains("max_client_conn") => "the pooler's `max_client_conn`",
+        _ => return trouble,
+    };
+    Trouble::Shortage(StoreError::new(format!(
+        "{}; {NEEDED}, so raise {limit}, or run fewer nodes",
+        StoreError::from(trouble)
+    )))
+}
+
+/// The failure of a session whose first query has waited this long.
+pub(super) fn of_full_pool(waited: Duration) -> Trouble {
+    Trouble::Shortage(StoreError::new(format!(
+        "the server has accepted the login but answered no query within {} s, as a pooler does whose pool is full; {NEEDED}, \
+         so raise its `default_pool_size`, or set `pool_mode = transaction`",
+        waited.as_secs_f32()
+    )))
+}
+
+const NEEDED: &str = "each node uses up to 11 connections";
 
 /// By SQLSTATE.
 fn of_server(state: &str) -> Option<&'static str> {

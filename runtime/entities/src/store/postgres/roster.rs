@@ -25,6 +25,10 @@ impl RosterStore for Postgres {
 
     fn mark(&self) -> StoreFuture<'_, ()> {
         Box::pin(async {
+            if self.shared.has_seen_mark.load(Relaxed) {
+                return StoreError::unless_still_marked(self.mode().await?);
+            }
+
             self.roster.query(Query::Outbox(OutboxQuery::Migrate), &[]).await?;
             self.on_roster(RosterQuery::Mark, &[]).await?;
             self.shared.has_seen_mark.store(true, Relaxed);
@@ -136,23 +140,19 @@ impl RosterQuery {
 /// The check refuses a claim that leaves the new column empty, as those of nodes with majorities do. Rows with a negative shard count
 /// commits. A negative epoch refuses all commits, and leaves no gap that the next owner would take for an unknown one.
 const MARK: &str = "
-    DO $$ BEGIN
-        ALTER TABLE regatta_store REPLICA IDENTITY FULL;
-        UPDATE regatta_store SET format = 3 WHERE format = 2;
-        IF FOUND THEN
-            CREATE TABLE regatta_roster (id bigint PRIMARY KEY, stamp bigint NOT NULL, value bytea NOT NULL)
-                WITH (fillfactor = 20, vacuum_truncate = off);
-            ALTER TABLE regatta_shards ADD COLUMN by_roster boolean;
-            UPDATE regatta_shards SET epoch = -epoch, by_roster = true WHERE shard >= 0;
-            ALTER TABLE regatta_shards ADD CONSTRAINT only_nodes_with_a_roster CHECK (shard < 0 OR by_roster IS TRUE);
-        END IF;
-    END $$";
+    ALTER TABLE regatta_store REPLICA IDENTITY FULL;
+    UPDATE regatta_store SET format = 3 WHERE format = 2;
+    IF FOUND THEN
+        CREATE TABLE regatta_roster (id bigint PRIMARY KEY, stamp bigint NOT NULL, value bytea NOT NULL)
+            WITH (fillfactor = 20, vacuum_truncate = off);
+        ALTER TABLE regatta_shards ADD COLUMN by_roster boolean;
+        UPDATE regatta_shards SET epoch = -epoch, by_roster = true WHERE shard >= 0;
+        ALTER TABLE regatta_shards ADD CONSTRAINT only_nodes_with_a_roster CHECK (shard < 0 OR by_roster IS TRUE);
+    END IF";
 const UNMARK: &str = "
-    DO $$ BEGIN
-        UPDATE regatta_store SET format = 2 WHERE format = 3;
-        IF FOUND THEN
-            DROP TABLE regatta_roster;
-            ALTER TABLE regatta_shards DROP COLUMN by_roster;
-            UPDATE regatta_shards SET epoch = -epoch WHERE epoch < 0;
-        END IF;
-    END $$";
+    UPDATE regatta_store SET format = 2 WHERE format = 3;
+    IF FOUND THEN
+        DROP TABLE regatta_roster;
+        ALTER TABLE regatta_shards DROP COLUMN by_roster;
+        UPDATE regatta_shards SET epoch = -epoch WHERE epoch < 0;
+    END IF";

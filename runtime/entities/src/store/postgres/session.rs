@@ -1,27 +1,30 @@
 //! One connection, and how a statement with its settings is run on it.
 //!
-//! A session of our own gets its settings when it starts, and prepares its statements. Behind a pooler, each statement may meet
+//! A session of our own gets its settings when it starts, and prepares each statement once. Behind a pooler, each statement may meet
 //! another session of the server, which others use too. So it is sent as a transaction with local settings, and without a name.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error, Row, Statement};
 
+use super::hosts::Place;
+use super::identity::Guard;
 use super::refusal;
-use super::sql::{self, Query, Settings};
+use super::sql::{Query, Settings};
 use crate::store::contract::StoreError;
 
 pub(super) struct Session {
     pub(super) client: Client,
     mode: Mode,
-    /// The number of its host.
-    pub(super) host: usize,
+    pub(super) guard: Guard,
+    pub(super) place: Place,
     /// How often a connection had turned out to be silent when it was made.
     pub(super) silences: u64,
     /// The queries that have ended. A server that is only slow goes on answering.
@@ -30,7 +33,7 @@ pub(super) struct Session {
 }
 
 enum Mode {
-    /// The statements that are prepared. Those of the outbox are added when they are first used.
+    /// The statements that are prepared, each at its first use.
     Own(Mutex<BTreeMap<Query, Statement>>),
     /// What begins a transaction. The lock keeps the three parts of each together.
     Pooled(String, Mutex<()>),
@@ -48,33 +51,25 @@ impl Drop for Driver {
 /// Why a query has no result.
 pub(super) enum Trouble {
     Server(Error),
+    /// The server or its pooler has no room for another session.
+    Shortage(StoreError),
     Other(StoreError),
 }
 
 impl Session {
-    /// Creates the tables if need be. The session is taken for its own if it `may_be_own` and has the settings.
-    pub(super) async fn begin(
+    /// Without `pooled` settings, the session is taken for its own.
+    pub(super) fn new(
         (client, driver): (Client, Driver),
-        settings: Settings,
-        may_be_own: bool,
-        host: usize,
+        pooled: Option<Settings>,
+        guard: Guard,
+        place: Place,
         silences: u64,
-    ) -> Result<Self, Trouble> {
-        let begin = settings.as_transaction();
-        client.batch_execute(&format!("{begin}; {}; COMMIT", sql::TABLES)).await?;
-        let facts = client.query_typed_one(sql::FACTS, &[]).await?;
-        StoreError::unless_known_format(facts.try_get(0)?).map_err(Trouble::Other)?;
-
-        let mode = if may_be_own && facts.try_get(1)? {
-            let mut statements = BTreeMap::new();
-            for query in Query::OF_FORMAT_1 {
-                statements.insert(query, client.prepare_typed(&query.text(), &query.types()).await?);
-            }
-            Mode::Own(statements.into())
-        } else {
-            Mode::Pooled(begin, Mutex::default())
+    ) -> Self {
+        let mode = match pooled {
+            Some(settings) => Mode::Pooled(settings.as_transaction(), Mutex::default()),
+            None => Mode::Own(Mutex::default()),
         };
-        Ok(Self { client, mode, host, silences, answers: AtomicU64::new(0), _driver: driver })
+        Self { client, mode, guard, place, silences, answers: AtomicU64::new(0), _driver: driver }
     }
 
     /// Whether no pooler is in between.
@@ -96,7 +91,7 @@ impl Session {
 
         // The first poll sends all three, so the server finishes the transaction without its client.
         let typed: Vec<_> = values.iter().copied().zip(query.types().iter().cloned()).collect();
-        let text = query.text();
+        let text = query.text(self.guard);
         let mut all = pin!(futures_util::future::join3(
             self.client.batch_execute(begin),
             self.client.query_typed(&text, &typed),
@@ -120,18 +115,33 @@ impl Session {
         if let Some(statement) = statements.lock().get(&query) {
             return Ok(statement.clone());
         }
-        let statement = self.client.prepare_typed(&query.text(), &query.types()).await?;
+        let statement = self.client.prepare_typed(&query.text(self.guard), &query.types()).await?;
         statements.lock().insert(query, statement.clone());
         Ok(statement)
     }
 }
 
 impl Trouble {
+    pub(super) fn silence(patience: Duration) -> Self {
+        Self::Other(StoreError::new(format!(
+            "the server has not answered within {} s",
+            patience.as_secs_f32()
+        )))
+    }
+
     /// The server's SQLSTATE.
     pub(super) fn code(&self) -> &str {
         match self {
             Self::Server(error) => error.code().map_or("", |state| state.code()),
-            Self::Other(_) => "",
+            Self::Shortage(_) | Self::Other(_) => "",
+        }
+    }
+
+    /// The server's own words, without its details.
+    pub(super) fn message(&self) -> &str {
+        match self {
+            Self::Server(error) => error.as_db_error().map_or("", |error| error.message()),
+            Self::Shortage(_) | Self::Other(_) => "",
         }
     }
 
@@ -151,7 +161,7 @@ impl From<Trouble> for StoreError {
     fn from(trouble: Trouble) -> Self {
         match trouble {
             Trouble::Server(error) => refusal::explain(&error),
-            Trouble::Other(error) => error,
+            Trouble::Shortage(error) | Trouble::Other(error) => error,
         }
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use tokio_postgres::types::Type;
 
+use super::identity::Guard;
 use super::outbox_sql::OutboxQuery;
 use super::roster::RosterQuery;
 
@@ -25,20 +26,6 @@ pub(super) enum Query {
 }
 
 impl Query {
-    /// Those that a session prepares when it begins.
-    pub(super) const OF_FORMAT_1: [Self; 10] = [
-        Self::Open,
-        Self::Claim,
-        Self::EndStalled,
-        Self::Load,
-        Self::Check,
-        Self::Commit,
-        Self::Locked,
-        Self::Due,
-        Self::Keys,
-        Self::Kinds,
-    ];
-
     /// Those of its parameters.
     pub(super) fn types(self) -> Cow<'static, [Type]> {
         Cow::Borrowed(match self {
@@ -71,7 +58,27 @@ impl Query {
         })
     }
 
-    pub(super) fn text(self) -> Cow<'static, str> {
+    /// The statement, which fails without an effect if its `guard` does. The server computes an offset even if there is no row.
+    pub(super) fn text(self, guard: Guard) -> String {
+        let text = self.unguarded();
+        match self {
+            Self::Outbox(OutboxQuery::Migrate) | Self::Roster(RosterQuery::Mark | RosterQuery::Unmark) => {
+                format!("DO $$ BEGIN {text}; PERFORM {guard}; END $$")
+            }
+            Self::Open
+            | Self::Claim
+            | Self::Outbox(OutboxQuery::Enable)
+            | Self::Roster(
+                RosterQuery::Claim | RosterQuery::Insert | RosterQuery::Replace | RosterQuery::Delete,
+            ) => {
+                format!("WITH changed AS ({text}) SELECT * FROM changed OFFSET {guard}")
+            }
+            _ => format!("{text} OFFSET {guard}"),
+        }
+    }
+
+    /// A query, a change that returns rows, or statements of PL/pgSQL.
+    fn unguarded(self) -> Cow<'static, str> {
         Cow::Borrowed(match self {
             // The update changes nothing, but returns the row that a concurrent insert has made.
             Self::Open => {
@@ -191,9 +198,6 @@ impl Settings {
 }
 
 pub(super) const APPLICATION: &str = "regatta-entities";
-
-/// The format of the tables, and whether the session has got the settings that it was started with.
-pub(super) const FACTS: &str = "SELECT format, (SELECT source = 'client' FROM pg_settings WHERE name = 'enable_seqscan') FROM regatta_store";
 
 /// Only the first node needs the right to create tables. The advisory lock is for nodes that start at the same time.
 pub(super) const TABLES: &str = "

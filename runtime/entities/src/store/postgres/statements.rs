@@ -1,85 +1,111 @@
 //! The statements of a program, in PostgreSQL. Each transaction has a connection to itself.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::FuturesOrdered;
 use futures_util::{StreamExt, TryStreamExt};
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, MutexGuard};
 use tokio_postgres::{Client, Error, Row, RowStream};
 
+use super::connection::{Connection, Need};
 use super::database::Database;
 use super::session::{Session, Trouble};
 use super::sql::Settings;
-use super::{Postgres, values};
+use super::{Postgres, identity, values};
 use crate::store::{Sql, SqlRow, SqlStore, StoreError, StoreFuture};
 
 impl SqlStore for Postgres {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
-        let work = |session: Session| async move {
+        let work = |session: Arc<Session>| async move {
             let client = &session.client;
             let has_matched = execute(client, guard).await? > 0;
             if has_matched {
                 execute_all(&session, statements).await?;
             }
-            Ok((Some(session), has_matched))
+            Ok((End::Commit, has_matched))
         };
-        Box::pin(self.shared.projections.transact(&self.shared.database, "READ WRITE", work))
+        Box::pin(self.shared.projections.transact("READ WRITE", work))
     }
 
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
-        let work = move |session: Session| async move {
+        let work = move |session: Arc<Session>| async move {
             let rows: Vec<Row> = start(&session.client, query).await?.take(max).try_collect().await?;
             // The server may have any number of further rows.
-            Ok(((rows.len() < max).then_some(session), rows))
+            Ok((if rows.len() < max { End::Commit } else { End::Close }, rows))
         };
         Box::pin(async {
-            let rows = self.shared.queries.transact(&self.shared.database, "READ ONLY", work).await?;
+            let rows = self.shared.queries.transact("READ ONLY", work).await?;
             rows.iter().map(values::row).collect()
         })
     }
 }
 
-/// Connections that are made when they are needed.
+/// Two connections, which are made when they are needed.
 pub(super) struct Pool {
-    turns: Semaphore,
-    idle: Mutex<Vec<Session>>,
+    necessary: Mutex<Arc<Connection>>,
+    optional: Mutex<Arc<Connection>>,
+}
+
+/// How a transaction ends.
+enum End {
+    Commit,
+    /// Closing the connection rolls it back.
+    Close,
+}
+
+/// The use of a connection. Dropping this closes the connection while it is in a transaction.
+struct Turn<'a> {
+    connection: MutexGuard<'a, Arc<Connection>>,
+    session: Arc<Session>,
+    is_in_transaction: bool,
+}
+
+impl<'a> Turn<'a> {
+    async fn on(connection: MutexGuard<'a, Arc<Connection>>) -> Result<Self, StoreError> {
+        let session = connection.session().await?;
+        Ok(Self { connection, session, is_in_transaction: false })
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        if self.is_in_transaction {
+            self.connection.reset();
+        }
+    }
 }
 
 impl Pool {
-    pub(super) fn new() -> Self {
-        Self { turns: Semaphore::new(CONNECTIONS), idle: Mutex::default() }
+    pub(super) fn new(database: &Arc<Database>) -> Self {
+        let connection = |need| Mutex::new(Connection::new(database, SETTINGS, need));
+        Self { necessary: connection(Need::Necessary), optional: connection(Need::Optional) }
     }
 
-    /// Commits if `work` gives the session back. Otherwise the connection is closed, which rolls the transaction back.
-    async fn transact<T, F>(
-        &self,
-        database: &Database,
-        mode: &str,
-        work: impl FnOnce(Session) -> F,
-    ) -> Result<T, StoreError>
+    async fn transact<T, F>(&self, mode: &str, work: impl FnOnce(Arc<Session>) -> F) -> Result<T, StoreError>
     where
-        F: Future<Output = Result<(Option<Session>, T), Error>>,
+        F: Future<Output = Result<(End, T), Error>>,
     {
         let transaction = async {
-            let _turn = self.turns.acquire().await;
-            let idle = self
-                .idle
-                .lock()
-                .pop()
-                .filter(|it| !it.is_closed() && it.silences == *database.silences.borrow());
-            let session = match idle {
-                Some(session) => session,
-                None => database.connect(SETTINGS).await.map_err(Trouble::Other)?,
+            let mut turn = match self.begin(mode).await {
+                // A new session finds out what has become of the store, and whether that is back.
+                Err(trouble) if identity::is_changed(&trouble) => {
+                    self.begin(mode).await.map_err(identity::explain)?
+                }
+                begun => begun?,
             };
 
-            let begin = SETTINGS.as_transaction();
-            session.client.batch_execute(&format!("{begin}; SET TRANSACTION {mode}; {USUAL_PLANS}")).await?;
-            let (session, result) = work(session).await?;
-            if let Some(session) = session {
-                session.client.batch_execute("COMMIT").await?;
-                self.idle.lock().push(session);
+            let (end, result) = work(turn.session.clone()).await?;
+            if matches!(end, End::Commit) {
+                // A restore may have begun in the meantime.
+                let commit = format!("SELECT {}; COMMIT", turn.session.guard);
+                turn.session
+                    .client
+                    .batch_execute(&commit)
+                    .await
+                    .map_err(|error| identity::explain(error.into()))?;
+                turn.is_in_transaction = false;
             }
             Ok::<_, Trouble>(result)
         };
@@ -87,6 +113,30 @@ impl Pool {
         let late =
             |_| StoreError::new(format!("the transaction has not ended within {} s", PATIENCE.as_secs()));
         Ok(tokio::time::timeout(PATIENCE, transaction).await.map_err(late)??)
+    }
+
+    async fn begin(&self, mode: &str) -> Result<Turn<'_>, Trouble> {
+        let mut turn = self.take_turn().await.map_err(Trouble::Other)?;
+        turn.is_in_transaction = true;
+
+        // Going back to the savepoint releases the guard's lock, with which a long transaction would hold up a restore.
+        let begin = format!(
+            "{}; SET TRANSACTION {mode}; {USUAL_PLANS}; SAVEPOINT guard; SELECT {}; ROLLBACK TO guard; RELEASE guard",
+            SETTINGS.as_transaction(),
+            turn.session.guard
+        );
+        turn.session.client.batch_execute(&begin).await?;
+        Ok(turn)
+    }
+
+    /// The optional connection is dialled only while the other is in use, and is not waited for once that is free.
+    async fn take_turn(&self) -> Result<Turn<'_>, StoreError> {
+        let optional = async { Turn::on(self.optional.lock().await).await };
+        tokio::select! {
+            biased;
+            connection = self.necessary.lock() => Turn::on(connection).await,
+            Ok(turn) = optional => Ok(turn),
+        }
     }
 }
 
@@ -148,7 +198,6 @@ async fn rows_affected(rows: RowStream) -> Result<u64, Error> {
 
 /// Preparing takes a round trip, in which the server could have planned about so many statements.
 const PREPARE_FROM: usize = 16;
-const CONNECTIONS: usize = 2;
 const PATIENCE: Duration = Duration::from_secs(10);
 pub(super) const SETTINGS: Settings = Settings { lock_timeout: "2s" };
 /// Takes back what only the store's statements need.

@@ -1,6 +1,7 @@
 //! A store in one SQLite file. `outbox` has the tables of format 2, `roster` that of format 3, and `statements` runs those of a program.
-//! `pacer` keeps them from taking all of the writer's time.
+//! `pacer` keeps them from taking all of the writer's time. `identity` notices that the file or its store has been replaced.
 
+mod identity;
 mod outbox;
 mod pacer;
 mod roster;
@@ -12,9 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
+use rusqlite::{Connection, ErrorCode, OptionalExtension, Transaction, TransactionBehavior, params};
 use tokio::sync::Mutex;
 
+use self::identity::Identity;
 use self::pacer::Pacer;
 use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
 use super::{OutboxStore, RosterStore, SqlStore};
@@ -28,10 +30,13 @@ use super::{OutboxStore, RosterStore, SqlStore};
 ///
 /// A projection's transaction of 25 ms or more is followed by a pause of the same length, in which others can write.
 ///
+/// It keeps to the store that it has opened. While the file is removed or replaced, or holds another store, every operation fails
+/// with an error that [says so](StoreError::is_replaced).
+///
 /// Clones share their connections. See the [crate](crate) for an example.
 #[derive(Debug, Clone)]
 pub struct Sqlite {
-    id: StoreId,
+    identity: Arc<Identity>,
     writer: Arc<Mutex<Connection>>,
     /// Reads do not wait for a sync.
     reader: Arc<Mutex<Connection>>,
@@ -64,7 +69,7 @@ impl Sqlite {
             }
             let queries = Arc::new(connect(path)?.into());
             Ok(Self {
-                id,
+                identity: Arc::new(Identity::of(&writer, path, id)?),
                 writer: Arc::new(writer.into()),
                 reader: Arc::new(reader.into()),
                 queries,
@@ -74,55 +79,85 @@ impl Sqlite {
         };
         open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
     }
+
+    /// Reads at one instant.
+    async fn look<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        self.begin(&self.reader, TransactionBehavior::Deferred, |snapshot| Ok(work(&snapshot)?)).await
+    }
+
+    /// Writes, and commits explicitly, so that a failed sync is an error.
+    async fn change<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        self.begin(&self.writer, TransactionBehavior::Immediate, |transaction| {
+            let result = work(&transaction)?;
+            transaction.commit()?;
+            Ok(result)
+        })
+        .await
+    }
+
+    /// Waits for a connection without taking a thread, and begins a transaction of this store on a thread that may block.
+    async fn begin<T: Send + 'static>(
+        &self,
+        connection: &Arc<Mutex<Connection>>,
+        behavior: TransactionBehavior,
+        work: impl FnOnce(Transaction<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let locked = tokio::time::timeout(PATIENCE, connection.clone().lock_owned()).await;
+        let mut connection =
+            locked.map_err(|_| StoreError::new("the database is locked, or its disk is too slow"))?;
+
+        let identity = self.identity.clone();
+        let done = tokio::task::spawn_blocking(move || {
+            let transaction = connection.transaction_with_behavior(behavior)?;
+            identity.check(&transaction)?;
+            work(transaction)
+        });
+        done.await.map_err(|error| StoreError::of(&error))?
+    }
 }
 
 impl Store for Sqlite {
     async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
-        let open = move |db: &mut Connection| {
+        let open = move |db: &Connection| {
             db.execute("INSERT OR IGNORE INTO regatta_kinds VALUES (?, ?)", params![kind, shards])?;
             db.query_row("SELECT shards FROM regatta_kinds WHERE kind = ?", [kind], |row| row.get(0))
         };
-        Ok(Opened { id: self.id, shards: run(&self.writer, open).await? })
+        Ok(Opened { id: self.identity.id, shards: self.change(open).await? })
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
         let has_seen_mark = self.has_seen_mark.load(Relaxed);
         let statement = if has_seen_mark { roster::CLAIM } else { CLAIM };
 
-        // In a transaction of its own, so that a failed sync is an error.
-        let claim = move |db: &mut Connection| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            if roster::is_marked(&transaction)? != has_seen_mark {
+        let claim = move |db: &Connection| {
+            if roster::is_marked(db)? != has_seen_mark {
                 return Ok(None);
             }
             let epoch: i64 =
-                transaction.prepare_cached(statement)?.query_row(params![kind, shard], |row| row.get(0))?;
-            transaction.commit().map(|()| Some(Epoch(epoch.cast_unsigned())))
+                db.prepare_cached(statement)?.query_row(params![kind, shard], |row| row.get(0))?;
+            Ok(Some(Epoch(epoch.cast_unsigned())))
         };
-        run(&self.writer, claim).await?.ok_or_else(StoreError::other_mode)
+        self.change(claim).await?.ok_or_else(StoreError::other_mode)
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
         let key = key.as_bytes().to_vec();
-        let load = move |db: &mut Connection| {
+        let load = move |db: &Connection| {
             db.prepare_cached(LOAD)?.query_row(params![kind, shard, key], |row| row.get(0)).optional()
         };
-        run(&self.reader, load).await
+        self.look(load).await
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
-        let (connection, behavior) = if commits.iter().all(|commit| commit.changes.is_empty()) {
-            (&self.reader, TransactionBehavior::Deferred)
-        } else {
-            (&self.writer, TransactionBehavior::Immediate)
-        };
-
-        let commit = move |db: &mut Connection| {
-            let transaction = db.transaction_with_behavior(behavior)?;
-            let applied = apply_all(&transaction, kind, &commits)?;
-            transaction.commit().map(|()| applied)
-        };
-        run(connection, commit).await
+        let is_check = commits.iter().all(|commit| commit.changes.is_empty());
+        let commit = move |db: &Connection| apply_all(db, kind, &commits);
+        if is_check { self.look(commit).await } else { self.change(commit).await }
     }
 
     async fn due(
@@ -134,7 +169,7 @@ impl Store for Sqlite {
     ) -> Result<Vec<String>, StoreError> {
         // A list of numbers is JSON as it is printed.
         let shards = format!("{shards:?}");
-        let find = move |db: &mut Connection| {
+        let find = move |db: &Connection| {
             let key = |row: &rusqlite::Row<'_>| {
                 Ok(String::from_utf8_lossy(&row.get::<_, Vec<u8>>(0)?).into_owned())
             };
@@ -142,7 +177,7 @@ impl Store for Sqlite {
                 .query_map(params![kind, now_us.cast_signed(), shards, max], key)?
                 .collect()
         };
-        run(&self.reader, find).await
+        self.look(find).await
     }
 
     async fn keys(
@@ -153,7 +188,7 @@ impl Store for Sqlite {
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
         let first = first.as_bytes().to_vec();
-        let list = move |db: &mut Connection| {
+        let list = move |db: &Connection| {
             let mut keys = Vec::<Vec<u8>>::new();
             for shard in shards {
                 for key in
@@ -166,16 +201,16 @@ impl Store for Sqlite {
             }
             Ok(keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect())
         };
-        run(&self.reader, list).await
+        self.look(list).await
     }
 
     async fn kinds(&self) -> Result<Vec<(String, u32)>, StoreError> {
-        let list = |db: &mut Connection| {
+        let list = |db: &Connection| {
             db.prepare("SELECT kind, shards FROM regatta_kinds ORDER BY kind")?
                 .query_map([], |row| row.try_into())?
                 .collect()
         };
-        run(&self.reader, list).await
+        self.look(list).await
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {
@@ -221,18 +256,6 @@ fn apply(db: &Connection, kind: &str, Commit { shard, epoch, changes }: &Commit)
     Ok(true)
 }
 
-/// Waits for the connection without taking a thread, and uses it on one that may block.
-async fn run<T: Send + 'static>(
-    connection: &Arc<Mutex<Connection>>,
-    work: impl FnOnce(&mut Connection) -> rusqlite::Result<T> + Send + 'static,
-) -> Result<T, StoreError> {
-    let locked = tokio::time::timeout(PATIENCE, connection.clone().lock_owned()).await;
-    let mut connection =
-        locked.map_err(|_| StoreError::new("the database is locked, or its disk is too slow"))?;
-    let done = tokio::task::spawn_blocking(move || work(&mut connection)).await;
-    Ok(done.map_err(|error| StoreError::of(&error))??)
-}
-
 /// Only Linux tells, in a list whose fifth column has the mount points with octal escapes.
 fn is_mount_point(path: &Path) -> bool {
     let (Ok(path), Ok(mounts)) = (path.canonicalize(), std::fs::read("/proc/self/mountinfo")) else {
@@ -269,19 +292,18 @@ fn connect(path: &Path) -> rusqlite::Result<Connection> {
 /// Creates the tables unless they exist, and returns the id.
 fn prepare(db: &mut Connection) -> Result<StoreId, StoreError> {
     let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    // `table_exists` would answer from the schema that the connection has read before it had the lock.
-    if !transaction.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'regatta_store'")?.exists([])? {
+    if !identity::has_tables(&transaction)? {
         transaction.execute_batch(TABLES)?;
     }
 
+    let id = identity::stored_id(&transaction)?;
     StoreError::unless_known_format(transaction.query_row(
         "SELECT format FROM regatta_store",
         [],
         |row| row.get(0),
     )?)?;
-    let id: i64 = transaction.query_row("SELECT id FROM regatta_store", [], |row| row.get(0))?;
     transaction.commit()?;
-    Ok(StoreId(id.cast_unsigned()))
+    Ok(id)
 }
 
 impl From<rusqlite::Error> for StoreError {

@@ -4,23 +4,21 @@ use std::ops::Range;
 
 use rusqlite::{Connection, TransactionBehavior, params};
 
-use super::{Sqlite, apply_all, run, statements};
+use super::{Sqlite, apply_all, statements};
 use crate::store::{Commit, OutboxStore, Row, Span, StoreFuture, Table, Write};
 
 impl OutboxStore for Sqlite {
     fn enable(&self, kind: &'static str) -> StoreFuture<'_, ()> {
-        Box::pin(run(&self.writer, move |db| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            if is_format_1(&transaction)? {
-                migrate(&transaction)?;
+        Box::pin(self.change(move |db| {
+            if is_format_1(db)? {
+                migrate(db)?;
             }
-            transaction.execute("INSERT OR IGNORE INTO regatta_outboxes VALUES (?)", [kind])?;
-            transaction.commit()
+            db.execute("INSERT OR IGNORE INTO regatta_outboxes VALUES (?)", [kind]).map(drop)
         }))
     }
 
     fn enabled(&self) -> StoreFuture<'_, Vec<(String, u32)>> {
-        Box::pin(run(&self.reader, |db| {
+        Box::pin(self.look(|db| {
             if is_format_1(db)? {
                 return Ok(Vec::new());
             }
@@ -34,34 +32,31 @@ impl OutboxStore for Sqlite {
         commits: Vec<Commit>,
         writes: Vec<Write>,
     ) -> StoreFuture<'_, Vec<u32>> {
-        Box::pin(run(&self.writer, move |db| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let applied = apply_all(&transaction, kind, &commits)?;
+        Box::pin(self.change(move |db| {
+            let applied = apply_all(db, kind, &commits)?;
             for write in writes.iter().filter(|write| applied.contains(&write.fence)) {
-                apply(&transaction, write)?;
+                apply(db, write)?;
             }
-            transaction.commit().map(|()| applied)
+            Ok(applied)
         }))
     }
 
     fn read(&self, kind: &'static str, spans: Vec<Span>, bytes_max: usize) -> StoreFuture<'_, Vec<Vec<Row>>> {
-        Box::pin(run(&self.reader, move |db| {
-            let snapshot = db.transaction()?;
+        Box::pin(self.look(move |db| {
             let mut bytes_left = bytes_max;
-            spans.iter().map(|span| read(&snapshot, kind, span, &mut bytes_left)).collect()
+            spans.iter().map(|span| read(db, kind, span, &mut bytes_left)).collect()
         }))
     }
 
     fn last_events(&self, kind: &'static str, shards: Range<u32>) -> StoreFuture<'_, Vec<Option<Vec<u8>>>> {
-        Box::pin(run(&self.reader, move |db| {
-            let snapshot = db.transaction()?;
-            let mut last = snapshot.prepare_cached(LAST_EVENT)?;
+        Box::pin(self.look(move |db| {
+            let mut last = db.prepare_cached(LAST_EVENT)?;
             shards.map(|shard| last.query_row(params![kind, shard], |row| row.get(0))).collect()
         }))
     }
 
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
-        Box::pin(run(&self.queries, move |db| {
+        Box::pin(self.begin(&self.queries, TransactionBehavior::Deferred, move |db| {
             let count: i64 = db.prepare_cached(BACKLOG)?.query_row([], |row| row.get(0))?;
             Ok(max.min(count.cast_unsigned()))
         }))

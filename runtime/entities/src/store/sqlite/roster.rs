@@ -3,52 +3,45 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use regatta::cluster::{RosterRow, RosterWrite};
-use rusqlite::{Connection, TransactionBehavior, params};
+use rusqlite::{Connection, params};
 
+use super::Sqlite;
 use super::outbox::{is_format_1, migrate};
-use super::{Sqlite, run};
-use crate::store::{RosterStore, StoreFuture, StoreMode};
+use crate::store::{RosterStore, StoreError, StoreFuture, StoreMode};
 
 impl RosterStore for Sqlite {
     fn mode(&self) -> StoreFuture<'_, StoreMode> {
         Box::pin(async {
-            let look = |db: &mut Connection| {
-                db.query_row(MODE, [], |row| Ok(StoreMode::of(row.get(0)?, row.get(1)?)))
-            };
-            let mode = run(&self.reader, look).await?;
+            let look =
+                |db: &Connection| db.query_row(MODE, [], |row| Ok(StoreMode::of(row.get(0)?, row.get(1)?)));
+            let mode = self.look(look).await?;
             self.has_seen_mark.fetch_or(mode == StoreMode::Roster, Relaxed);
             Ok(mode)
         })
     }
 
     fn mark(&self) -> StoreFuture<'_, ()> {
-        let mark = |db: &mut Connection| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            if is_format_1(&transaction)? {
-                migrate(&transaction)?;
+        let mark = |db: &Connection| {
+            if is_format_1(db)? {
+                migrate(db)?;
             }
-            if !is_marked(&transaction)? {
-                transaction.execute_batch(MARK)?;
-            }
-            transaction.commit()
+            if is_marked(db)? { Ok(()) } else { db.execute_batch(MARK) }
         };
         Box::pin(async move {
-            run(&self.writer, mark).await?;
+            if self.has_seen_mark.load(Relaxed) {
+                return StoreError::unless_still_marked(self.mode().await?);
+            }
+
+            self.change(mark).await?;
             self.has_seen_mark.store(true, Relaxed);
             Ok(())
         })
     }
 
     fn unmark(&self) -> StoreFuture<'_, ()> {
-        let unmark = |db: &mut Connection| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            if is_marked(&transaction)? {
-                transaction.execute_batch(UNMARK)?;
-            }
-            transaction.commit()
-        };
+        let unmark = |db: &Connection| if is_marked(db)? { db.execute_batch(UNMARK) } else { Ok(()) };
         Box::pin(async move {
-            run(&self.writer, unmark).await?;
+            self.change(unmark).await?;
             self.has_seen_mark.store(false, Relaxed);
             Ok(())
         })
@@ -59,18 +52,15 @@ impl RosterStore for Sqlite {
             let number = |column| row.get(column).map(i64::cast_unsigned);
             Ok(RosterRow { id: number(0)?, stamp: number(1)?, value: row.get(2)? })
         };
-        Box::pin(run(&self.reader, move |db| {
-            db.prepare_cached(READ)?.query_map([known.cast_signed()], roster_row)?.collect()
-        }))
+        Box::pin(
+            self.look(move |db| {
+                db.prepare_cached(READ)?.query_map([known.cast_signed()], roster_row)?.collect()
+            }),
+        )
     }
 
     fn write_roster(&self, write: RosterWrite) -> StoreFuture<'_, bool> {
-        Box::pin(run(&self.writer, move |db| {
-            // In a transaction of its own, so that a failed sync is an error.
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            let changed = apply(&transaction, write)?;
-            transaction.commit().map(|()| changed == 1)
-        }))
+        Box::pin(self.change(move |db| Ok(apply(db, write)? == 1)))
     }
 }
 

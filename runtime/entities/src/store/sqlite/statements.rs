@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use rusqlite::types::ValueRef;
 use rusqlite::{CachedStatement, Connection, Transaction, TransactionBehavior};
 
-use super::{Sqlite, run};
+use super::Sqlite;
 use crate::store::values::calendar::{time_text, unix_us};
 use crate::store::values::value::uuid_text;
 use crate::store::{Sql, SqlRow, SqlStore, SqlValue, StoreError, StoreFuture};
@@ -16,8 +16,7 @@ impl SqlStore for Sqlite {
     }
 
     fn transact_within(&self, guard: Sql, statements: Vec<Sql>, limit: Duration) -> StoreFuture<'_, bool> {
-        let work = move |db: &mut Connection| {
-            let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
+        let work = move |transaction: Transaction<'_>| {
             // The wait for another process does not count.
             let began = Instant::now();
             let may_go_on = |done| match began.elapsed() {
@@ -27,11 +26,13 @@ impl SqlStore for Sqlite {
             let result = transact(transaction, &guard, &statements, may_go_on);
             Ok((result, began.elapsed()))
         };
-        Box::pin(async { self.pacer.run(run(&self.writer, work)).await? })
+        Box::pin(async {
+            self.pacer.run(self.begin(&self.writer, TransactionBehavior::Immediate, work)).await?
+        })
     }
 
     fn query(&self, sql: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
-        Box::pin(async move { run(&self.queries, move |db| Ok(query(db, &sql, max))).await? })
+        Box::pin(self.begin(&self.queries, TransactionBehavior::Deferred, move |db| query(&db, &sql, max)))
     }
 }
 

@@ -128,7 +128,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The store of {{ $labels.kind }} keeps failing for {{ $labels.node }}"
-          description: "`regatta attach NODE check` has the store's error."
+          description: "`regatta attach NODE check` has the store's error. A failing statement of a projection counts too."
 
       - alert: RegattaEntitiesFenced
         expr: rate(regatta_entities_fenced_total[5m]) > 0

@@ -4,6 +4,7 @@ use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::ClusterNode;
@@ -13,6 +14,7 @@ use crate::entity::{AnyEffect, AnyProjection, Declaration, Effect, EffectAttempt
 use crate::error::HostError;
 use crate::host::{self, Activate, OutboxSettings, Prepared, Settings};
 use crate::placement::{Layout, SHARDS_MAX};
+use crate::store::counted::Counted;
 use crate::store::roster::admit_host;
 use crate::store::{Store, StoreError};
 use crate::time::FOREVER;
@@ -51,6 +53,7 @@ impl<E: Entity> Entities<E> {
     pub fn builder() -> EntitiesBuilder<E> {
         let settings = Settings {
             store: None,
+            store_errors: Arc::default(),
             shards: 256,
             idle_timeout: Duration::from_secs(120),
             handler_timeout: None,
@@ -82,7 +85,7 @@ impl<E: Entity> Entities<E> {
 impl<E: Entity> EntitiesBuilder<E> {
     /// Where the state is kept; the same on all nodes. Without a store, an entity loses its state when it stops or moves.
     pub fn store(mut self, store: impl Store) -> Self {
-        self.settings.store = Some(Box::new(store));
+        self.settings.store = Some(Box::new(Counted::new(store, self.settings.store_errors.clone())));
         self
     }
 

@@ -1,5 +1,7 @@
 //! The settings of a host.
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -12,6 +14,8 @@ use crate::store::erased::AnyStore;
 /// What the [builder](crate::EntitiesBuilder) sets.
 pub(crate) struct Settings {
     pub(crate) store: Option<Box<dyn AnyStore>>,
+    /// How many operations of the store have failed. The store itself counts them.
+    pub(crate) store_errors: Arc<AtomicU64>,
     pub(crate) shards: u32,
     pub(crate) idle_timeout: Duration,
     pub(crate) handler_timeout: Option<Duration>,

@@ -13,6 +13,7 @@
 //! can meet in the store too: pass a [`SharedStore`] to [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
 
 mod contract;
+pub(crate) mod counted;
 pub(crate) mod erased;
 mod outbox;
 #[cfg(feature = "postgres")]

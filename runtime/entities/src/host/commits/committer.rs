@@ -139,7 +139,6 @@ fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
             key => host.describe(key),
         };
         let text = format!("{subject} cannot be committed: {error}");
-        host.health.figures.store_errors.add(1);
         host.health.note_incident(Concern::Locked, text.clone());
         entity.refuse_changes(text, host.now());
     }

@@ -41,11 +41,10 @@ pub(crate) struct Figures {
     pub(crate) commits: Count,
     pub(crate) writes: Count,
     pub(crate) fenced: Count,
-    pub(crate) store_errors: Count,
 }
 
 impl Figures {
-    pub(crate) fn report(&self, report: &mut Report, kind: &str, shards: usize) {
+    pub(crate) fn report(&self, report: &mut Report, kind: &str, shards: usize, store_errors: u64) {
         let labels = [("kind", kind)];
         for (name, about, value) in [
             ("regatta_entities_shards", "Shards that are open on the node", shards as u64),
@@ -86,13 +85,10 @@ impl Figures {
             ("regatta_entities_commits_total", "Batches sent to the store", &self.commits),
             ("regatta_entities_writes_total", "Records sent to the store", &self.writes),
             ("regatta_entities_fenced_total", "Commits of a shard refused for their epoch", &self.fenced),
-            (
-                "regatta_entities_store_errors_total",
-                "Operations of the store that failed",
-                &self.store_errors,
-            ),
         ] {
             report.counter(name, about, &labels, count.value());
         }
+        let about = "Operations of the store that failed";
+        report.counter("regatta_entities_store_errors_total", about, &labels, store_errors);
     }
 }

@@ -52,7 +52,7 @@ impl Health {
         }
     }
 
-    /// Notes how an operation of the store has ended.
+    /// Raises or clears a finding about the store, by how an operation has ended.
     pub(crate) fn note_store<T>(
         &self,
         concern: Concern,
@@ -63,7 +63,6 @@ impl Health {
             Ok(_) if was_failing => *self.store_recovered_at.lock() = Some(self.now()),
             Ok(_) => {}
             Err(error) => {
-                self.figures.store_errors.add(1);
                 let recovered_at = *self.store_recovered_at.lock();
                 if !was_failing && recovered_at.is_some_and(|at| self.now() < at + LASTS) {
                     self.note_incident(Concern::Unsteady, error.to_string());

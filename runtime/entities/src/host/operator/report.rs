@@ -1,5 +1,7 @@
 //! The metrics and the findings of a host.
 
+use std::sync::atomic::Ordering;
+
 use regatta::cluster::{Blocked, Report, Reporter};
 
 use crate::host::Host;
@@ -8,7 +10,8 @@ use crate::store::erased::AnyStore;
 
 impl Reporter for Host {
     fn report(&self, report: &mut Report) {
-        self.health.figures.report(report, self.kind, self.terms.shards().len());
+        let store_errors = self.settings.store_errors.load(Ordering::Relaxed);
+        self.health.figures.report(report, self.kind, self.terms.shards().len(), store_errors);
         if self.tables.exist {
             self.health.outbox_figures.report(report, self.kind);
         }

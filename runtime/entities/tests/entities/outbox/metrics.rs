@@ -1,13 +1,14 @@
-//! What the counters of effects count.
+//! What the counters of effects and of the store count.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use regatta_entities::store::Simulated;
-use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, StoredReply};
+use regatta_entities::store::{Simulated, Sql};
+use regatta_entities::{Effect, EffectAttempt, Entities, Entity, EntityContext, Projection, StoredReply};
 use serde::{Deserialize, Serialize};
 
-use crate::entities::world::{Metrics, alone_with_clock, ask, host, run, until};
+use super::wallets::{Changed, Wallet};
+use crate::entities::world::{Metrics, alone, alone_with_clock, ask, host, run, until};
 
 #[derive(Serialize, Deserialize)]
 struct Charge;
@@ -81,4 +82,40 @@ fn an_effect_that_passes_its_deadline_while_it_waits_counts_as_no_attempt() {
 #[test]
 fn an_effect_that_passes_its_deadline_while_it_is_paused_counts_as_no_attempt() {
     run(async { assert_eq!(counts_after_deadline(true).await, [1, 1]) });
+}
+
+/// Its second reset fails, because the table exists.
+struct BuiltOnce;
+
+impl Projection for BuiltOnce {
+    const NAME: &'static str = "once";
+    type Entity = Wallet;
+
+    fn reset() -> Vec<Sql> {
+        vec![Sql::new("CREATE TABLE once (owner text)")]
+    }
+
+    fn state(_: &str, _: Wallet) -> Vec<Sql> {
+        Vec::new()
+    }
+
+    fn event(_: &str, _: Changed) -> Vec<Sql> {
+        Vec::new()
+    }
+}
+
+#[test]
+fn a_transaction_of_a_projection_that_fails_is_one_error_of_the_store() {
+    run(async {
+        let node = alone();
+        let metrics = Metrics::of(&node);
+        let store = Arc::<Simulated>::default();
+        let builder = Entities::builder().shards(1).store(store.clone()).projection::<BuiltOnce>();
+        let tables = host(builder, &node).await.tables::<BuiltOnce>(store);
+        tables.wait_for_key("ann").await.expect("it is built");
+        assert_eq!(metrics.total("store_errors"), 0);
+
+        assert!(ask(&node, "entity rebuild wallet once").await.contains("already exists"));
+        assert_eq!(metrics.total("store_errors"), 1);
+    });
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::StoredEvent;
 use crate::placement::{bytes_hash, shard_of};
 use crate::record::{decode, encode};
-use crate::store::{OutboxStore, StoreError};
+use crate::store::{OutboxStore, Row, StoreError};
 
 /// A place in the [feed](crate::Feed) of a kind or of one key. It is valid on every node, until an event after it expires.
 ///
@@ -28,12 +28,22 @@ pub struct Cursor {
     pub(crate) witness: Option<Witness>,
 }
 
-/// The last event that was read. If a store has another in its place, it is another store or was restored from a backup.
+/// The latest event before a cursor. If a store has another in its place, it is another store or was restored from a backup.
+///
+/// A restore loses the latest commits, so it loses this event if it loses any before the cursor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Witness {
     pub(crate) shard: u32,
     pub(crate) number: u64,
     pub(crate) at_us: u64,
+}
+
+impl Witness {
+    /// The event in a row. `None` for a tombstone, and for a row that cannot be read.
+    pub(crate) fn of(shard: u32, row: &Row) -> Option<Self> {
+        let number = StoredEvent::number(&row.key).ok()?;
+        Some(Self { shard, number, at_us: decode::<StoredEvent>(&row.value).ok()?.at_us })
+    }
 }
 
 impl Cursor {
@@ -96,7 +106,10 @@ impl Cursor {
     /// Moves behind an event.
     pub(crate) fn pass(&mut self, event: Witness) {
         self.set_next(event.shard, event.number.saturating_add(1));
-        self.witness = Some(event);
+        // Within a shard, the numbers give the order of the commits. Between shards, only the times do.
+        if self.witness.is_none_or(|latest| latest.shard == event.shard || latest.at_us <= event.at_us) {
+            self.witness = Some(event);
+        }
     }
 
     pub(crate) fn from_text(text: &str) -> Option<Self> {
@@ -140,6 +153,18 @@ mod tests {
             assert_eq!(Cursor::from_text(&[&text[..at], other, &text[at + 1..]].concat()), None);
             assert_eq!(Cursor::from_text(&text[..at]), None);
         }
+    }
+
+    #[test]
+    fn an_older_event_of_another_shard_does_not_replace_the_witness() {
+        let mut cursor = cursor();
+        let witness = cursor.witness;
+        cursor.pass(Witness { shard: 1, number: 0, at_us: 6 });
+        assert_eq!(cursor.witness, witness);
+
+        let later = Witness { shard: 2, number: 301, at_us: 5 };
+        cursor.pass(later);
+        assert_eq!(cursor.witness, Some(later));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! | `message` | the receiver's key, the sender's kind and key, its epoch, a number | [`StoredMessage`] |
 //! | `effect` | its name, when it is due, its id | [`StoredEffect`] |
 //! | `event` | its number in its shard | [`StoredEvent`] |
+//! | `expired_keys` | the byte 255, among the request ids | [`ExpiredKeys`] |
 //! | `request` | the day, the entity's key, the caller's id | [`StoredRequest`] |
 //! | `checkpoint` | the kind and the name of a projection, as a text | [`Checkpoint`] |
 //!
@@ -15,6 +16,7 @@ mod checkpoint;
 mod cursor;
 mod effect;
 mod event;
+mod expired_keys;
 mod message;
 mod request;
 
@@ -25,6 +27,7 @@ pub use cursor::Cursor;
 pub(crate) use cursor::Witness;
 pub(crate) use effect::{EffectNotes, StoredEffect};
 pub(crate) use event::{Mark, StoredEvent};
+pub(crate) use expired_keys::ExpiredKeys;
 pub(crate) use message::{Address, Body, Failure, Pair, StoredMessage};
 pub(crate) use request::StoredRequest;
 

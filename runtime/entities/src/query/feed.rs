@@ -176,6 +176,9 @@ impl<E: Emits> Feed<E> {
 
     /// The events, each with the cursor behind it. The stream ends after the first error.
     ///
+    /// In the feed of one key, such a cursor stays valid while the events of up to 127 other keys expire behind it.
+    /// [`cursor`](Self::cursor) has no such bound, because it moves on while [`next`](Self::next) waits.
+    ///
     /// It passes over an event that this build cannot read, such as one of a later build: a reader that resumes would meet
     /// it again each time. The node logs it, and counts it among its refused messages. To decide that yourself, use [`next`](Self::next).
     pub fn into_stream(

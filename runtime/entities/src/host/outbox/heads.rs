@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Notify, Semaphore, futures::Notified};
 
 use crate::host::Host;
-use crate::outbox::StoredEvent;
+use crate::outbox::{Cursor, StoredEvent};
 use crate::placement::readers_group;
 use crate::store::StoreError;
 
@@ -17,6 +17,8 @@ pub(crate) struct Heads {
     /// When the store was last asked, and how that ended.
     polled: Mutex<Option<(Instant, Result<(), StoreError>)>>,
     has_asked_for_hints: AtomicBool,
+    /// The last cursor of the whole kind that a reader has got for its start.
+    pub(crate) last_start: parking_lot::Mutex<Option<Cursor>>,
     /// A turn to read events.
     pub(crate) reads: Semaphore,
 }
@@ -34,6 +36,7 @@ impl Heads {
             any_raised: Notify::new(),
             polled: Mutex::default(),
             has_asked_for_hints: AtomicBool::new(false),
+            last_start: parking_lot::Mutex::default(),
             reads: Semaphore::new(READS_MAX),
         }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::host::Host;
 use crate::host::outbox::rows::READ_BYTES;
 use crate::host::outbox::state::POLL_EVERY;
-use crate::outbox::{Cursor, StoredEvent, Witness, keys_from, keys_under};
+use crate::outbox::{Cursor, ExpiredKeys, StoredEvent, Witness, keys_from, keys_under};
 use crate::placement::mix;
 use crate::protocol::{EventPage, Refusal};
 use crate::record::decode;
@@ -19,6 +19,39 @@ pub(crate) async fn now(host: &Host, key: Option<&str>) -> Result<Cursor, StoreE
 
     let mut cursor = Cursor::new(host.kind, key, host.layout.shards);
     cursor.shards().for_each(|shard| cursor.set_next(shard, heads.of(shard)));
+    Ok(cursor)
+}
+
+/// The same with a witness, for a reader that may keep the cursor beyond a restore.
+pub(crate) async fn start(host: &Host, key: Option<&str>) -> Result<Cursor, StoreError> {
+    let heads = &host.outbox().heads;
+    let mut cursor = now(host, key).await?;
+
+    // A shard without new events since the last start has no event that is later than the witness of that start.
+    let before = heads.last_start.lock().clone();
+    let may_have_latest = |shard: &u32| match &before {
+        Some(before @ Cursor { witness: Some(witness), .. }) if key.is_none() => {
+            witness.shard == *shard || before.next(*shard) != cursor.next(*shard)
+        }
+        _ => true,
+    };
+    let last_event = |shard| Some(event_span(shard, cursor.next(shard).checked_sub(1)?));
+    let mut unread: Vec<_> = cursor.shards().filter(may_have_latest).filter_map(last_event).collect();
+
+    let _turn = heads.reads.acquire().await;
+    while !unread.is_empty() {
+        let mut pages = host.read(unread.clone(), READ_BYTES).await?;
+        pages.retain(|page| !page.is_unread());
+        for (span, page) in unread.drain(..pages.len()).zip(pages) {
+            if let Some(event) = page.rows.first().and_then(|row| Witness::of(span.shard, row)) {
+                cursor.pass(event);
+            }
+        }
+    }
+
+    if key.is_none() {
+        *heads.last_start.lock() = Some(cursor.clone());
+    }
     Ok(cursor)
 }
 
@@ -45,17 +78,15 @@ pub(crate) async fn oldest(host: &Host, key: Option<&str>) -> Result<Cursor, Sto
 pub(crate) async fn read(
     host: &Host,
     key: Option<&str>,
-    cursor: Cursor,
+    mut cursor: Cursor,
     waits: bool,
     max: usize,
 ) -> Result<EventPage, Refusal> {
     check(host, key, &cursor).await?;
     let heads = &host.outbox().heads;
-    let behind =
-        || cursor.shards().filter(|shard| cursor.next(*shard) < heads.of(*shard)).collect::<Vec<_>>();
 
     let raised = heads.raised(cursor.shards());
-    if waits && behind().is_empty() {
+    if waits && behind(host, &cursor).is_empty() {
         tokio::select! {
             biased;
             () = raised => {}
@@ -72,7 +103,12 @@ pub(crate) async fn read(
             return Err(Refusal::Unavailable("the store does not keep up with the readers of the feed".to_owned()));
         }
     };
-    let mut page = read_shards(host, behind(), cursor, max).await?;
+    let mut page = loop {
+        match (read_shards(host, cursor.clone(), max).await, key) {
+            (Err(Refusal::Expired), Some(key)) => pass_expired(host, key, &mut cursor).await?,
+            (page, _) => break page?,
+        }
+    };
     page.events.retain(|(_, event)| key.is_none_or(|key| key == event.entity));
     Ok(page)
 }
@@ -80,6 +116,11 @@ pub(crate) async fn read(
 /// The events of a shard from this number on.
 pub(crate) fn span(shard: u32, first: u64, max: usize) -> Span {
     Span::new(Table::Events, shard, keys_from(StoredEvent::key(first)), max as u32)
+}
+
+/// The event of a shard with this number.
+pub(crate) fn event_span(shard: u32, number: u64) -> Span {
+    Span::new(Table::Events, shard, keys_under(&StoredEvent::key(number)), 1)
 }
 
 /// Moves the cursor behind the event of a row, which must be the next of its shard.
@@ -115,27 +156,40 @@ async fn check(host: &Host, key: Option<&str>, cursor: &Cursor) -> Result<(), Re
     Err(Refusal::Expired)
 }
 
-async fn read_shards(
-    host: &Host,
-    mut shards: Vec<u32>,
-    mut cursor: Cursor,
-    max: usize,
-) -> Result<EventPage, Refusal> {
+/// The shards that have events behind a cursor.
+fn behind(host: &Host, cursor: &Cursor) -> Vec<u32> {
+    cursor.shards().filter(|shard| cursor.next(*shard) < host.outbox().heads.of(*shard)).collect()
+}
+
+/// Moves the cursor of a key behind the events that have expired, if they are known to be those of other keys.
+async fn pass_expired(host: &Host, key: &str, cursor: &mut Cursor) -> Result<(), Refusal> {
+    let shard = cursor.shards().start;
+    let page = host.read(vec![ExpiredKeys::span(shard)], READ_BYTES).await?.pop().unwrap_or_default();
+    let expired = ExpiredKeys::of(&page.rows);
+
+    let has_missed_none = cursor.witness.is_some_and(|seen| expired.is_last_of(key, seen));
+    if !has_missed_none || expired.end() <= cursor.next(shard) {
+        return Err(Refusal::Expired);
+    }
+    cursor.set_next(shard, expired.end());
+    Ok(())
+}
+
+async fn read_shards(host: &Host, mut cursor: Cursor, max: usize) -> Result<EventPage, Refusal> {
+    let mut shards = behind(host, &cursor);
     // Large events may fill the page, so no shard is always the last.
     let count = shards.len().max(1);
     shards.rotate_left(mix(host.runtime.new_reference().raw()) as usize % count);
     shards.truncate(max);
     let max = max.div_ceil(count);
 
-    let witness = cursor
-        .witness
-        .map(|last| Span::new(Table::Events, last.shard, keys_under(&StoredEvent::key(last.number)), 1));
+    let witness = cursor.witness.map(|last| event_span(last.shard, last.number));
     let spans = witness.into_iter().chain(shards.iter().map(|shard| span(*shard, cursor.next(*shard), max)));
     let mut pages = host.read(spans.collect(), PAGE_BYTES).await?.into_iter();
 
     if let Some(last) = cursor.witness
         && let Some(row) = pages.next().unwrap_or_default().rows.first()
-        && decode::<StoredEvent>(&row.value).is_ok_and(|event| event.at_us != last.at_us)
+        && Witness::of(last.shard, row).is_some_and(|stored| stored != last)
     {
         return Err(Refusal::Expired);
     }
@@ -153,8 +207,6 @@ async fn read_shards(
         host.outbox().heads.raise(&[(shard, cursor.next(shard))]);
     }
     events.sort_by_key(|(latest_us, _)| *latest_us);
-
-    cursor.witness = events.last().map(|(_, (place, _))| *place).or(cursor.witness);
     Ok(EventPage { events: events.into_iter().map(|(_, event)| event).collect(), end: cursor })
 }
 

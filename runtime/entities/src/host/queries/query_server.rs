@@ -89,7 +89,7 @@ async fn answer(host: &Host, query: Query) -> Result<Found, Refusal> {
             )));
         }
         Query::Snapshot { key } => Found::Snapshot(snapshot(host, &key).await?),
-        Query::Now { key } => at(feed::now(host, key.as_deref()).await?),
+        Query::Now { key } => at(feed::start(host, key.as_deref()).await?),
         Query::Oldest { key } => at(feed::oldest(host, key.as_deref()).await?),
         Query::Events { key, cursor, waits } => {
             let mut page = feed::read(host, key.as_deref(), cursor, waits, EVENTS_MAX).await?;

@@ -4,7 +4,7 @@ use super::feed;
 use super::scan::state_of;
 use crate::host::Host;
 use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
-use crate::outbox::{Cursor, key_after};
+use crate::outbox::{Cursor, Witness, key_after};
 use crate::protocol::{Refusal, Snapshot, is_key};
 use crate::store::{Span, Table};
 
@@ -15,14 +15,17 @@ pub(crate) async fn snapshot(host: &Host, key: &str) -> Result<Snapshot, Refusal
     let _turn = host.outbox().heads.reads.acquire().await;
     let mut cursor = Cursor::new(host.kind, Some(key), host.layout.shards);
     let shard = cursor.shards().start;
-    cursor.set_next(shard, host.stored_head(host.kind, shard).await?);
+    let head = host.stored_head(host.kind, shard).await?;
+    cursor.set_next(shard, head);
 
     // One read sees the record, and the events that were committed since the head was read, at the same instant.
     let record = Span::new(Table::Entities, shard, key.as_bytes().to_vec()..key_after(key.as_bytes()), 1);
-    let spans = vec![feed::span(shard, cursor.next(shard), READ_ROWS), record];
+    let witness = head.checked_sub(1).map(|last| feed::event_span(shard, last));
+    let spans = witness.into_iter().chain([feed::span(shard, head, READ_ROWS), record]).collect();
     let mut pages = host.read(spans, READ_BYTES).await?;
     let record = pages.pop().unwrap_or_default().rows.pop();
     let events = pages.pop().unwrap_or_default();
+    cursor.witness = pages.pop().and_then(|page| Witness::of(shard, page.rows.first()?));
 
     let is_passed =
         events.is_whole && events.rows.iter().all(|row| feed::pass(&mut cursor, shard, row).is_ok());

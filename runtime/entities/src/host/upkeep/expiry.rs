@@ -11,9 +11,9 @@ use crate::host::Host;
 use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{READ_BYTES, READ_ROWS};
 use crate::host::terms::term::Term;
-use crate::outbox::{StoredEvent, StoredRequest, keys_from};
+use crate::outbox::{ExpiredKeys, StoredEvent, StoredRequest, keys_from};
 use crate::record::decode;
-use crate::store::{Row, Span, Table, Write};
+use crate::store::{Row, Span, StoreError, Table, Write};
 
 /// The bytes of request ids that were last committed, by shard.
 pub(crate) type NotedBytes = BTreeMap<u32, u64>;
@@ -77,28 +77,58 @@ async fn delete_expired(host: &Host, table: Table) {
             return;
         };
 
-        let mut commits = Vec::new();
-        for ((term, first), page) in std::mem::take(&mut places).into_iter().zip(pages) {
-            let expired =
-                &page.rows[..page.rows.iter().take_while(|row| has_expired(&term, table, row)).count()];
-            if expired.len() == page.rows.len() && !page.is_whole {
-                places.push((term.clone(), expired.last().map_or(first, |row| row.key.clone())));
+        let mut deletions = Vec::new();
+        for ((term, first), mut page) in std::mem::take(&mut places).into_iter().zip(pages) {
+            let count = page.rows.iter().take_while(|row| has_expired(&term, table, row)).count();
+            if count == page.rows.len() && !page.is_whole {
+                places.push((term.clone(), page.rows.last().map_or(first, |row| row.key.clone())));
             }
 
-            let writes = deletions(&term, table, expired);
-            commits.push(async move {
-                // An erasure must not write an event again that this has deleted.
-                let _no_edit = term.edits.read().await;
-                writes.is_empty() || term.commit(writes).await
-            });
+            page.rows.truncate(count);
+            let writes = deleting(&term, table, &page.rows);
+            if !writes.is_empty() {
+                deletions.push(Deletion { term, rows: page.rows, writes });
+            }
+        }
+        if table == Table::Events && note_expired_keys(host, &mut deletions).await.is_err() {
+            return;
         }
 
+        let commits = deletions.into_iter().map(async |Deletion { term, writes, .. }| {
+            // An erasure must not write an event again that this has deleted.
+            let _no_edit = term.edits.read().await;
+            term.commit(writes).await
+        });
         // Going on behind rows that have stayed would leave a gap.
         if join_all(commits).await.contains(&false) {
             return;
         }
         max = (4 * READ_ROWS / places.len().max(1)).clamp(2, READ_ROWS) as u32;
     }
+}
+
+/// The rows that have expired in one shard, and the writes that delete them.
+struct Deletion {
+    term: Arc<Term>,
+    rows: Vec<Row>,
+    writes: Vec<Write>,
+}
+
+/// Adds the shard's [`ExpiredKeys`] to each deletion of events.
+async fn note_expired_keys(host: &Host, deletions: &mut [Deletion]) -> Result<(), StoreError> {
+    for deletions in deletions.chunks_mut(EXPIRED_KEYS_READ) {
+        let spans = deletions.iter().map(|deletion| ExpiredKeys::span(deletion.term.shard)).collect();
+        let pages = host.health.note_store(Concern::Reads, host.read(spans, READ_BYTES).await)?;
+
+        for (Deletion { term, rows, writes }, page) in deletions.iter_mut().zip(pages) {
+            let mut keys = ExpiredKeys::of(&page.rows);
+            for row in rows {
+                keys.add(row);
+            }
+            writes.push(term.write(ExpiredKeys::TABLE, ExpiredKeys::KEY.to_vec(), Some(keys.encode())));
+        }
+    }
+    Ok(())
 }
 
 fn has_expired(term: &Term, table: Table, row: &Row) -> bool {
@@ -115,7 +145,7 @@ fn has_expired(term: &Term, table: Table, row: &Row) -> bool {
     row.value.is_empty() || row.key < StoredEvent::key(first_kept) || decode(&row.value).is_ok_and(is_old)
 }
 
-fn deletions(term: &Term, table: Table, expired: &[Row]) -> Vec<Write> {
+fn deleting(term: &Term, table: Table, expired: &[Row]) -> Vec<Write> {
     let Some((last, earlier)) = expired.split_last() else { return Vec::new() };
     let mut writes: Vec<_> = earlier.iter().map(|row| term.write(table, row.key.clone(), None)).collect();
 
@@ -127,6 +157,8 @@ fn deletions(term: &Term, table: Table, expired: &[Row]) -> Vec<Write> {
     writes
 }
 
+/// So many rows of [`ExpiredKeys`] fit into one read, because each has less than 2 KiB.
+const EXPIRED_KEYS_READ: usize = READ_BYTES / 2_048;
 /// Longer than a reply to an erased key can be under way, even with all attempts of a message.
 const ERASURES_KEPT: Duration = Duration::from_secs(3_600);
 /// The finding comes while one of so many parts of the bound is left.

@@ -4,6 +4,7 @@
 
 mod cycles;
 mod effects;
+mod feed;
 mod limits;
 mod messages;
 mod moving;
@@ -58,6 +59,8 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "erase" => |rig| Box::pin(waiting::erase(rig)),
         "waits" => |rig| Box::pin(waits::conditions(rig)),
         "waits-elsewhere" => |rig| Box::pin(waits::departures(rig)),
+        "restored-feed" => |rig| Box::pin(feed::restore(rig)),
+        "quiet-key" => |rig| Box::pin(feed::quiet_key(rig)),
         "after-import" => |rig| Box::pin(projections::after_import(rig)),
         "after-rollback" => |rig| Box::pin(projections::after_rollback(rig)),
         "older-build" => |rig| Box::pin(projections::beside_an_older_build(rig)),

@@ -34,6 +34,9 @@ pub(crate) struct CheckpointNotes {
     /// The sum of all shards' [`after_unknown`](crate::record::Owner::after_unknown), which changes when an earlier release has owned one.
     /// `None` if such a release has had the projection too.
     pub(crate) unknown_owners: Option<u64>,
+    /// Whether the transaction that has brought the tables here has also written a copy of the checkpoint.
+    #[serde(skip)]
+    pub(crate) has_copy: bool,
 }
 
 /// Why tables may differ from the entities until they are rebuilt. Of two, the later variant counts.
@@ -42,6 +45,7 @@ pub(crate) enum Defect {
     Bypassed,
     EventSkipped,
     KeyRemoved,
+    /// The feed cannot take the tables further: its next events have expired, or a restore has left them at another place.
     Expired,
 }
 
@@ -71,17 +75,28 @@ pub(crate) struct Build {
 
 impl Checkpoint {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        trailer::append(record::encode(self), NO_CAUSES, &self.notes)
+        let bytes = trailer::append(record::encode(self), NO_CAUSES, &self.notes);
+        trailer::append_later(bytes, self.notes.has_copy.then_some(&()))
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (checkpoint, rest) = record::take(bytes)?;
-        Ok(Self { notes: trailer::read::<(), _>(rest).1, ..checkpoint })
+        let (notes, later) = trailer::read_with_later::<_, ()>(rest);
+        Ok(Self { notes: CheckpointNotes { has_copy: later.is_some(), ..notes }, ..checkpoint })
     }
 
     /// Whether its rebuild has come to its end.
     pub(crate) const fn is_built(&self) -> bool {
         self.missing.is_none()
+    }
+
+    /// Whether it follows another checkpoint of the same tables, which are rebuilt in place.
+    pub(crate) fn is_ahead_of(&self, other: &Self) -> bool {
+        if self.notes.resets != other.notes.resets {
+            return self.notes.resets > other.notes.resets;
+        }
+        let has_more_states = (self.is_built(), &self.missing) > (other.is_built(), &other.missing);
+        has_more_states || !other.cursor.includes(&self.cursor)
     }
 
     pub(crate) fn add_defect(&mut self, defect: Defect) {
@@ -124,7 +139,7 @@ impl fmt::Display for Defect {
             Self::Bypassed => "an import, or a host without this version of it, may have changed entities",
             Self::EventSkipped => "it has skipped an event that no host with it could read",
             Self::KeyRemoved => "an operator has deleted or erased a key",
-            Self::Expired => "it is further behind than the feed reaches",
+            Self::Expired => "it is further behind than the feed reaches, or was restored only in part",
         })
     }
 }
@@ -200,7 +215,7 @@ impl TableSet {
 }
 
 impl TableSetId {
-    fn row_name(&self, kind: &str) -> String {
+    pub(crate) fn row_name(&self, kind: &str) -> String {
         match self.build {
             Some(Build { version, rebuild }) => format!("{kind}/{}/{version}/{rebuild}", self.projection),
             None => format!("{kind}/{}", self.projection),

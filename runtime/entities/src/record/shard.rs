@@ -37,6 +37,9 @@ pub(crate) struct Owner {
     pub(crate) has_outbox: bool,
     /// Those that it had.
     pub(crate) projections: ProjectionVersions,
+    /// How many claims of the shard had been announced, with its own. `None` if it has not announced its claim.
+    #[serde(skip)]
+    pub(crate) announced: Option<u64>,
 }
 
 /// The version of each projection, by its name.
@@ -51,12 +54,18 @@ struct Erasure {
 
 impl ShardRecord {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        trailer::append(super::encode(&self.floor_us), NO_CAUSES, &self.notes)
+        let announced = self.notes.owner.as_ref().and_then(|owner| owner.announced);
+        let bytes = trailer::append(super::encode(&self.floor_us), NO_CAUSES, &self.notes);
+        trailer::append_later(bytes, announced.as_ref())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (floor_us, rest) = super::take(bytes)?;
-        Ok(Self { floor_us, notes: trailer::read::<(), _>(rest).1 })
+        let (mut notes, announced): (ShardNotes, _) = trailer::read_with_later(rest);
+        if let Some(owner) = &mut notes.owner {
+            owner.announced = announced;
+        }
+        Ok(Self { floor_us, notes })
     }
 }
 
@@ -96,12 +105,26 @@ mod tests {
         assert_eq!(record.encode(), [1, 9]);
 
         let projections = [("p".to_owned(), 4)].into();
-        record.notes.owner =
-            Some(Owner { epoch: 3, has_released: true, after_unknown: 2, has_outbox: true, projections });
+        record.notes.owner = Some(Owner {
+            epoch: 3,
+            has_released: true,
+            after_unknown: 2,
+            has_outbox: true,
+            projections,
+            announced: None,
+        });
         record.notes.paused.insert("e".to_owned());
         record.notes.request_bytes.insert(5, 6);
         let stored = [1, 9, 2, 1, 3, 1, 2, 1, 1, 1, b'p', 4, 1, 1, b'e', 1, 5, 6, 0];
         assert_eq!(record.encode(), stored);
+        assert_eq!(ShardRecord::decode(&stored).as_ref(), Ok(&record));
+
+        let earlier_notes = record.notes.clone();
+        record.notes.owner.as_mut().expect("it has one").announced = Some(7);
+        let stored = [&stored[..], &[3, 7]].concat();
+        assert_eq!(record.encode(), stored);
         assert_eq!(ShardRecord::decode(&stored), Ok(record));
+        // This is how a release without announcements reads it.
+        assert_eq!(trailer::read::<(), ShardNotes>(&stored[2..]).1, earlier_notes);
     }
 }

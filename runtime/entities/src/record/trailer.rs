@@ -34,6 +34,22 @@ pub(crate) fn read<C: DeserializeOwned, N: DeserializeOwned + Default>(mut rest:
     (causes, notes.unwrap_or_default())
 }
 
+/// Adds notes that were introduced later, behind those of [`append`]. A release that lacks them still reads the others.
+pub(crate) fn append_later(value: Vec<u8>, notes: Option<&impl Serialize>) -> Vec<u8> {
+    match notes {
+        Some(notes) => append_part(value, LATER_NOTES, notes),
+        None => value,
+    }
+}
+
+/// Does what [`read`] does for a value without trace contexts, and also reads its later notes.
+pub(crate) fn read_with_later<N: DeserializeOwned + Default, L: DeserializeOwned>(
+    mut rest: &[u8],
+) -> (N, Option<L>) {
+    let notes = take_part(&mut rest, NOTES);
+    (notes.unwrap_or_default(), take_part(&mut rest, LATER_NOTES))
+}
+
 /// The type of the trace contexts of a value that has none.
 pub(crate) const NO_CAUSES: Option<&()> = None;
 
@@ -48,9 +64,10 @@ fn take_part<T: DeserializeOwned>(bytes: &mut &[u8], version: u8) -> Option<T> {
     Some(part)
 }
 
-// Both parts draw their versions from one sequence, so the first byte tells which part follows.
+// All parts draw their versions from one sequence, so the first byte tells which part follows.
 const CAUSES: u8 = 1;
 const NOTES: u8 = 2;
+const LATER_NOTES: u8 = 3;
 
 #[cfg(test)]
 mod tests {

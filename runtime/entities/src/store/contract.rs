@@ -25,6 +25,9 @@ pub trait Store: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Opened, StoreError>> + Send;
 
     /// Raises the epoch of a shard, and returns it. No commit under an earlier epoch takes effect from then on.
+    ///
+    /// A kind with projections also claims the number of each shard plus 4,096, as a counter. A store that refuses those
+    /// numbers works, but a node that stops right after its claims then causes a rebuild.
     fn claim(&self, kind: &'static str, shard: u32)
     -> impl Future<Output = Result<Epoch, StoreError>> + Send;
 

@@ -29,6 +29,10 @@ pub(crate) struct Faults {
     pub(crate) is_locked: AtomicBool,
     /// Whether the next commit fails after it has taken effect.
     pub(crate) loses_reply: AtomicBool,
+    /// Whether each commit that changes a record fails. Claims still succeed.
+    pub(crate) refuses_changes: AtomicBool,
+    /// How many transactions of projections all nodes have tried.
+    pub(crate) transactions: AtomicU64,
     /// Whether each statement of a projection takes 20 ms, and a transaction at most a second.
     pub(crate) is_sql_slow: AtomicBool,
     /// How often the bad key has blocked a node.
@@ -81,6 +85,11 @@ impl Way {
         if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
             sleep(Duration::from_millis(2)).await;
             return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
+        }
+
+        if self.faults.refuses_changes.load(Relaxed) && changes().next().is_some() {
+            sleep(Duration::from_millis(2)).await;
+            return Err(StoreError::new("it takes no changes"));
         }
 
         let bytes: usize =
@@ -218,6 +227,7 @@ impl RosterStore for Way {
 impl SqlStore for Way {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
         Box::pin(async move {
+            self.faults.transactions.fetch_add(1, Relaxed);
             if self.faults.is_sql_slow.load(Relaxed) {
                 let work = sleep(Duration::from_millis(20) * statements.len() as u32);
                 tokio::time::timeout(Duration::from_secs(1), work)

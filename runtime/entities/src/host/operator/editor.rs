@@ -64,10 +64,8 @@ impl<'a> Editor<'a> {
     pub(crate) async fn claim(host: &'a Host, kind: StoredKind, shard: u32) -> Edited<Self> {
         let mut claimed = claim_in_store(host, kind.name, shard, true).await?;
         // The next owner must not take this claim for that of an earlier release.
-        if let Some(owner) =
-            claimed.record.notes.owner.as_mut().filter(|owner| owner.epoch + 1 == claimed.epoch.0)
-        {
-            owner.epoch = claimed.epoch.0;
+        if let Some(owner) = &mut claimed.record.notes.owner {
+            owner.epoch += 1;
         }
         let editor =
             Self { host, kind, shard, fence: Fence::Claim { claimed: claimed.into(), sent: 0.into() } };

@@ -79,8 +79,8 @@ async fn keep_up_to_date(host: &Host, projection: AnyProjection, behind: &Behind
                 }
             }
             Ok(Err(Obstacle::TableTaken(text))) => return Err(HostError::Projection(text)),
-            Ok(Err(obstacle)) => report(host, name, obstacle.to_string()).await,
-            Err(why) => report(host, name, format!("it {why}")).await,
+            Ok(Err(obstacle)) => report(host, name, obstacle).await,
+            Err(why) => report(host, name, Obstacle::Other(format!("it {why}"))).await,
         };
 
         if host.node.readiness().reasons().contains(&NotReady::Leaving) {
@@ -105,10 +105,10 @@ async fn pause_unless_done(host: &Host, behind: &Behind) {
     }
 }
 
-async fn report(host: &Host, name: &'static str, reason: String) -> Result<(), String> {
-    host.health.findings.set(Concern::Projection(name), Some(reason.clone()));
+async fn report(host: &Host, name: &'static str, obstacle: Obstacle) -> Result<(), Obstacle> {
+    host.health.findings.set(Concern::Projection(name), Some(obstacle.to_string()));
     sleep(&host.runtime, POLL_EVERY).await;
-    Err(reason)
+    Err(obstacle)
 }
 
 /// `None` if the tables have reached the goal. Otherwise the latest checkpoint, which shows whether they advance.

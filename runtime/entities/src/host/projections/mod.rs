@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `projector` | the process of one projection: which sets it advances, and when it begins another |
 //! | `step` | the statements that bring one set a page further |
+//! | `checkpoint_copy` | notices a restore that has left the tables out |
 //! | `hosts` | which hosts have the projection, and which of them runs it |
 //! | `first_build` | brings a set up to date before its node hosts |
 //! | `unused` | drops the sets that no reader uses |
@@ -15,6 +16,7 @@
 //! - **A change that no event tells leaves a [mark](crate::outbox::Mark) in the feed.** A set that meets one has a
 //!   [defect](crate::outbox::Defect), and is rebuilt.
 
+mod checkpoint_copy;
 pub(crate) mod first_build;
 pub(crate) mod hosts;
 pub(crate) mod projector;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use regatta::{Incarnation, sometimes};
 
+use super::checkpoint_copy::CheckpointCopy;
 use super::step::{Advance, Obstacle, Stepper, first_entity};
 use super::unused::drop_tables;
 use crate::entity::AnyProjection;
@@ -46,6 +47,7 @@ pub(crate) struct Projector<'a> {
     projection: AnyProjection,
     /// The sets of all versions, as they were last read or committed. `None` if they must be read again.
     sets: Option<Vec<TableSet>>,
+    copy: CheckpointCopy<'a>,
     following: Pace,
     rebuilding: Pace,
     /// Whether the last round has found nothing to do, so that the next one may wait for events.
@@ -79,6 +81,7 @@ impl<'a> Projector<'a> {
         Self {
             host,
             store: host.sql_store(),
+            copy: CheckpointCopy::new(host, &projection),
             projection,
             sets: None,
             following: Pace { page_max: PAGE_FIRST, obstacle: None },
@@ -93,7 +96,7 @@ impl<'a> Projector<'a> {
     }
 
     /// One round of the host that runs the projection. It reports why that stands still, and waits if nothing could be done.
-    pub(crate) async fn lead(&mut self) -> Result<(), String> {
+    pub(crate) async fn lead(&mut self) -> Result<(), Obstacle> {
         let result = caught(self.round()).await;
         let has_stepped = matches!(result, Ok(Ok(true)));
         let reason = match result {
@@ -113,7 +116,7 @@ impl<'a> Projector<'a> {
             self.sets = None;
             sleep(&self.host.runtime, POLL_EVERY).await;
         }
-        reason.map_or(Ok(()), Err)
+        reason.map(Obstacle::Other).map_or(Ok(()), Err)
     }
 
     /// The sets of this build, the latest last, as the store has them now.
@@ -168,9 +171,9 @@ impl<'a> Projector<'a> {
         };
         // Tables of this name are left over if someone has deleted their row.
         let mut statements = drop_tables(&checkpoint);
-        let next = TableSet::new(TableSetId { projection: name.to_owned(), build }, checkpoint);
-        statements
-            .extend((self.projection.reset)().into_iter().map(|sql| self.projection.resolve(sql, &next.id)));
+        let id = TableSetId { projection: name.to_owned(), build };
+        statements.extend((self.projection.reset)().into_iter().map(|sql| self.projection.resolve(sql, &id)));
+        let next = self.copy.row(id, checkpoint, &mut statements).await?;
 
         let guard = match latest.filter(|_| build.is_none()) {
             // The host that runs it changes the row with each step.
@@ -179,7 +182,7 @@ impl<'a> Projector<'a> {
             None => next.insertion(self.host.kind),
         };
         self.sets = None;
-        if self.store.transact(guard, statements).await? {
+        if self.store.transact(guard, statements).await.inspect_err(|_| self.copy.doubt())? {
             let why = if let Reason::Found(why) = &reason { why } else { "an operator has asked for it" };
             tracing::info!(kind = self.host.kind, projection = name, "rebuilds a projection, because {why}");
             self.host.health.outbox_figures.rebuilds.add(1);
@@ -315,6 +318,9 @@ impl<'a> Projector<'a> {
     /// Returns the set as it is afterwards, if this has advanced it.
     async fn step(&mut self, set: &TableSet, waits: bool) -> Result<Option<TableSet>, Obstacle> {
         let Ok(before) = &set.checkpoint else { return Ok(None) };
+        if self.copy.contradicts(set).await? {
+            return Err(Obstacle::PartlyRestored);
+        }
         let page_max = self.pace(set).page_max;
         let stepper = Stepper::new(self.host, &self.projection, before.clone(), page_max);
         let Advance { checkpoint, statements, events, keys } = stepper.next(waits).await?;
@@ -322,9 +328,10 @@ impl<'a> Projector<'a> {
             return Ok(None);
         }
 
-        let next = TableSet::new(set.id.clone(), checkpoint);
+        let mut statements =
+            statements.into_iter().map(|sql| self.projection.resolve(sql, &set.id)).collect();
+        let next = self.copy.row(set.id.clone(), checkpoint, &mut statements).await?;
         let guard = set.replacement(self.host.kind, &next);
-        let statements = statements.into_iter().map(|sql| self.projection.resolve(sql, &set.id)).collect();
         let begun = self.host.now();
         let result = match keys.len() {
             0 | 1 => self.store.transact(guard, statements).await,
@@ -334,6 +341,7 @@ impl<'a> Projector<'a> {
             next_page_max(page_max, keys.len(), result.is_ok().then(|| self.host.now() - begun));
 
         let is_applied = result.map_err(|error| {
+            self.copy.doubt();
             let subject = if let [key] = &keys[..] {
                 format!(" for {}", self.host.describe(key))
             } else {
@@ -352,6 +360,7 @@ impl<'a> Projector<'a> {
             return Ok(None);
         }
 
+        self.copy.trust(&next);
         self.host.health.outbox_figures.projected.add(events);
         if let Some(known) = self.sets.iter_mut().flatten().find(|known| known.id == set.id) {
             known.clone_from(&next);
@@ -365,7 +374,7 @@ impl<'a> Projector<'a> {
         let name = self.projection.name;
         let defect = match &obstacle {
             Obstacle::TableTaken(_) | Obstacle::Other(_) => return Err(obstacle),
-            Obstacle::Expired => Defect::Expired,
+            Obstacle::Expired | Obstacle::PartlyRestored => Defect::Expired,
             Obstacle::UnreadableEvent(_) => {
                 // If another host has come further, this is another event.
                 let Ok(Checkpoint { cursor, .. }) = &set.checkpoint else { return Err(obstacle) };
@@ -381,8 +390,15 @@ impl<'a> Projector<'a> {
             }
         };
 
-        tracing::warn!(kind = self.host.kind, projection = name, "a projection needs a rebuild: {obstacle}");
-        self.amend(set, |checkpoint| checkpoint.add_defect(defect)).await
+        // If the checkpoint has changed since it was read, another host has come further, and nothing is wrong.
+        if self.amend(set, |checkpoint| checkpoint.add_defect(defect)).await? {
+            tracing::warn!(
+                kind = self.host.kind,
+                projection = name,
+                "a projection needs a rebuild: {obstacle}"
+            );
+        }
+        Ok(())
     }
 
     /// An owner without the projection leaves a mark only when it is gone, and release 0.1.3 may leave none.
@@ -423,15 +439,20 @@ impl<'a> Projector<'a> {
         Ok(())
     }
 
-    async fn amend(&mut self, set: &TableSet, change: impl FnOnce(&mut Checkpoint)) -> Result<(), Obstacle> {
-        let Ok(mut checkpoint) = set.checkpoint.clone() else { return Ok(()) };
+    /// Returns whether it has changed the stored checkpoint.
+    async fn amend(
+        &mut self,
+        set: &TableSet,
+        change: impl FnOnce(&mut Checkpoint),
+    ) -> Result<bool, Obstacle> {
+        let Ok(mut checkpoint) = set.checkpoint.clone() else { return Ok(false) };
         change(&mut checkpoint);
         let next = TableSet::new(set.id.clone(), checkpoint);
-        if next.stored != set.stored {
-            self.sets = None;
-            self.store.transact(set.replacement(self.host.kind, &next), Vec::new()).await?;
+        if next.stored == set.stored {
+            return Ok(false);
         }
-        Ok(())
+        self.sets = None;
+        Ok(self.store.transact(set.replacement(self.host.kind, &next), Vec::new()).await?)
     }
 
     async fn own_sets(&mut self) -> Result<Vec<TableSet>, Obstacle> {

@@ -54,10 +54,10 @@ fn finding(
 ) -> Option<String> {
     let defect = checkpoint.notes.defect;
     if defect == Some(Defect::Expired) {
-        return Some(
-            "is further behind than the feed reaches; make its statements faster, or raise `feed_retention`"
-                .to_owned(),
-        );
+        return Some(format!(
+            "needs a rebuild, because {}; if it is slow, make its statements faster, or raise `feed_retention`",
+            Defect::Expired
+        ));
     }
     if lag >= host.settings.outbox.overdue_after {
         return Some(format!(

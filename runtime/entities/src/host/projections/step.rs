@@ -1,5 +1,7 @@
 //! The statements that bring one set of tables a page further.
 
+use std::ops::Range;
+
 use thiserror::Error;
 
 use crate::entity::{AnyProjection, StoredState};
@@ -28,6 +30,8 @@ pub(crate) struct Advance {
 pub(crate) enum Obstacle {
     #[error("its cursor has expired")]
     Expired,
+    #[error("its tables do not fit its checkpoint, as after a restore of only a part of the database")]
+    PartlyRestored,
     /// Another build may be able to read it.
     #[error("{0}")]
     UnreadableEvent(String),
@@ -83,8 +87,8 @@ impl<'a> Stepper<'a> {
         if self.advance.checkpoint.cursor.shard_count != self.host.layout.shards {
             return Err(Obstacle::Expired);
         }
-        match self.advance.checkpoint.missing.clone() {
-            Some((shard, first)) => self.rebuild(shard, first).await?,
+        match self.advance.checkpoint.missing {
+            Some((shard, _)) => self.rebuild(shard).await?,
             None => self.follow(waits).await?,
         }
         Ok(self.advance)
@@ -101,64 +105,107 @@ impl<'a> Stepper<'a> {
         Ok(())
     }
 
-    /// Adds a page of states. One read has them and the shard's events at the same instant: the events of keys that the tables
-    /// have are applied, and those of the others are a part of their states.
-    async fn rebuild(&mut self, shard: u32, first: Vec<u8>) -> Result<(), Obstacle> {
-        let host = self.host;
-        let heads = &host.outbox().heads;
-        heads.refresh(host, POLL_EVERY).await?;
-        let mut cursor = self.advance.checkpoint.cursor.clone();
-        if first == first_entity() {
-            cursor.set_next(shard, host.stored_head(host.kind, shard).await?);
+    /// Adds a page of states, from as many shards as that takes.
+    async fn rebuild(&mut self, shard: u32) -> Result<(), Obstacle> {
+        self.follow_finished(shard).await?;
+
+        let keys_max = self.advance.keys.len() + self.page_max.div_ceil(STATE_EVENTS);
+        // It doubles while the shards fit into the page, so little is read in vain if they are large.
+        let mut shards_read = 1;
+        while let Some((shard, first)) = self.advance.checkpoint.missing.clone()
+            && self.advance.keys.len() < keys_max
+        {
+            let shards = shard..self.host.layout.shards.min(shard + shards_read);
+            if !self.copy_shards(shards, &first, keys_max).await? {
+                break;
+            }
+            shards_read = SHARDS_READ_MAX.min(2 * shards_read);
+        }
+        Ok(())
+    }
+
+    /// Follows the shards below this one, or their events could expire before the rebuild ends.
+    async fn follow_finished(&mut self, shard: u32) -> Result<(), Obstacle> {
+        let heads = &self.host.outbox().heads;
+        heads.refresh(self.host, POLL_EVERY).await?;
+        let cursor = &self.advance.checkpoint.cursor;
+        let behind: Vec<_> =
+            (0..shard).filter(|it| cursor.next(*it) < heads.of(*it)).take(self.page_max).collect();
+        if behind.is_empty() {
+            return Ok(());
         }
 
-        // The shards that are finished are followed, or their events could expire before the others are.
-        let finished: Vec<_> =
-            (0..shard).filter(|it| cursor.next(*it) < heads.of(*it)).take(self.page_max).collect();
-        let mut spans = Vec::from_iter(
-            finished.iter().map(|it| feed::span(*it, cursor.next(*it), self.page_max / finished.len())),
-        );
-        spans.push(feed::span(shard, cursor.next(shard), self.page_max + 1));
-        spans.push(Span::new(
-            Table::Entities,
-            shard,
-            keys_from(first.clone()),
-            self.page_max.div_ceil(STATE_EVENTS) as u32,
-        ));
-
-        let mut pages = host.read(spans, READ_BYTES).await?;
-        let states = pages.pop().unwrap_or_default();
-        let events = pages.pop().unwrap_or_default();
-
-        for (shard, page) in finished.into_iter().zip(pages) {
+        let spans = behind.iter().map(|it| feed::span(*it, cursor.next(*it), self.page_max / behind.len()));
+        let pages = self.host.read(spans.collect(), READ_BYTES).await?;
+        for (shard, page) in behind.into_iter().zip(pages) {
             for row in &page.rows {
-                self.apply(&feed::pass(&mut cursor, shard, row)?.1)?;
+                let (_, event) = feed::pass(&mut self.advance.checkpoint.cursor, shard, row)?;
+                self.apply(&event)?;
             }
         }
-        for row in &events.rows {
-            let (_, event) = feed::pass(&mut cursor, shard, row)?;
+        Ok(())
+    }
+
+    /// Adds the states of these shards from the key `first` on, until the step has `keys_max` keys. Returns whether it has
+    /// added all. Only a single shard may have been begun before.
+    ///
+    /// One read has the states and the events at the same instant: the events of keys that the tables have are applied, and
+    /// those of the others are a part of their states.
+    async fn copy_shards(
+        &mut self,
+        shards: Range<u32>,
+        first: &[u8],
+        keys_max: usize,
+    ) -> Result<bool, Obstacle> {
+        let host = self.host;
+        let cursor = &mut self.advance.checkpoint.cursor;
+        if first == first_entity() {
+            let last_events = host.outbox_store().last_events(host.kind, shards.clone()).await?;
+            for (shard, last) in shards.clone().zip(last_events) {
+                cursor.set_next(shard, StoredEvent::head(last)?);
+            }
+        }
+
+        let states_max = keys_max - self.advance.keys.len();
+        let spans = shards.clone().flat_map(|shard| {
+            let states = Span::new(Table::Entities, shard, keys_from(first.to_vec()), states_max as u32);
+            [feed::span(shard, cursor.next(shard), self.page_max + 1), states]
+        });
+        let pages = host.read(spans.collect(), READ_BYTES).await?;
+
+        for (shard, [events, states]) in shards.zip(pages.as_chunks().0) {
+            let room = keys_max.saturating_sub(self.advance.keys.len());
+            self.catch_up(shard, first, &events.rows)?;
+            if !events.is_whole {
+                return Ok(false);
+            }
+
+            for row in states.rows.iter().take(room) {
+                self.add_state(row)?;
+                self.advance.checkpoint.missing = Some((shard, key_after(&row.key)));
+            }
+            if !states.is_whole || states.rows.len() > room {
+                return Ok(false);
+            }
+            let next = shard + 1;
+            self.advance.checkpoint.missing = (next < host.layout.shards).then(|| (next, first_entity()));
+        }
+        Ok(true)
+    }
+
+    /// Passes the events of a shard whose keys the tables have only below `first`.
+    fn catch_up(&mut self, shard: u32, first: &[u8], events: &[Row]) -> Result<(), Obstacle> {
+        for row in events {
+            let (_, event) = feed::pass(&mut self.advance.checkpoint.cursor, shard, row)?;
             let is_copied = match event.mark() {
-                None => event.entity.as_bytes() < &first[..],
-                Some(Mark::Removed(Some(key))) => key.as_bytes() < &first[..],
+                None => event.entity.as_bytes() < first,
+                Some(Mark::Removed(Some(key))) => key.as_bytes() < first,
                 Some(_) => first != first_entity(),
             };
             if is_copied {
                 self.apply(&event)?;
             }
         }
-
-        let mut missing = Some((shard, first));
-        if events.is_whole {
-            for row in &states.rows {
-                self.add_state(row)?;
-                missing = Some((shard, key_after(&row.key)));
-            }
-            if states.is_whole {
-                missing = (shard + 1 < cursor.shard_count).then(|| (shard + 1, first_entity()));
-            }
-        }
-        self.advance.checkpoint.cursor = cursor;
-        self.advance.checkpoint.missing = missing;
         Ok(())
     }
 
@@ -227,3 +274,5 @@ pub(crate) fn first_entity() -> Vec<u8> {
 
 /// A state is taken to need as many statements as so many events.
 const STATE_EVENTS: usize = 4;
+/// A read of so many shards takes milliseconds.
+const SHARDS_READ_MAX: u32 = 256;

@@ -1,4 +1,8 @@
 //! Opens a shard: gets its name from the voters or the roster, and an epoch from the store.
+//!
+//! An owner notes its epoch in the shard's record. Release 0.1.3 notes nothing, so a gap in the epochs may be an owner that has
+//! bypassed the projections. But a node that stops between its claim and its note leaves a gap too. A host with projections
+//! therefore *announces* each claim, by raising a second counter of the shard. Only a gap beyond the announcements counts.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +16,7 @@ use crate::host::health::findings::{Concern, LASTS};
 use crate::host::terms::care::Care;
 use crate::host::terms::term::{Channels, Claimed, Term};
 use crate::outbox::{Mark, StoredEvent};
-use crate::placement::shard_name;
+use crate::placement::{SHARDS_MAX, shard_name};
 use crate::record::{Owner, ProjectionVersions, ShardRecord, encode};
 use crate::store::{Epoch, StoreError, Table};
 use crate::time::sleep;
@@ -81,11 +85,7 @@ impl Opener {
         let projections: ProjectionVersions =
             host.settings.outbox.projections.iter().map(|it| (it.name.to_owned(), it.version)).collect();
         let previous = claimed.record.notes.owner.take();
-        let follows_unknown = match &previous {
-            // After a crash, a gap may also be the claim of a node that has ended before it could note that.
-            Some(previous) => previous.has_released && epoch > previous.epoch + claims.tries,
-            None => epoch > claims.tries,
-        };
+        let follows_unknown = follows_unknown(previous.as_ref(), &claimed, claims.tries);
         claimed.record.notes.owner = Some(Owner {
             epoch,
             has_released: false,
@@ -96,6 +96,7 @@ impl Opener {
             },
             has_outbox: host.outbox.is_some(),
             projections: projections.clone(),
+            announced: claimed.announced,
         });
         if previous.as_ref().is_some_and(|previous| previous.has_outbox) {
             host.tables.added.notify_one();
@@ -138,14 +139,39 @@ impl Opener {
 
     async fn try_claim(&self) -> Result<Claimed, StoreError> {
         if self.host.store().is_none() {
-            return Ok(Claimed { epoch: Epoch(0), record: ShardRecord::default(), head: 0 });
+            return Ok(Claimed { epoch: Epoch(0), record: ShardRecord::default(), head: 0, announced: None });
         }
 
         // Without a lease, the shard may have another owner. A claim would interrupt that, and a commit would outdate its reads.
         self.host.require_lease()?;
+        let announced = self.announce().await;
+        // The announcement may have outlasted the lease.
+        self.host.require_lease()?;
         let claimed = claim_in_store(&self.host, self.host.kind, self.shard, self.host.tables.exist).await?;
-        self.host.require_lease().map(|()| claimed)
+        self.host.require_lease().map(|()| Claimed { announced, ..claimed })
     }
+
+    /// Announces a claim, and returns the number of all announcements of the shard.
+    async fn announce(&self) -> Option<u64> {
+        let host = &self.host;
+        let store = host.store().filter(|_| !host.settings.outbox.projections.is_empty())?;
+        // The counter is the epoch of a shard that no kind has, so it can be raised whenever the claim itself can be made.
+        let announced = store.claim(host.kind, SHARDS_MAX + self.shard).await;
+        // A claim without an announcement risks only a needless rebuild.
+        announced.ok().map(|Epoch(count)| count)
+    }
+}
+
+/// Whether a release that notes nothing may have owned the shard since the previous owner. `tries` are this node's own claims.
+fn follows_unknown(previous: Option<&Owner>, claimed: &Claimed, tries: u64) -> bool {
+    let (epoch, announced) = match previous {
+        // After a crash, a gap may also be the claim of a node that has announced nothing, and has ended before its note.
+        Some(previous) if !previous.has_released => return false,
+        Some(previous) => (previous.epoch, previous.announced),
+        None => (0, Some(0)),
+    };
+    let announced_since = claimed.announced.zip(announced).map_or(0, |(now, then)| now.saturating_sub(then));
+    claimed.epoch.0 > epoch + tries.max(announced_since)
 }
 
 /// Claims a shard of any kind, and reads what its owner must know.
@@ -160,7 +186,7 @@ pub(crate) async fn claim_in_store(
 
     let read_head = async { if has_tables { host.stored_head(kind, shard).await } else { Ok(0) } };
     let (record, head) = try_join(host.shard_record(kind, shard), read_head).await?;
-    Ok(Claimed { epoch, record, head })
+    Ok(Claimed { epoch, record, head, announced: None })
 }
 
 /// The votes take one round trip. After this long, the balancer decides anew who should ask.

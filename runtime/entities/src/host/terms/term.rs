@@ -67,6 +67,8 @@ pub(crate) struct Claimed {
     pub(crate) epoch: Epoch,
     pub(crate) record: ShardRecord,
     pub(crate) head: u64,
+    /// See [`Owner::announced`](crate::record::Owner::announced).
+    pub(crate) announced: Option<u64>,
 }
 
 impl Term {

@@ -14,6 +14,7 @@ mod outages;
 mod processes;
 mod rate;
 mod released;
+mod restore;
 mod rights;
 mod rollout;
 mod sql;

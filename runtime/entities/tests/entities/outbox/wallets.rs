@@ -45,7 +45,7 @@ pub(super) enum Order {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Changed {
     /// Those that were added.
-    cents: i64,
+    pub(super) cents: i64,
     pub(super) name: String,
 }
 

@@ -2,11 +2,12 @@
 
 use std::io::Cursor;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_entities::store::{SharedStore, Simulated, Sql, SqlStore};
+use regatta_entities::store::{self, Commit, Epoch, SharedStore, Simulated, Sql, SqlStore, Store};
 use regatta_entities::transfer::{export, import};
 use regatta_entities::typed::Service;
 use regatta_entities::{Entities, HostError, Projection, QueryError, Start};
@@ -43,6 +44,11 @@ async fn agree(rig: &Rig, build: Build, store: &Arc<Simulated>, within_ms: u64) 
         }
         sleep(ms(100)).await;
     }
+}
+
+async fn run(rig: &Rig, sql: &'static str) {
+    let guard = Sql::new("UPDATE regatta_projections SET name = name");
+    rig.store.transact(guard, vec![Sql::new(sql)]).await.expect("it runs");
 }
 
 /// The service was tried out on the new store before the import.
@@ -86,6 +92,101 @@ pub(super) async fn after_rollback(mut rig: Rig) {
         "tables that no reader uses are dropped"
     );
     same!(rig.concerns().await, "", "trouble is reported only while it lasts");
+}
+
+/// The checkpoint is restored and the table is not, as in a restore of only the tables `regatta_*`.
+pub(super) async fn partial_restore(rig: Rig) {
+    let restore = "UPDATE regatta_projections SET checkpoint = (SELECT checkpoint FROM backup) WHERE name = 'jar/totals'";
+    let is_rebuilt = async || {
+        sleep(ms(3_000)).await;
+        agree(&rig, Build::First, &rig.store, 0).await;
+    };
+    deploy(&rig, 4, Build::First).await;
+    add_to(&rig, 0..10).await;
+    agree(&rig, Build::First, &rig.store, 3_000).await;
+    run(&rig, "CREATE TABLE backup AS SELECT * FROM regatta_projections WHERE name = 'jar/totals'").await;
+    add_to(&rig, 5..15).await;
+    agree(&rig, Build::First, &rig.store, 3_000).await;
+
+    rig.nodes[4].leave(ms(2_000)).await;
+    run(&rig, restore).await;
+    deploy(&rig, 3, Build::First).await;
+    is_rebuilt().await;
+
+    // The same under a node that runs.
+    run(&rig, restore).await;
+    is_rebuilt().await;
+
+    // The restore goes into a new database, in which the program's own migration has created the table.
+    rig.nodes[3].leave(ms(2_000)).await;
+    run(&rig, "DROP TABLE _regatta_projections").await;
+    run(&rig, "DELETE FROM totals").await;
+    deploy(&rig, 0, Build::First).await;
+    is_rebuilt().await;
+    same!(rig.concerns().await, "", "trouble is reported only while it lasts");
+}
+
+/// Hosts one shard on a node.
+async fn deploy_one(rig: &Rig, node: usize) {
+    rig.host_on(node, Build::First.set(rig.builder(node).shards(1))).await;
+}
+
+/// Whether the store accepts a commit to that shard.
+async fn commit(rig: &Rig, epoch: Epoch, changes: Vec<store::Change>) -> bool {
+    rig.store.commit("jar", vec![Commit { shard: 0, epoch, changes }]).await.expect("it answers") == [0]
+}
+
+pub(super) async fn abandoned_claims(rig: Rig) {
+    deploy_one(&rig, 4).await;
+    add_to(&rig, 0..10).await;
+    sleep(ms(6_000)).await;
+    rig.nodes[4].leave(ms(2_000)).await;
+    // A rebuild would drop this row.
+    run(&rig, "INSERT INTO totals VALUES ('stays', 1)").await;
+
+    rig.faults.refuses_changes.store(true, Relaxed);
+    deploy_one(&rig, 3).await;
+    sleep(ms(1_000)).await;
+    rig.nodes[3].leave(ms(2_000)).await;
+    rig.faults.refuses_changes.store(false, Relaxed);
+    always!(!commit(&rig, Epoch(1), Vec::new()).await, "a node that cannot commit has claimed");
+
+    deploy_one(&rig, 0).await;
+    sleep(ms(8_000)).await;
+    let totals = counts::<InPlace<1>>(&rig.caller(), &SharedStore::new(rig.store.clone())).await;
+    same!(totals.map(|totals| totals.contains_key("stays")), Ok(true), "an abandoned claim rebuilds nothing");
+    rig.shows("entity projections jar", &["regatta_counts_v1_1"]).await;
+    let shown = rig.prompt("entity projections jar").await;
+    always!(!shown.contains("_v1_2"), "an abandoned claim rebuilds nothing", "{shown}");
+}
+
+pub(super) async fn unknown_owner(rig: Rig) {
+    deploy_one(&rig, 2).await;
+    add_to(&rig, 0..10).await;
+    sleep(ms(6_000)).await;
+    rig.nodes[2].leave(ms(2_000)).await;
+
+    // As an owner of release 0.1.3 does, this changes an entity and notes nothing.
+    let epoch = rig.store.claim("jar", 0).await.expect("an epoch");
+    let deletion = store::Change { key: "7".into(), record: None, due_us: None };
+    always!(commit(&rig, epoch, vec![deletion]).await, "the owner of a shard commits");
+    deploy_one(&rig, 0).await;
+    agree(&rig, Build::First, &rig.store, 12_000).await;
+}
+
+pub(super) async fn many_shards(rig: Rig) {
+    let builder = |node| rig.builder::<Jar>(node).shards(64);
+    rig.host_on(2, Build::WithoutProjections.set(builder(2))).await;
+    add_to(&rig, 0..40).await;
+    rig.nodes[2].leave(ms(2_000)).await;
+
+    rig.host_on(0, Build::First.set(builder(0))).await;
+    let transactions = rig.faults.transactions.load(Relaxed);
+    always!(transactions <= 10, "a step of a rebuild takes many shards", "{transactions} transactions");
+
+    // The other projection is built while these change.
+    add_to(&rig, 20..60).await;
+    agree(&rig, Build::First, &rig.store, 6_000).await;
 }
 
 pub(super) async fn beside_an_older_build(rig: Rig) {
@@ -252,11 +353,7 @@ pub(super) async fn readers(rig: Rig) {
     }
     same!(tables.wait_for_key("").await, Err(QueryError::BadKey(0)), "a key that is not valid is refused");
 
-    let run = async |sql| {
-        let guard = Sql::new("UPDATE regatta_projections SET name = name");
-        rig.store.transact(guard, vec![Sql::new(sql)]).await.expect("it runs");
-    };
-    run("ALTER TABLE totals RENAME TO away").await;
+    run(&rig, "ALTER TABLE totals RENAME TO away").await;
     jars.call("k", Order::Add).await.expect("a reply");
     let cursor = jars.feed(Start::Now).await.expect("a feed").cursor();
     has_text(&tables.wait_for(&cursor).await, "do not include that write");
@@ -268,7 +365,7 @@ pub(super) async fn readers(rig: Rig) {
     always!((4..=9).contains(&lag_s), "the lag of a projection is a metric", "{lag_s}");
     same!(tables.status().await.map(|it| it.lag.as_secs()), Ok(9), "a reader can ask for the lag");
 
-    run("ALTER TABLE away RENAME TO totals").await;
+    run(&rig, "ALTER TABLE away RENAME TO totals").await;
     sleep(ms(1_000)).await;
     same!(tables.wait_for(&cursor).await, Ok(()), "a reader can wait for its write");
 }

@@ -84,6 +84,8 @@ messages! {
         1 kind: String = (string),
         /// The cause and the remedy, for people.
         2 text: String = (string),
+        /// The command of the prompt that shows more about it, if the node knows one.
+        3 command: Option<String> = (string, optional),
     }
 
     /// A number that only grows.

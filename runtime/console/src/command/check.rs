@@ -294,7 +294,8 @@ impl Check<'_> {
         for (node, health) in healths {
             for concern in health.concerns {
                 let evidence = format!("{} of {node}: {}", concern.kind, concern.text);
-                self.findings.push(Finding { problem: "node", evidence, more: "nodes".to_owned() });
+                let more = concern.command.unwrap_or_else(|| "nodes".to_owned());
+                self.findings.push(Finding { problem: "node", evidence, more });
             }
         }
     }

@@ -4,8 +4,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use regatta::{ClusterNode, NodeName, Pid, Runtime};
+use regatta_text::name_text;
 
 use super::health::Health;
+use super::health::findings::argument;
 use super::outbox::state::{Outbox, Tables};
 use super::settings::Settings;
 use super::terms::Terms;
@@ -90,14 +92,12 @@ impl Host {
 
     /// An entity in a sentence.
     pub(crate) fn describe(&self, key: &str) -> String {
-        format!("the {} `{}`", self.kind, key.escape_debug())
+        format!("the {} `{}`", self.kind, name_text(key))
     }
 
     /// An entity as an argument at the prompt.
     pub(crate) fn argument(&self, key: &str) -> String {
-        let entity = format!("{}/{}", self.kind, key.escape_debug());
-        let is_plain = entity.chars().all(|char| char.is_alphanumeric() || "/-_.@:".contains(char));
-        if is_plain { entity } else { format!("'{entity}'") }
+        argument(&self.health.findings.target(key))
     }
 
     /// Fails while the node has no lease in its roster. For shards, that is as if it did not reach the store.

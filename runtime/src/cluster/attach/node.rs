@@ -20,6 +20,8 @@ use crate::net::PathKind;
 const MEMBERS_MAX: usize = 8;
 const HOMES_MAX: usize = 256;
 const OVER_TCP_MAX: usize = 4_096;
+/// For the text of a concern, and for its command.
+const CONCERN_BYTES_MAX: usize = 1_024;
 /// Lost voters that are named. The list of peers has them all.
 const LOST_NAMES_MAX: usize = 16;
 
@@ -76,11 +78,19 @@ impl Core {
             *sum = sum.saturating_add(gauge.value);
         }
 
-        let all = concerns.into_iter().map(|(kind, text)| (kind.word(), text)).chain(reported.concerns);
+        let own = concerns.into_iter().map(|(kind, text)| Concern {
+            kind: kind.word().to_owned(),
+            text,
+            command: None,
+        });
+        let bounded = |Concern { kind, text, command }| Concern {
+            kind,
+            text: cut(&text, CONCERN_BYTES_MAX),
+            // A part of a command could be another command.
+            command: command.filter(|command| command.len() <= CONCERN_BYTES_MAX),
+        };
         Health {
-            concerns: all
-                .map(|(kind, text)| Concern { kind: kind.to_owned(), text: cut(&text, 1_024) })
-                .collect(),
+            concerns: own.chain(reported.concerns).map(bounded).collect(),
             gauges,
             advertised: self.addresses.advertised.iter().map(ToString::to_string).collect(),
             version: self.read_engine(|engine| engine.version_of(self.id.name.as_str()).map(str::to_owned)),

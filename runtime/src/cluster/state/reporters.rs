@@ -6,6 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::actor::{ProcessInfo, foreign};
+use crate::attach::Concern;
 
 /// A part of a program with metrics and problems of its own: see [`ClusterNode::add_reporter`](crate::ClusterNode::add_reporter).
 pub trait Reporter: Send + Sync + 'static {
@@ -33,7 +34,7 @@ pub struct Blocked {
 #[derive(Debug, Default)]
 pub struct Report {
     pub(crate) figures: Vec<Figure>,
-    pub(crate) concerns: Vec<(&'static str, String)>,
+    pub(crate) concerns: Vec<Concern>,
 }
 
 #[derive(Debug)]
@@ -70,8 +71,18 @@ impl Report {
 
     /// Adds a problem for `check`: what it is about in one word, and a text with its cause and remedy.
     pub fn concern(&mut self, kind: &'static str, text: String) {
+        self.add_concern(Concern { kind: kind.to_owned(), text, command: None });
+    }
+
+    /// Does what [`concern`](Self::concern) does, and names the command of the prompt that shows more, such as `info till`.
+    /// `check` prints that command in its column `SEE`.
+    pub fn concern_with_command(&mut self, kind: &'static str, text: String, command: String) {
+        self.add_concern(Concern { kind: kind.to_owned(), text, command: Some(command) });
+    }
+
+    fn add_concern(&mut self, concern: Concern) {
         if self.concerns.len() < CONCERNS_MAX {
-            self.concerns.push((kind, text));
+            self.concerns.push(concern);
         }
     }
 

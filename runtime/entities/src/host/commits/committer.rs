@@ -139,7 +139,7 @@ fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
             key => host.describe(key),
         };
         let text = format!("{subject} cannot be committed: {error}");
-        host.health.note_incident(Concern::Locked, text.clone());
+        host.health.note_incident_of(&entity.key, Concern::Locked, text.clone());
         entity.refuse_changes(text, host.now());
     }
     !blamed.is_empty()

@@ -324,10 +324,8 @@ fn note_failure(host: &Host, effect: &AnyEffect, stored: &StoredEffect, reason: 
 /// Raises the finding that an effect fails for the entity with this key.
 pub(crate) fn report_failure(host: &Host, name: &'static str, key: &str, reason: &str) {
     let remedy = format!("see `entity waiting {} --effect {name}`", host.kind);
-    host.health.note_incident(
-        Concern::Effect(name),
-        format!("for {}: {}; {remedy}", host.describe(key), reason.escape_debug()),
-    );
+    host.health
+        .note_incident(Concern::Effect(name), format!("for {}: {reason}; {remedy}", host.describe(key)));
 }
 
 /// Keeps a row that cannot be read as it is, but behind the others.

@@ -212,7 +212,7 @@ fn unreadable(entity: &ActiveEntity, record: Vec<u8>, why: &str, is_call: bool) 
         return Err(Answer::Failed(reason));
     }
 
-    entity.term.host.health.note_incident(Concern::Timer, reason.escape_debug().collect());
+    entity.term.host.health.note_incident_of(&entity.key, Concern::Timer, reason);
     let due_us = Some(unix_us_in(&entity.term.host.runtime, TIMER_RETRY));
     let change = Change { key: entity.key.clone(), record: Some(record.into()), due_us };
     Ok(Step { change: Some(change), ..Step::default() })

@@ -240,7 +240,7 @@ fn due(term: &Term, row: &Row) -> Option<StoredMessage> {
                 "a message from {} is parked: {reason}; see `entity parked {}`, and retry or drop it",
                 pair.sender, host.kind
             );
-            host.health.note_incident(Concern::Parked, text.escape_debug().collect());
+            host.health.note_incident(Concern::Parked, text);
             return None;
         }
     };
@@ -249,12 +249,8 @@ fn due(term: &Term, row: &Row) -> Option<StoredMessage> {
     let is_ahead = |at: u64| (host.now_us()..=unix_us_in(&host.runtime, BACK_OFF_MAX)).contains(&at);
     match &message.failure {
         Some(failure) if failure.retry_us.is_some_and(is_ahead) && !is_resumed(failure) => {
-            let text = format!(
-                "{}; see `entity waiting {}`",
-                failure.reason.escape_debug(),
-                host.argument(pair.receiver)
-            );
-            host.health.note_incident(Concern::Message, text);
+            let text = format!("{}; see `entity waiting {}`", failure.reason, host.argument(pair.receiver));
+            host.health.note_incident_of(pair.receiver, Concern::Message, text);
             None
         }
         failure => {

@@ -11,6 +11,7 @@ use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
 use crate::entity::Entity;
 use crate::host::alarm;
+use crate::host::health::findings::Concern;
 use crate::host::health::stuck::watched;
 use crate::host::shards::shard::{KeyRequest, Shard};
 use crate::host::terms::care::{in_turn, noted_attempt};
@@ -121,8 +122,9 @@ async fn fire<E: Entity>(
     // It stays due now and then, so that each owner reports it.
     if let Some(reason) = notes.interruptions.reason_to_park() {
         let remedy = host.timer_remedy(&entity.key);
-        host.health.note_timer_incident(
+        host.health.note_incident_of(
             &entity.key,
+            Concern::Timer,
             format!("{} is parked: {reason}; {remedy}, and retry or cancel it", about()),
         );
         put_off(live, entity, name, notes, TIMER_RETRY);
@@ -154,7 +156,7 @@ async fn fire<E: Entity>(
         Err(Undone::Store(_) | Undone::Backlog) => put_off(live, entity, name, notes, TIMER_WAIT),
         Err(Undone::Failed(reason)) => {
             let remedy = host.timer_remedy(&entity.key);
-            host.health.note_timer_incident(&entity.key, format!("{}; {remedy}", reason.escape_debug()));
+            host.health.note_incident_of(&entity.key, Concern::Timer, format!("{reason}; {remedy}"));
             notes.attempts = notes.attempts.saturating_add(1);
             notes.error = Some(reason);
             put_off(live, entity, name, notes, TIMER_RETRY);

@@ -19,7 +19,7 @@ pub(super) fn stored_form<E: Entity>(entity: &ActiveEntity, state: &E, current: 
     if let Some((version, previous)) = previous_version(state) {
         match checked::<E>(version, &previous, &current, host.settings.state_bytes_max) {
             Ok(bytes) => return State { version, bytes },
-            Err(why) => host.health.note_incident(
+            Err(why) => host.health.note_incident_of(&entity.key,
                 Concern::Rollback,
                 format!(
                     "{} is stored in version {}, which the previous release cannot read, so do not roll back; \

@@ -65,6 +65,12 @@ impl Blockers {
         Some(format!("`{}` {reason}{others}", first.escape_debug()))
     }
 
+    /// The `KIND/KEY` of the first key that is refused.
+    pub(crate) fn first_refused(&self, now: Instant) -> Option<String> {
+        let known = self.known.lock();
+        known.iter().find(|(_, blocker)| blocker.reason(now).is_some()).map(|(label, _)| label.clone())
+    }
+
     pub(crate) fn forget(&self, kind: &str, key: &str) {
         self.known.lock().remove(&label(kind, key));
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use regatta::cluster::Report;
+use regatta_text::name_text;
 
 /// A kind of problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,11 +57,49 @@ pub(crate) enum Concern {
     OldTables,
 }
 
+impl Concern {
+    /// The command of the prompt that shows more about a finding of this node. `target` is a kind or one of its entities.
+    fn command(self, node: &str, kind: &str, target: &str) -> String {
+        let target = argument(target);
+        match self {
+            Self::Disagreement => "nodes".to_owned(),
+            // These affect whole shards, and the list shows which node has each.
+            Self::NoOwner | Self::Writes | Self::Reads | Self::Unsteady | Self::Cut | Self::Rival => {
+                format!("names entities/{kind}/")
+            }
+            Self::Stuck | Self::RequestIds => format!("entity top {}", argument(node)),
+            Self::Rollback
+            | Self::Cycle
+            | Self::Flooded
+            | Self::Refused
+            | Self::OverdueMessage
+            | Self::OverdueEffect => {
+                format!("entity show {target}")
+            }
+            // Without a key, the store has refused the work of a shard itself.
+            Self::Locked if target == kind => format!("entity waiting {kind}"),
+            Self::Locked => format!("entity show {target}"),
+            Self::Timer
+            | Self::Message
+            | Self::Backlog
+            | Self::Orphans
+            | Self::NoOutbox
+            | Self::Unhosted
+            | Self::Paused => format!("entity waiting {target}"),
+            Self::Parked => format!("entity parked {target}"),
+            Self::Effect(name) => format!("entity waiting {target} --effect {name}"),
+            Self::Projection(_) | Self::ProjectionBehind(_) | Self::OldTables => {
+                format!("entity projections {kind}")
+            }
+        }
+    }
+}
+
 /// One problem that a host has now.
 struct Finding {
     text: String,
-    /// The entity that it is about, if a change to that entity ends it.
-    key: Option<String>,
+    /// What it is about, as `KIND` or `KIND/KEY`, unless that is the host's whole kind.
+    target: Option<String>,
     /// For trouble that comes and goes: until when it counts.
     until: Option<Instant>,
 }
@@ -77,24 +117,37 @@ impl Findings {
 
     /// Raises or clears a finding. Returns whether it was raised before.
     pub(crate) fn set(&self, concern: Concern, text: Option<String>) -> bool {
-        let Some(text) = text else {
-            let before = self.raised.lock().remove(&concern);
-            return before.map(|finding| self.log_end(concern, &finding.text)).is_some();
-        };
-        self.raise(concern, Finding { text, key: None, until: None })
+        match text {
+            Some(text) => self.raise(concern, Finding { text, target: None, until: None }),
+            None => self.clear(concern),
+        }
+    }
+
+    /// The same for a finding about another kind, or about one entity: `KIND` or `KIND/KEY`, and then the text.
+    pub(crate) fn set_about(&self, concern: Concern, found: Option<(String, String)>) -> bool {
+        match found {
+            Some((target, text)) => self.raise(concern, Finding { text, target: Some(target), until: None }),
+            None => self.clear(concern),
+        }
     }
 
     pub(super) fn raise_for_a_while(&self, concern: Concern, key: Option<&str>, text: String, now: Instant) {
         let lasts = if concern == Concern::Timer { RETRY_LASTS } else { LASTS };
-        self.raise(concern, Finding { text, key: key.map(str::to_owned), until: Some(now + lasts) });
+        let target = key.map(|key| self.target(key));
+        self.raise(concern, Finding { text, target, until: Some(now + lasts) });
     }
 
     /// Ends the finding of a timer of this key, which would otherwise last until the timer's next try.
     pub(crate) fn timers_changed(&self, key: &str) {
-        let is_about_key = |finding: &Finding| finding.key.as_deref() == Some(key);
+        let is_about_key = |finding: &Finding| finding.target == Some(self.target(key));
         if self.raised.lock().get(&Concern::Timer).is_some_and(is_about_key) {
-            self.set(Concern::Timer, None);
+            self.clear(Concern::Timer);
         }
+    }
+
+    /// An entity as the target of a finding.
+    pub(crate) fn target(&self, key: &str) -> String {
+        format!("{}/{key}", self.kind)
     }
 
     pub(crate) fn expire(&self, now: Instant) {
@@ -114,8 +167,17 @@ impl Findings {
         self.raised.lock().contains_key(&concern)
     }
 
-    pub(crate) fn sentences(&self) -> Vec<String> {
-        self.raised.lock().iter().map(|(concern, finding)| self.describe(*concern, &finding.text)).collect()
+    /// Adds each finding with its command. `node` is the name of this node.
+    pub(crate) fn report(&self, report: &mut Report, node: &str) {
+        for (concern, finding) in self.raised.lock().iter() {
+            let command = concern.command(node, self.kind, finding.target.as_deref().unwrap_or(self.kind));
+            report.concern_with_command("entities", self.describe(*concern, &finding.text), command);
+        }
+    }
+
+    fn clear(&self, concern: Concern) -> bool {
+        let before = self.raised.lock().remove(&concern);
+        before.map(|finding| self.log_end(concern, &finding.text)).is_some()
     }
 
     fn raise(&self, concern: Concern, finding: Finding) -> bool {
@@ -130,7 +192,9 @@ impl Findings {
         tracing::info!(kind = self.kind, "no longer so: {}", self.describe(concern, text));
     }
 
+    /// The sentence is one line, whatever an error or a key in it has.
     fn describe(&self, concern: Concern, text: &str) -> String {
+        let text = name_text(text);
         let kind = self.kind;
         match concern {
             Concern::Writes => format!("the store of `{kind}` does not commit: {text}"),
@@ -144,9 +208,15 @@ impl Findings {
             Concern::ProjectionBehind(name) => {
                 format!("the projection `{kind}/{name}` {text}")
             }
-            _ => text.to_owned(),
+            _ => text,
         }
     }
+}
+
+/// A text as one word at the prompt, which quotes as a shell does.
+pub(crate) fn argument(text: &str) -> String {
+    let is_plain = text.chars().all(|char| char.is_alphanumeric() || "/-_.@:".contains(char));
+    if is_plain { text.to_owned() } else { format!("'{}'", name_text(text).replace('\'', r"'\''")) }
 }
 
 /// Several looks of `check` and of a scraper then see an intermittent problem.

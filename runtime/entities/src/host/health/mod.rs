@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use regatta::Runtime;
+use regatta_text::name_text;
 
 use self::blockers::Blockers;
 use self::figures::Figures;
@@ -77,9 +78,9 @@ impl Health {
         self.findings.raise_for_a_while(concern, None, text, self.now());
     }
 
-    /// The same for a timer of this key. Its finding also ends when the key's timers change.
-    pub(crate) fn note_timer_incident(&self, key: &str, text: String) {
-        self.findings.raise_for_a_while(Concern::Timer, Some(key), text, self.now());
+    /// The same for trouble of one entity. The empty key stands for none.
+    pub(crate) fn note_incident_of(&self, key: &str, concern: Concern, text: String) {
+        self.findings.raise_for_a_while(concern, Some(key).filter(|key| !key.is_empty()), text, self.now());
     }
 
     /// Counts what an entity could not handle, and logs one failure a second.
@@ -90,12 +91,7 @@ impl Health {
         let mut logged_at = self.failure_logged_at.lock();
         if logged_at.is_none_or(|at| now >= at + Duration::from_secs(1)) {
             *logged_at = Some(now);
-            tracing::warn!(
-                kind = self.kind,
-                so_far = self.figures.failures.value(),
-                "{}",
-                reason.escape_debug()
-            );
+            tracing::warn!(kind = self.kind, so_far = self.figures.failures.value(), "{}", name_text(reason));
         }
     }
 

@@ -226,7 +226,7 @@ impl Inboxes {
             Some(Answer::Reply(progress)) => progress,
             Some(Answer::Overloaded) => return self.wait(inbox),
             Some(Answer::Failed(reason)) => {
-                self.host.health.note_incident(Concern::Message, reason.escape_debug().collect());
+                self.host.health.note_incident(Concern::Message, reason);
                 return self.close(&inbox);
             }
             _ => return self.close(&inbox),

@@ -15,10 +15,9 @@ impl Reporter for Host {
         if self.tables.exist {
             self.health.outbox_figures.report(report, self.kind);
         }
-        let of_store = self.store().map(AnyStore::concerns).unwrap_or_default();
-        let of_store = of_store.into_iter().map(|text| format!("the store of `{}`: {text}", self.kind));
-        for text in self.health.findings.sentences().into_iter().chain(of_store) {
-            report.concern("entities", text);
+        self.health.findings.report(report, self.node.name());
+        for text in self.store().map(AnyStore::concerns).unwrap_or_default() {
+            report.concern("entities", format!("the store of `{}`: {text}", self.kind));
         }
     }
 

@@ -179,7 +179,11 @@ impl Balancer {
             .health
             .findings
             .set(Concern::Stuck, self.host.health.slow_handlers.stuck(self.host.kind, now));
-        self.host.health.findings.set(Concern::Refused, self.host.health.blockers.concern(now));
+        let blockers = &self.host.health.blockers;
+        self.host
+            .health
+            .findings
+            .set_about(Concern::Refused, blockers.first_refused(now).zip(blockers.concern(now)));
         self.host.health.findings.expire(now);
         self.set_member(readiness.is_ready() && !steps_down);
 

@@ -234,7 +234,7 @@ impl Shard {
                     self.host.describe(key),
                     slot.entity.jobs()
                 );
-                self.host.health.note_incident(Concern::Flooded, text);
+                self.host.health.note_incident_of(key, Concern::Flooded, text);
                 return responder.answer(self.overloaded());
             }
             Work::Call(attempt) => {

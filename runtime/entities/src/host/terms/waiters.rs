@@ -61,12 +61,13 @@ impl Waiters {
 pub(crate) fn withdraw(host: &Host, key: &str, id: RequestId, path: &str) {
     let key = Arc::<str>::from(key);
     let is_meant = |_: &_, entry: &mut Entry| entry.waiter.id == id && entry.waiter.is_queued;
-    let found = host.terms.waiters.0.lock().extract_if((key.clone(), 0)..=(key, u64::MAX), is_meant).next();
+    let found =
+        host.terms.waiters.0.lock().extract_if((key.clone(), 0)..=(key.clone(), u64::MAX), is_meant).next();
     let Some((_, entry)) = found else { return };
 
     let path = &path[..path.floor_char_boundary(PATH_BYTES_MAX)];
     host.health.figures.cycles.add(1);
-    host.health.note_incident(Concern::Cycle, path.replace(char::is_control, " "));
+    host.health.note_incident_of(&key, Concern::Cycle, path.to_owned());
     entry.responder.answer(Answer::Cycle(path.to_owned()));
 }
 

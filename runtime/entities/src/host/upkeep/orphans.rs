@@ -65,13 +65,14 @@ impl UnhostedKinds {
         }
         // Others report a store that fails.
         let Ok(found) = self.find(host).await else { return };
-        let text = found.map(|kind| {
-            format!(
+        let finding = found.map(|kind| {
+            let text = format!(
                 "messages or effects of `{kind}` wait, and no node hosts that kind; host it, \
                  or see `entity waiting {kind}` and use `entity cancel {kind} --all`"
-            )
+            );
+            (kind.to_owned(), text)
         });
-        host.health.findings.set(Concern::Unhosted, text);
+        host.health.findings.set_about(Concern::Unhosted, finding);
     }
 
     async fn find(&mut self, host: &Host) -> Result<Option<&'static str>, StoreError> {

@@ -124,20 +124,21 @@ impl Survey {
             let oldest =
                 oldest.as_ref().filter(|oldest| age(oldest) >= host.settings.outbox.overdue_after)?;
             let entity = host.argument(&oldest.key);
-            Some(format!(
+            let text = format!(
                 "{work} {} has waited for {} s; see `entity show {entity}`, and {remedy}",
                 host.describe(&oldest.key),
                 age(oldest).as_secs()
-            ))
+            );
+            Some((host.health.findings.target(&oldest.key), text))
         };
         let remedy = "mend what fails or hangs, cancel it, or spread the load over more keys";
         host.health
             .findings
-            .set(Concern::OverdueMessage, overdue(&seen.oldest_message, "a message to", remedy));
+            .set_about(Concern::OverdueMessage, overdue(&seen.oldest_message, "a message to", remedy));
         let remedy = "mend what fails, cancel it, or raise its `CONCURRENCY` or `RATE`";
         host.health
             .findings
-            .set(Concern::OverdueEffect, overdue(&seen.oldest_due_effect, "an effect of", remedy));
+            .set_about(Concern::OverdueEffect, overdue(&seen.oldest_due_effect, "an effect of", remedy));
 
         for (name, (key, reason)) in &seen.failing {
             report_failure(host, name, key, reason);

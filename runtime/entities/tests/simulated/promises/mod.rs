@@ -55,6 +55,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "cancel" => |rig| Box::pin(waiting::cancel(rig)),
         "pause" => |rig| Box::pin(waiting::pause(rig)),
         "overdue" => |rig| Box::pin(waiting::overdue(rig)),
+        "commands" => |rig| Box::pin(waiting::commands(rig)),
         "orphans" => |rig| Box::pin(waiting::orphans(rig)),
         "erase" => |rig| Box::pin(waiting::erase(rig)),
         "waits" => |rig| Box::pin(waits::conditions(rig)),

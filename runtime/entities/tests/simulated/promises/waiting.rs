@@ -140,6 +140,24 @@ pub(super) async fn pause(rig: Rig) {
     has_notes(&pads, "late", "its deadline has passed while it was paused", 15_200).await;
 }
 
+pub(super) async fn commands(rig: Rig) {
+    let is_mended = Arc::<AtomicBool>::default();
+    let pads = rig.host::<Pad>(|it| with_mail(it, &Attempts::default()).extension(is_mended.clone())).await;
+    tell(&pads, "\"500\"\n", Do::Mail(Mail::FailsUntil(9))).await;
+    tell(&pads, "ann's", Do::Later(Box::new(picky("timer")))).await;
+    sleep(ms(2_000)).await;
+    rig.reports(r#"no mail for "500"\n; see"#).await;
+
+    // A command in the evidence ends with a backtick, and one in the column `SEE` does not.
+    for (command, shown) in [
+        ("entity waiting pad --effect mail", r#"no mail for "500""#),
+        (r"entity waiting 'pad/ann'\''s'", "key has 0 bytes"),
+    ] {
+        rig.shows("check", &[&format!(" {command} ")]).await;
+        rig.shows(command, &[shown]).await;
+    }
+}
+
 pub(super) async fn overdue(rig: Rig) {
     let pads = rig.host::<Pad>(|it| with_webhooks(it, &Attempts::default()).overdue_after(ms(10_000))).await;
     tell(&pads, "a", send("slow", vec![Do::Sleep(ms(100)); 200])).await;

@@ -163,6 +163,13 @@ impl Rig {
     pub(crate) async fn reports(&self, text: &str) {
         let concerns = self.concerns().await;
         always!(concerns.contains(text), "trouble is reported", "`{text}` is not in `{concerns}`");
+
+        for node in 0..self.nodes.len() {
+            let concerns = self.health(node).await.concerns;
+            for command in concerns.into_iter().filter_map(|concern| concern.command) {
+                same!(Command::parse(&command).err(), None, "the prompt takes the command of a finding");
+            }
+        }
     }
 
     /// Demands that there is no concern, and nothing under way.

@@ -7,10 +7,12 @@
 //! - An attempt that reaches too few voters asks them only at its start and near its deadline, for its error, and
 //!   releases their votes at once.
 //! - Every attempt ends: with the name, with an error, or at its deadline.
+//! - Nothing that happens to one claim walks the others, so n claims cost n log n.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use super::agenda::Agenda;
 use super::listed::RosterLease;
 use super::rules::{TOKEN_COUNTER_BITS, is_plausible, needed, round_max};
 use crate::id::{Incarnation, Name, NodeName, Pid};
@@ -154,8 +156,12 @@ pub(crate) struct Claimant {
     highest_token: u64,
     rounds: u64,
     random: fastrand::Rng,
-    /// No claim is due before this.
-    pub(super) next: Option<Instant>,
+    /// When to look at each claim: no later than it is due. A renewal makes it due later, and changes nothing here.
+    pub(super) agenda: Agenda,
+    /// The names of the claims, by the serial of their process.
+    by_process: BTreeMap<u64, BTreeSet<Name>>,
+    /// How many claims are not held yet.
+    pub(super) attempts: usize,
 }
 
 impl Claimant {
@@ -167,7 +173,9 @@ impl Claimant {
             highest_token: 0,
             rounds: 0,
             random: fastrand::Rng::with_seed(seed),
-            next: None,
+            agenda: Agenda::default(),
+            by_process: BTreeMap::new(),
+            attempts: 0,
         }
     }
 
@@ -182,8 +190,8 @@ impl Claimant {
     }
 
     /// The number of names that are requested but not held.
-    pub(crate) fn attempts(&self) -> usize {
-        self.claims.values().filter(|claim| matches!(claim.state, State::Trying { .. })).count()
+    pub(crate) const fn attempts(&self) -> usize {
+        self.attempts
     }
 
     /// Starts an attempt for a name that this node neither requests nor holds.
@@ -192,6 +200,10 @@ impl Claimant {
         let state =
             State::Trying { call, deadline, contender: None, is_stale: false, collisions: 0, granted: 0 };
         let rounds = VecDeque::new();
+
+        self.agenda.look_by(&name, now);
+        self.by_process.entry(serial).or_default().insert(name.clone());
+        self.attempts += 1;
         self.claims.insert(
             name,
             Claim {
@@ -206,8 +218,21 @@ impl Claimant {
                 due: now,
             },
         );
-        self.next = Some(now);
         self.note_change();
+    }
+
+    /// Every claim ends here, so that the indexes stay exact.
+    pub(super) fn remove(&mut self, name: &str) -> Option<(Name, Claim)> {
+        let (name, claim) = self.claims.remove_entry(name)?;
+        self.agenda.remove(&name);
+        self.attempts -= usize::from(matches!(claim.state, State::Trying { .. }));
+
+        let of_process = self.by_process.get_mut(&claim.serial).expect("each claim is in the index");
+        of_process.remove(&name);
+        if of_process.is_empty() {
+            self.by_process.remove(&claim.serial);
+        }
+        Some((name, claim))
     }
 
     /// Notes a token, unless it is implausibly high.
@@ -224,7 +249,7 @@ impl Claimant {
 
     /// When to call [`tick`](Self::tick).
     pub(crate) fn next_due(&self) -> Option<Instant> {
-        self.next
+        self.agenda.next()
     }
 
     /// Requests and renews votes, and ends attempts and leases that are over. `owner` returns the owner of a
@@ -237,18 +262,14 @@ impl Claimant {
         owner: impl Fn(&Name) -> Option<Owner>,
     ) -> Vec<ClaimantAction> {
         let mut actions = Vec::new();
-        if self.next.is_none_or(|next| next > now) {
-            return actions;
-        }
-        let due = self.claims.iter().filter(|(_, claim)| claim.next_due() <= now);
-        let names: Vec<Name> = due.map(|(name, _)| name.clone()).collect();
-        for name in names {
-            let claim = self.claims.get_mut(&name).expect("still there");
+        let due = self.agenda.take_due(now);
+        for name in due.iter().cloned() {
+            let claim = self.claims.get_mut(&name).expect("the agenda has only names of claims");
             let is_in_reach = claim.is_in_reach(electorate);
             match &mut claim.state {
                 State::Held { until } if *until <= now => {
                     let (serial, token) = (claim.serial, claim.token);
-                    self.claims.remove(&name);
+                    self.remove(name.as_str());
                     actions.push(ClaimantAction::Release(Released { name: name.to_string(), token }));
                     actions.push(ClaimantAction::Lost { name, serial, token: FencingToken::from_raw(token) });
                 }
@@ -268,7 +289,7 @@ impl Claimant {
                                 ConfirmError::NoQuorum { granted, needed: self.needed(&name, electorate) }
                             }
                         };
-                        self.claims.remove(&name);
+                        self.remove(name.as_str());
                         actions.extend(release(&name, token));
                         actions.push(ClaimantAction::Refused { call, error });
                         continue;
@@ -311,7 +332,12 @@ impl Claimant {
                 State::Held { .. } => {}
             }
         }
-        self.next = self.claims.values().map(Claim::next_due).min();
+
+        for name in &due {
+            if let Some(claim) = self.claims.get(name) {
+                self.agenda.look_by(name, claim.next_due());
+            }
+        }
         actions
     }
 
@@ -398,11 +424,11 @@ impl Claimant {
             {
                 // All reachable voters have answered: release their votes at once.
                 claim.due = now;
-                self.next = Some(now);
+                self.agenda.look_by(&name, now);
             }
             if matches!(claim.state, State::Held { .. }) && vote.verdict() == Verdict::Held {
                 claim.due = claim.due.min(now + self.lease / CONTESTED_RENEWALS);
-                self.next = self.next.map(|next| next.min(claim.due));
+                self.agenda.look_by(&name, claim.due);
             }
             return None;
         }
@@ -420,7 +446,8 @@ impl Claimant {
                 claim.state = State::Held { until };
                 claim.voters_at_start = Some(claim.voters(electorate));
                 claim.due = round.asked_at + self.lease / RENEWALS;
-                self.next = self.next.map(|next| next.min(claim.due));
+                self.attempts -= 1;
+                self.agenda.look_by(&name, claim.due);
                 let (serial, policy, token) =
                     (claim.serial, claim.policy, FencingToken::from_raw(claim.token));
                 Some(ClaimantAction::Confirmed { call, name, serial, token, policy })
@@ -430,11 +457,10 @@ impl Claimant {
 
     /// Releases a name that the process requests or holds.
     pub(crate) fn release(&mut self, name: &str, serial: u64) -> Vec<ClaimantAction> {
-        let Some((name, claim)) = self.claims.remove_entry(name) else { return Vec::new() };
-        if claim.serial != serial {
-            self.claims.insert(name, claim);
+        if self.claiming_process(name) != Some(serial) {
             return Vec::new();
         }
+        let (name, claim) = self.remove(name).expect("just found");
         let mut actions: Vec<ClaimantAction> = release(&name, claim.token).into_iter().collect();
         if let State::Trying { call, .. } = claim.state {
             actions.push(ClaimantAction::Refused { call, error: ConfirmError::NoProc });
@@ -444,16 +470,15 @@ impl Claimant {
 
     /// Releases everything that a process requests or holds, after its end.
     pub(crate) fn process_ended(&mut self, serial: u64) -> Vec<ClaimantAction> {
-        let names = self.claims.iter().filter(|(_, claim)| claim.serial == serial);
-        let names: Vec<Name> = names.map(|(name, _)| name.clone()).collect();
+        let names = self.by_process.get(&serial).cloned().unwrap_or_default();
         names.iter().flat_map(|name| self.release(name.as_str(), serial)).collect()
     }
 
     /// Releases everything, since the node shuts down.
     pub(crate) fn leave(&mut self) -> Vec<ClaimantAction> {
         let mut actions = Vec::new();
-        for (name, claim) in std::mem::take(&mut self.claims) {
-            let Claim { serial, token, state, .. } = claim;
+        while let Some(first) = self.claims.keys().next().cloned() {
+            let (name, Claim { serial, token, state, .. }) = self.remove(first.as_str()).expect("just found");
             actions.extend(release(&name, token));
             actions.push(match state {
                 State::Trying { call, .. } => ClaimantAction::Refused { call, error: ConfirmError::Shutdown },

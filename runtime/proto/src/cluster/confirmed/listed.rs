@@ -106,7 +106,8 @@ impl Claimant {
                 claim.state = State::Held { until };
                 claim.token = token.raw();
                 claim.due = now + NEVER;
-                self.next = self.next.map(|next| next.min(until));
+                self.attempts -= 1;
+                self.agenda.look_by(&name, until);
                 Some(ClaimantAction::Confirmed {
                     call,
                     name,
@@ -120,7 +121,7 @@ impl Claimant {
                 None
             }
             RosterAnswer::Full(max) => {
-                self.claims.remove(&name);
+                self.remove(name.as_str());
                 Some(ClaimantAction::Refused { call, error: ConfirmError::RosterFull { max } })
             }
         }
@@ -132,7 +133,7 @@ impl Claimant {
             return Vec::new();
         };
         let serial = claim.serial;
-        self.claims.remove(&name);
+        self.remove(name.as_str());
 
         let released = Released { name: name.to_string(), token: token.raw() };
         vec![ClaimantAction::Release(released), ClaimantAction::Lost { name, serial, token }]

@@ -27,6 +27,7 @@
 //! has seen for the name. A resource that the holder writes to can reject tokens lower than the highest it
 //! has seen. Then a holder that was paused, and does not know that it has lost the name, does no harm.
 
+mod agenda;
 pub(crate) mod claimant;
 pub(crate) mod listed;
 pub(crate) mod rules;

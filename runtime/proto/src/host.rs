@@ -119,16 +119,17 @@ impl ConnectError {
     pub const fn remedy(&self) -> Option<&'static str> {
         match self {
             Self::NotTrusted(_) => Some(
-                "give both nodes certificates of the same CA, the same secret, or the same shared identity; check \
-                 that certificates are not expired or revoked, and both clocks",
+                "nodes of one cluster need certificates of the same CA, the same secret, or the same shared identity; check \
+                 that certificates are not expired or revoked, and both clocks; change nothing if the peer is of another \
+                 cluster",
             ),
             Self::Identity(_) => Some(
                 "each running node needs a name of its own, the one in its certificate; if this node was started \
                  twice, stop one of the two",
             ),
-            Self::Incompatible(_) => {
-                Some("run the same version on both nodes, and use the same cluster name")
-            }
+            Self::Incompatible(_) => Some(
+                "if both nodes are of one cluster, run the same version on them, and use the same cluster name",
+            ),
             Self::Address { .. } => {
                 Some("give, or let the other node advertise, an address that this node can send to")
             }

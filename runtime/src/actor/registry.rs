@@ -121,6 +121,12 @@ impl Runtime {
         self.inner.registry.find(name.as_ref()).filter(|cell| cell.is_alive()).map(|cell| cell.pid())
     }
 
+    /// The process that holds a global name, as far as the runtime's node or client knows. `None` without a cluster.
+    #[must_use]
+    pub fn whereis_global(&self, name: &Name) -> Option<Pid> {
+        self.remote()?.whereis_global(name)
+    }
+
     /// Whether the process with this serial or alias has names that `matches` accepts.
     pub(crate) fn has_names(&self, serial: u64, matches: impl FnOnce(&BTreeSet<Name>) -> bool) -> bool {
         let Some(cell) = self.inner.table.find(self.resolve_alias(serial)) else {

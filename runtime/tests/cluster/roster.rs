@@ -97,17 +97,20 @@ fn without_the_database_a_confirmed_name_ends_and_a_fenced_one_stays() {
 }
 
 #[test]
-fn a_newcomer_with_another_identity_stands_aside_and_deletes_its_row_when_it_ends() {
+fn a_newcomer_with_another_identity_keeps_out_until_the_members_have_left() {
     run(async {
         let roster = InMemory::new();
         let london = ready(builder("london", &roster)).await;
         let tokyo = builder("tokyo", &roster).bind(anywhere()).expect("it starts");
 
-        tokyo.settled(|tokyo| tokyo.readiness().reasons() == [NotReady::CutOff { nodes: 1 }]).await;
+        tokyo.settled(|tokyo| tokyo.readiness().reasons() == [NotReady::Untrusted { nodes: 1 }]).await;
         assert!(london.readiness().is_ready());
+        let members = async || RosterSummary::of(&roster.read(0).await.expect("rows")).members;
+        assert_eq!(members().await, ["london"]);
 
-        tokyo.leave(Duration::ZERO).await;
-        assert_eq!(RosterSummary::of(&roster.read(0).await.expect("rows")).members, ["london"]);
+        london.leave(Duration::ZERO).await;
+        assert!(tokyo.ready().await.is_ready());
+        assert_eq!(members().await, ["tokyo"]);
     });
 }
 

@@ -248,7 +248,7 @@ impl Topology {
     }
 
     /// Whether `node` announces a connection to `other`.
-    fn reports(&self, node: Incarnation, other: Incarnation) -> bool {
+    pub(crate) fn reports(&self, node: Incarnation, other: Incarnation) -> bool {
         self.rows.get(&node).is_some_and(|row| row.connected.contains(&other))
     }
 

@@ -29,6 +29,8 @@ pub struct VerifiedPeer {
     pub(crate) features: Option<Features>,
     /// Empty if its hello announces none.
     pub(crate) application_version: String,
+    /// Whether its hello announces a roster.
+    pub(crate) has_roster: bool,
 }
 
 /// Checks a hello against the peer's certificate and this node's own identity.
@@ -99,6 +101,7 @@ pub fn verify(
         bodies_bytes_max: hello.bodies_bytes_max,
         features,
         application_version,
+        has_roster: hello.has_roster,
     })
 }
 
@@ -128,6 +131,7 @@ mod tests {
             incarnation: 2,
             message_bytes_max: 1 << 20,
             bodies_bytes_max: 0,
+            has_roster: false,
         }
     }
 

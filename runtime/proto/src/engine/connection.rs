@@ -356,11 +356,21 @@ pub(super) fn live(
     (connection.id == id && connection.phase == Phase::Live).then_some(connection)
 }
 
-/// An opening that waits for a sign of life of another start.
+/// An opening that waits.
 #[derive(Debug)]
 pub(crate) struct Contest {
+    pub(super) awaits: Awaited,
     pub(super) since: Instant,
     pub(super) check_at: Instant,
     /// The message that the peer has sent.
     pub(super) message: Option<control::ControlBody>,
+}
+
+/// What an opening waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Awaited {
+    /// Proof that the peer is of this node's cluster.
+    Admission,
+    /// A sign of life of another start of the peer.
+    Rival,
 }

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::connection::{Contest, PeerConnection, Phase, Side, Stop};
+use super::connection::{Awaited, Contest, PeerConnection, Phase, Side, Stop};
 use super::heartbeats::update_last_heard;
 use super::state::Engine;
 use crate::connection::close::{CloseCode, CloseReason};
@@ -17,7 +17,7 @@ use crate::wire::control::{ControlBody, Welcome};
 /// How long the connected start has to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two looks for its answer.
-const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Engine {
     /// Returns the message if it can be handled now.
@@ -59,7 +59,8 @@ impl Engine {
                 self.mark_dirty(index);
             }
             let check_at = now + CHECK_INTERVAL;
-            connection.contest = Some(Contest { since, check_at, message: Some(message) });
+            connection.contest =
+                Some(Contest { awaits: Awaited::Rival, since, check_at, message: Some(message) });
             return Ok(None);
         }
         if !from.certified {

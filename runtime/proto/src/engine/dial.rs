@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use quinn_proto::{ConnectionError, ConnectionHandle, EndpointEvent};
 
+use super::admission::OTHER_CLUSTER;
 use super::connection::{Dial, PeerConnection, Phase, Side};
 use super::race::Race;
 use super::state::{Engine, SupersededDial};
@@ -31,8 +32,8 @@ impl Engine {
         }
     }
 
-    /// Starts a dial, for the host or to the member `wanted`. Whichever node answers is accepted: only its certificate tells
-    /// which one it is, and a member may have moved.
+    /// Starts a dial, for the host or to the member `wanted`. Any node of the cluster may answer: only its certificate
+    /// tells which one it is, and a member may have moved.
     pub(super) fn dial(
         &mut self,
         now: Instant,
@@ -130,6 +131,7 @@ impl Engine {
 
         let Some(Some(connection)) = self.connections.get_mut(index as usize) else { return };
         connection.phase = Phase::Ended;
+        connection.contest = None;
         let by = connection.open_by.take().unwrap_or(now);
         connection.close(now, CloseCode::DuplicateConnection, "another connection stays");
         // The peer may have dropped the dial before it introduced itself. Then its certificate tells its name.
@@ -224,6 +226,8 @@ pub(super) fn refused(refusal: &CloseReason, addr: SocketAddr) -> ConnectError {
 
 fn by_code(code: CloseCode, detail: String, addr: SocketAddr) -> ConnectError {
     match code {
+        // The remedy for an incompatible peer would merge two clusters.
+        CloseCode::BadHello if detail.starts_with(OTHER_CLUSTER) => ConnectError::Refused(detail),
         CloseCode::BadHello => ConnectError::Incompatible(detail),
         CloseCode::IdentityMismatch => ConnectError::Identity(detail),
         CloseCode::SelfDial => ConnectError::SelfDial(addr),

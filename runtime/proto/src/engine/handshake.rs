@@ -120,6 +120,7 @@ impl Engine {
         body: ControlBody,
         host: &mut impl Host,
     ) -> Result<(), Stop> {
+        let Some(body) = self.admit(now, connection, body, host)? else { return Ok(()) };
         let Some(body) = self.contest(now, connection, body, host)? else { return Ok(()) };
         let body = if connection.phase == Phase::Live {
             self.screen(now, connection, body, host)
@@ -363,7 +364,7 @@ impl Engine {
     }
 
     /// The peers that are connected, or about to be.
-    fn open_peers(&self) -> impl Iterator<Item = (ConnectionIndex, &VerifiedPeer)> + Clone {
+    pub(super) fn open_peers(&self) -> impl Iterator<Item = (ConnectionIndex, &VerifiedPeer)> + Clone {
         let open = self
             .connections
             .iter()
@@ -383,6 +384,7 @@ impl Engine {
             incarnation: self.me.incarnation.raw(),
             message_bytes_max: self.limits.message_bytes_max as u64,
             bodies_bytes_max: self.limits.bodies_received_bytes_max(),
+            has_roster: self.claimant.has_roster(),
         }
     }
 }

@@ -15,6 +15,7 @@
 mod accept;
 mod access;
 mod acl;
+mod admission;
 mod certificates;
 mod config;
 mod confirmed;

@@ -6,7 +6,7 @@ use super::state::Engine;
 use crate::cluster::confirmed::listed::{RosterAnswer, RosterClaims};
 use crate::cluster::confirmed::rules::voters_lease;
 use crate::host::Host;
-use crate::id::Name;
+use crate::id::{Name, NodeId};
 use crate::registry::FencingToken;
 
 impl Engine {
@@ -25,6 +25,17 @@ impl Engine {
     #[must_use]
     pub fn roster_claims(&self) -> RosterClaims {
         self.claimant.listing()
+    }
+
+    /// The roster has been read, and lists these members. The node admits them as peers.
+    pub fn roster_listed(&mut self, members: Vec<NodeId>) {
+        self.admission.listed = members;
+    }
+
+    /// A number that grows whenever a peer that was not listed begins to wait for admission. Read the roster again then.
+    #[must_use]
+    pub const fn roster_applicants(&self) -> u64 {
+        self.admission.applicants
     }
 
     /// A number that grows whenever a local process wants or releases a name.

@@ -9,6 +9,7 @@ use std::time::Instant;
 use quinn_proto::{Endpoint, ServerConfig, Transmit};
 
 use super::access::Access;
+use super::admission::Admission;
 use super::config::{ConnectionInfo, Credentials, EngineConfig, NodeStats};
 use super::connection::{PeerConnection, Side};
 use super::race::Race;
@@ -76,6 +77,7 @@ pub struct Engine {
     /// The claimant's half of confirmed names; `voter` is the other.
     pub(super) claimant: Claimant,
     pub(super) voter: Voter,
+    pub(super) admission: Admission,
     /// How many voters the cluster is to have; 0 if that is not known.
     pub(super) expected_voters: usize,
     /// Ballots that the voters have not been sent yet.
@@ -166,6 +168,7 @@ impl Engine {
             yielded: Vec::new(),
             claimant: Claimant::new(limits.lease, id.seed()),
             voter: Voter::new(limits.lease, limits.confirmed_names_max),
+            admission: Admission::default(),
             expected_voters: 0,
             ballots: control::Ballots::default(),
             me: id,

@@ -50,6 +50,9 @@ pub struct Hello {
     /// The bytes of large bodies that the node takes at a time; 0 if it does not announce them.
     #[prost(uint64, tag = "9")]
     pub bodies_bytes_max: u64,
+    /// Whether the node has a roster, and admits other such nodes only if they are of that roster.
+    #[prost(bool, tag = "10")]
+    pub has_roster: bool,
 }
 
 /// The acceptor's reply to a hello.
@@ -433,6 +436,7 @@ mod tests {
             incarnation: 0x0102,
             message_bytes_max: 1 << 20,
             bodies_bytes_max: 0,
+            has_roster: false,
         };
         let control = Control { body: Some(ControlBody::Hello(hello)), required: true };
         let mut out = BytesMut::new();

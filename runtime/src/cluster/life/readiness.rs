@@ -15,6 +15,8 @@ use crate::cluster::state::standing::{Place, Standing};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Readiness {
     reasons: Vec<NotReady>,
+    /// The text of [`NotReady::Unable`].
+    obstacle: Option<String>,
 }
 
 impl Readiness {
@@ -36,7 +38,11 @@ impl fmt::Display for Readiness {
         if self.is_ready() {
             return f.write_str("ready");
         }
-        let reasons: Vec<String> = self.reasons.iter().map(ToString::to_string).collect();
+        let describe = |reason: &NotReady| match (reason, &self.obstacle) {
+            (NotReady::Unable, Some(obstacle)) => obstacle.clone(),
+            _ => reason.to_string(),
+        };
+        let reasons: Vec<String> = self.reasons.iter().map(describe).collect();
         write!(f, "not ready: {}", reasons.join("; "))
     }
 }
@@ -80,6 +86,14 @@ pub enum NotReady {
     },
     /// It reaches neither its roster nor most of the members.
     Isolated,
+    /// It keeps out of its roster, because it has another secret or CA than members that are listed there.
+    Untrusted {
+        /// The number of these members.
+        nodes: usize,
+    },
+    /// A part of the program has an [obstacle](crate::cluster::Reporter::obstacle), such as a host of entities that cannot
+    /// commit yet. The text of the [`Readiness`] names it.
+    Unable,
 }
 
 impl fmt::Display for NotReady {
@@ -105,6 +119,17 @@ impl fmt::Display for NotReady {
                 )
             }
             Self::Isolated => f.write_str("reaches neither its roster nor most of its members"),
+            Self::Untrusted { nodes } => {
+                write!(
+                    f,
+                    "keeps out of a roster in which {} another secret or CA",
+                    match nodes {
+                        1 => "1 member has".to_owned(),
+                        _ => format!("{nodes} members have"),
+                    }
+                )
+            }
+            Self::Unable => f.write_str("a part of the program cannot work yet"),
         }
     }
 }
@@ -172,7 +197,7 @@ impl ClusterNode {
 impl Core {
     pub(crate) fn readiness(&self) -> Readiness {
         if self.is_leaving() {
-            return Readiness { reasons: vec![NotReady::Leaving] };
+            return Readiness { reasons: vec![NotReady::Leaving], obstacle: None };
         }
 
         let now = self.runtime.clock().now();
@@ -203,13 +228,17 @@ impl Core {
         }
 
         self.life.was_ready.fetch_or(reasons.is_empty(), Ordering::Relaxed);
-        Readiness { reasons }
+
+        let obstacle = self.reporters.obstacle();
+        reasons.extend(obstacle.as_ref().map(|_| NotReady::Unable));
+        Readiness { reasons, obstacle }
     }
 
     /// Why its roster keeps a node from serving. `connected` counts the node itself.
     fn hindrance(&self, standing: &Standing, connected: usize) -> Option<NotReady> {
         match *standing.place.lock() {
             Place::Unlisted => Some(NotReady::Unlisted),
+            Place::Untrusted(nodes) => Some(NotReady::Untrusted { nodes }),
             Place::Joining(nodes) => Some(NotReady::Joining { nodes }),
             Place::Aside(nodes) => Some(NotReady::CutOff { nodes }),
             // In an outage of the database, all nodes stay ready, so that no shard moves when it ends.

@@ -11,6 +11,7 @@ use super::confirmed::{FencingToken, Quorum};
 use crate::actor::{Context, IntoExitReason, ProcessHandle};
 use crate::cluster::error::UniqueChildError;
 use crate::cluster::node::ClusterNode;
+use crate::cluster::state::standing::Duty;
 use crate::server::{Server, ServerOptions};
 use crate::supervisor::{ChildSpec, Restart};
 
@@ -218,6 +219,7 @@ impl ClusterNode {
         start: impl Start,
     ) -> Result<ProcessHandle, ParseIdError> {
         let name = Name::new(name)?;
+        self.take_duty(Duty::Candidate);
         let core = Arc::downgrade(self.core());
         Ok(self.runtime().spawn(move |ctx| async move {
             ctx.set_label(format!("candidate for {name}"));

@@ -6,36 +6,70 @@ use super::rows::{Member, MemberId};
 
 /// The members that stand aside, each with the number of serving members that it is cut off from.
 ///
-/// No two of the others are cut off from each other, and no member stands aside without need.
-///
-/// The member that has lost the most connections stands aside first. Of a single pair, the newer member does.
+/// No two of the others are cut off from each other, and no member stands aside without need. The members with the highest
+/// stake decide among themselves first, so a member never stands aside for one with a lower stake.
 pub(super) fn aside(members: &BTreeMap<MemberId, Member>) -> BTreeMap<MemberId, usize> {
-    // Both must list each other. Otherwise a member that has crashed could win against one that runs.
-    let misses =
-        |one: &MemberId, other: &MemberId| members.get(one).is_some_and(|one| one.misses.contains(other));
-    let cuts_of = |(id, member): (&MemberId, &Member)| {
-        let others = member.misses.iter().copied().filter(|other| other != id && misses(other, id));
-        (*id, others.collect())
-    };
-    let cuts: BTreeMap<MemberId, BTreeSet<MemberId>> = members.iter().map(cuts_of).collect();
-    let count = |id: &MemberId, serving: &BTreeSet<MemberId>| cuts[id].intersection(serving).count();
+    let cuts = Cuts::of(members);
 
-    let mut serving: BTreeSet<MemberId> = members.keys().copied().collect();
-    let mut taken_out = Vec::new();
-    loop {
-        let worst = serving.iter().map(|id| (count(id, &serving), members[id].rank, *id)).max();
-        let Some((1.., _, id)) = worst else { break };
-        serving.remove(&id);
-        taken_out.push(id);
+    // A release without stakes ignores them, and all nodes must come to the same result.
+    let all_tell = members.values().all(|member| member.stake > 0);
+    let mut by_stake: BTreeMap<u32, BTreeSet<MemberId>> = BTreeMap::new();
+    for (id, member) in members {
+        by_stake.entry(if all_tell { member.stake } else { 0 }).or_default().insert(*id);
     }
 
-    // All that one of them was cut off from may have been taken out after it.
-    for id in taken_out.iter().rev() {
-        if count(id, &serving) == 0 {
-            serving.insert(*id);
+    let mut serving = BTreeSet::new();
+    for mut equals in by_stake.into_values().rev() {
+        equals.retain(|id| cuts.count(*id, &serving) == 0);
+        serving.extend(cuts.winners(equals, members));
+    }
+    members.keys().filter(|id| !serving.contains(id)).map(|id| (*id, cuts.count(*id, &serving))).collect()
+}
+
+/// For each member, those that it is cut off from.
+struct Cuts(BTreeMap<MemberId, BTreeSet<MemberId>>);
+
+impl Cuts {
+    fn of(members: &BTreeMap<MemberId, Member>) -> Self {
+        // Both must list each other. Otherwise a member that has crashed could win against one that runs.
+        let misses =
+            |one: &MemberId, other: &MemberId| members.get(one).is_some_and(|one| one.misses.contains(other));
+        let cuts_of = |(id, member): (&MemberId, &Member)| {
+            let others = member.misses.iter().copied().filter(|other| other != id && misses(other, id));
+            (*id, others.collect())
+        };
+        Self(members.iter().map(cuts_of).collect())
+    }
+
+    fn count(&self, id: MemberId, among: &BTreeSet<MemberId>) -> usize {
+        self.0[&id].intersection(among).count()
+    }
+
+    /// Takes members out until no cut is left. The member with the most cuts among these goes first, then the member with the
+    /// most cuts in all, and then the newest.
+    fn winners(
+        &self,
+        mut serving: BTreeSet<MemberId>,
+        members: &BTreeMap<MemberId, Member>,
+    ) -> BTreeSet<MemberId> {
+        let others: BTreeSet<MemberId> = members.keys().copied().filter(|id| !serving.contains(id)).collect();
+        let mut taken_out = Vec::new();
+        loop {
+            let weigh =
+                |id: &MemberId| (self.count(*id, &serving), self.count(*id, &others), members[id].rank, *id);
+            let Some((1.., _, _, id)) = serving.iter().map(weigh).max() else { break };
+            serving.remove(&id);
+            taken_out.push(id);
         }
+
+        // All that one of them was cut off from may have been taken out after it.
+        for id in taken_out.into_iter().rev() {
+            if self.count(id, &serving) == 0 {
+                serving.insert(id);
+            }
+        }
+        serving
     }
-    taken_out.iter().filter(|id| !serving.contains(id)).map(|id| (*id, count(id, &serving))).collect()
 }
 
 #[cfg(test)]
@@ -78,12 +112,49 @@ mod tests {
         assert!(ids_aside(2, &[(2, 1)]).is_empty());
     }
 
+    fn with_stakes(mut members: BTreeMap<MemberId, Member>, stakes: &[u32]) -> BTreeMap<MemberId, Member> {
+        members.values_mut().zip(stakes).for_each(|(member, stake)| member.stake = *stake);
+        members
+    }
+
+    fn ids_aside_with(stakes: &[u32], misses: &[(u64, u64)]) -> Vec<MemberId> {
+        aside(&with_stakes(members(stakes.len() as u64, misses), stakes)).into_keys().collect()
+    }
+
+    #[test]
+    fn two_hosts_outweigh_three_callers_once_all_members_tell_their_stakes() {
+        let cut = split(&[1, 2, 3], &[4, 5]);
+        assert_eq!(ids_aside_with(&[2, 2, 2, 4, 4], &cut), [1, 2, 3]);
+        assert_eq!(ids_aside_with(&[0, 2, 2, 4, 4], &cut), [4, 5]);
+    }
+
+    #[test]
+    fn of_two_hosts_the_one_that_reaches_the_callers_serves() {
+        assert_eq!(ids_aside_with(&[4, 4, 2], &split(&[1], &[2, 3])), [1]);
+    }
+
     proptest! {
+        #[test]
+        fn a_member_stands_aside_only_for_one_with_at_least_its_stake(
+            misses in prop::collection::vec((1..=7_u64, 1..=7_u64), 0..80),
+            stakes in prop::collection::vec(1..=4_u32, 7),
+        ) {
+            let members = with_stakes(members(7, &misses), &stakes);
+            let aside = aside(&members);
+            let is_cut = |a: u64, b: u64| misses.contains(&(a, b)) && misses.contains(&(b, a));
+
+            for id in aside.keys() {
+                let mut serving = members.iter().filter(|(other, _)| !aside.contains_key(other));
+                prop_assert!(serving.any(|(other, member)| is_cut(*id, *other) && member.stake >= members[id].stake));
+            }
+        }
+
         #[test]
         fn those_that_serve_reach_each_other_and_each_other_one_is_cut_off_from_them(
             misses in prop::collection::vec((1..=7_u64, 1..=9_u64), 0..80),
+            stakes in prop::collection::vec(0..=4_u32, 7),
         ) {
-            let aside = aside(&members(7, &misses));
+            let aside = aside(&with_stakes(members(7, &misses), &stakes));
             let serving: Vec<u64> = (1..=7).filter(|id| !aside.contains_key(id)).collect();
             let is_cut = |a: u64, b: u64| a != b && misses.contains(&(a, b)) && misses.contains(&(b, a));
 

@@ -5,8 +5,10 @@
 //! | `contract` | [`Roster`]: what the database must do |
 //! | `rows` | what the rows contain |
 //! | `silence` | which members have not renewed their rows for too long |
+//! | `strangers` | which members keep this node out, because they do not trust each other |
 //! | `cuts` | which members stand aside when some do not reach each other |
 //! | `names` | the next content of the row of names |
+//! | `turns` | when to leave the row of names to a member that keeps losing it |
 //! | `peers` | dials the members, and decides whether this node serves |
 //! | `rounds` | the task that talks to the database |
 
@@ -17,6 +19,8 @@ mod peers;
 mod rounds;
 mod rows;
 mod silence;
+mod strangers;
+mod turns;
 
 use std::time::Duration;
 
@@ -26,6 +30,7 @@ pub(super) use rounds::Rounds;
 pub use rows::RosterSummary;
 
 use super::node::ClusterNode;
+use super::state::standing::Duty;
 
 impl ClusterNode {
     /// Whether the node was started with a [`roster`](super::ClusterNodeBuilder::roster).
@@ -39,6 +44,21 @@ impl ClusterNode {
     #[must_use]
     pub fn has_lease(&self) -> bool {
         self.core().has_lease()
+    }
+
+    /// Says that this node hosts, or is about to host, work under [fenced names](Self::register_global_fenced). If the network splits, members
+    /// of its [roster](Roster) that host nothing then never make it stand aside. Without a roster, this has no effect.
+    ///
+    /// `regatta-entities` makes the call for you.
+    pub fn mark_hosting(&self) {
+        self.take_duty(Duty::Host);
+    }
+
+    pub(super) fn take_duty(&self, duty: Duty) {
+        if let Some(standing) = self.core().standing.get() {
+            let mut stake = standing.stake.lock();
+            stake.duty = stake.duty.max(duty);
+        }
     }
 }
 

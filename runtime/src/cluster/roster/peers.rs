@@ -9,6 +9,7 @@ use regatta_proto::id::NodeId;
 
 use super::cuts;
 use super::rows::{MemberId, Snapshot};
+use super::silence::REDIAL;
 use crate::cluster::core::Core;
 use crate::cluster::state::standing::Place;
 
@@ -50,9 +51,14 @@ impl Peers {
         }
     }
 
-    /// Whether a member had a connection at the last look.
-    pub(super) fn is_connected(&self, id: MemberId) -> bool {
-        !self.missing.contains_key(&id)
+    /// The time that a member gets beyond its lease. It has some if it had a connection at the last look.
+    pub(super) fn grace(&self, id: MemberId) -> Duration {
+        if self.missing.contains_key(&id) { Duration::ZERO } else { REDIAL }
+    }
+
+    /// Whether the latest rows put a member aside.
+    pub(super) fn is_aside(&self, id: MemberId) -> bool {
+        self.aside.contains_key(&id)
     }
 
     /// What this node's row says: the members that have been missing for longer than a dial takes.

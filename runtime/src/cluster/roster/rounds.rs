@@ -14,12 +14,15 @@ use tokio::sync::watch;
 use super::contract::{AnyRoster, RosterRow, RosterWrite, RoundError};
 use super::names::{Plan, Planner};
 use super::peers::Peers;
-use super::rows::{Holder, Member, MemberId, NAMES_ID, Snapshot};
+use super::rows::{Holder, Member, MemberId, NAMES_ID, Names, Snapshot};
 use super::silence::Silence;
+use super::strangers::Strangers;
+use super::turns::Turns;
 use crate::cluster::core::Core;
 use crate::cluster::state::concerns::Concern;
 use crate::cluster::state::life::Stage;
 use crate::cluster::state::standing::{Place, Standing};
+use crate::cluster::trust::Fingerprints;
 
 pub(in crate::cluster) struct Rounds {
     core: Arc<Core>,
@@ -30,14 +33,20 @@ pub(in crate::cluster) struct Rounds {
     read_at: Instant,
     /// The id of the latest registration. The node is a member while the snapshot has it.
     id: Option<MemberId>,
+    /// Whether a read has shown the row of that registration, and so all rows that were inserted before it.
+    has_read_own_row: bool,
     renew_at: Instant,
     /// The engine's count of changes to claims when the last plan was made.
     planned_changes: u64,
+    /// Its count of peers that wait for admission, when the last read began.
+    applicants: u64,
     /// The next pause after a round that has left something to do.
     retry_pause: Duration,
     silence: Silence,
+    strangers: Strangers,
     peers: Peers,
     planner: Planner,
+    turns: Turns,
 }
 
 /// Whether a round has left something to do before the next renewal.
@@ -64,12 +73,16 @@ impl Rounds {
             snapshot: Snapshot::default(),
             read_at: now,
             id: None,
+            has_read_own_row: false,
             renew_at: now,
             planned_changes: 0,
+            applicants: 0,
             retry_pause: RETRY_PAUSE_MIN,
             silence: Silence::new(lease),
+            strangers: Strangers::default(),
             peers: Peers::new(core.clone(), lease),
             planner: Planner::new(names_max),
+            turns: Turns::new(lease),
         }
     }
 
@@ -120,12 +133,16 @@ impl Rounds {
         }
     }
 
-    /// Waits until `next`, or until a process wants or releases a name.
+    /// Waits until `next`, until a process wants or releases a name, or until a peer waits for admission.
     async fn wait(&mut self, next: Instant, changes: &mut watch::Receiver<u64>) {
         loop {
             changes.mark_unchanged();
             let has_begun_to_serve = self.place() != Place::Serving && self.update_place() == Place::Serving;
-            if has_begun_to_serve || self.core.read_engine(Engine::roster_changes) != self.planned_changes {
+            let has_applicant = self.core.read_engine(Engine::roster_applicants) != self.applicants;
+            if has_begun_to_serve
+                || has_applicant
+                || self.core.read_engine(Engine::roster_changes) != self.planned_changes
+            {
                 self.planned_changes = self.core.read_engine(Engine::roster_changes);
                 self.retry_pause = RETRY_PAUSE_MIN;
                 return self.core.sleep_until(next.min(self.now() + GATHER)).await;
@@ -142,15 +159,28 @@ impl Rounds {
     async fn round(&mut self) -> Result<Outcome, RoundError> {
         self.read().await?;
 
-        if self.me().is_none() || self.now() >= self.renew_at {
+        if self.is_kept_out() {
+            return self.keep_out().await;
+        }
+
+        let is_new = self.me().is_none();
+        if is_new || self.now() >= self.renew_at {
             let renewed = self.renew().await;
             // A node that finds the roster full must be able to make room.
             if matches!(renewed, Ok(true) | Err(RoundError::Full(_))) {
                 self.silence.reached(self.now());
-                self.remove_silent().await;
+                self.remove(self.silence.overdue(self.now(), |id| self.peers.grace(id))).await;
             }
             if !renewed? {
                 return Ok(Outcome::Unsettled);
+            }
+        }
+
+        // Two strangers may register at once. Each reads after it has written, so at least one sees the other.
+        if is_new {
+            self.read().await?;
+            if self.is_kept_out() {
+                return self.keep_out().await;
             }
         }
 
@@ -161,6 +191,7 @@ impl Rounds {
 
     /// Reads the rows, and gives up what they do not confirm.
     async fn read(&mut self) -> Result<(), RoundError> {
+        self.applicants = self.core.read_engine(Engine::roster_applicants);
         let rows = self.roster.read(self.snapshot.names_stamp().unwrap_or(0)).await?;
         let was_member = self.me().is_some();
         self.snapshot.update(&rows)?;
@@ -169,6 +200,11 @@ impl Rounds {
         self.silence.read(self.read_at, &self.snapshot);
         self.planner.observe(&self.snapshot.names);
         self.peers.weigh_cuts(self.read_at, &self.snapshot, self.me());
+        self.strangers
+            .find(&self.snapshot, &self.fingerprints(), |id| self.peers.is_aside(id) || Some(id) == self.id);
+        self.has_read_own_row = self.me().is_some();
+        let listed = self.snapshot.members.values().filter_map(Member::node).collect();
+        self.core.with_engine(|_, engine, _| engine.roster_listed(listed));
         self.standing().members.store(self.snapshot.members.len(), Ordering::Relaxed);
 
         if was_member && self.me().is_none() {
@@ -188,6 +224,39 @@ impl Rounds {
         Ok(())
     }
 
+    /// A node that serves stays. If it has become the stranger, its cuts put it aside once it loses its connections.
+    fn is_kept_out(&self) -> bool {
+        self.strangers.count() > 0 && self.place() != Place::Serving
+    }
+
+    /// Takes the node's row out of the roster, and removes the other rows once none of them is renewed.
+    async fn keep_out(&mut self) -> Result<Outcome, RoundError> {
+        self.standing().lease_end.store(0, Ordering::Release);
+        self.core.concerns.clear(Concern::Roster);
+
+        // Without a row, this changes nothing. It still shows that the database takes writes, so the others could renew.
+        let id = self.me().unwrap_or(NAMES_ID);
+        let expected = self.me().map_or(0, |me| self.snapshot.stamps[&me]);
+        if self.roster.write(RosterWrite::Delete { id, expected }).await? {
+            self.snapshot.members.remove(&id);
+            self.update_place();
+        }
+        self.silence.reached(self.now());
+
+        let overdue = self.silence.overdue(self.now(), |_| self.strangers.grace());
+        let mut running =
+            self.snapshot.members.iter().filter(|(id, _)| overdue.iter().all(|(silent, _)| silent != *id));
+        let own = self.fingerprints();
+        if running.all(|(_, member)| !own.exclude(&member.fingerprints())) {
+            self.remove(overdue).await;
+            return Ok(Outcome::Unsettled);
+        }
+
+        // Two strangers that have both left must not return in step.
+        self.renew_at = self.now() + (self.lease / RENEWALS).mul_f64(0.5 + self.random.f64());
+        Ok(Outcome::Settled)
+    }
+
     /// Writes the node's own row. Returns `false` if another write has come first.
     async fn renew(&mut self) -> Result<bool, RoundError> {
         let members = &self.snapshot.members;
@@ -203,6 +272,7 @@ impl Rounds {
         self.id = Some(id);
 
         let asked_at = self.now();
+        let Fingerprints { issuers, trusted } = self.fingerprints();
         let member = Member {
             name: self.core.id.name.to_string(),
             incarnation: self.core.id.incarnation.raw(),
@@ -210,6 +280,10 @@ impl Rounds {
             lease_ms: u64::try_from(self.lease.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX),
             rank,
             misses: self.peers.misses(asked_at),
+            stake: self.standing().stake.lock().number(),
+            issuers,
+            trusted,
+            asks_for_turn: self.turns.asks(),
         };
         if !self.put(id, member.encode_to_vec()).await? {
             return Ok(false);
@@ -225,9 +299,8 @@ impl Rounds {
     }
 
     /// Deletes the rows that stand still. A failure must not keep the node from its names, so it only ends this step.
-    async fn remove_silent(&mut self) {
+    async fn remove(&mut self, overdue: Vec<(MemberId, u64)>) {
         let me = self.me();
-        let overdue = self.silence.overdue(self.now(), |id| self.peers.is_connected(id));
         for (id, expected) in overdue.into_iter().filter(|(id, _)| Some(*id) != me) {
             match self.roster.write(RosterWrite::Delete { id, expected }).await {
                 Ok(true) => {
@@ -259,16 +332,42 @@ impl Rounds {
         let wall_ms = self.core.runtime.clock().unix_us() / 1_000;
         let mut plan = self.planner.plan(&self.snapshot, me, claims, wall_ms);
         if let Some(row) = plan.row.take() {
-            if !self.put(NAMES_ID, row.encode_to_vec()).await? {
+            if !self.write_names(me, &row).await? {
                 return Ok(Outcome::Unsettled);
             }
             self.planner.observe(&row);
             self.snapshot.names = row;
         }
+        self.turns.settled();
+        self.announce_turn(me);
 
         // A request that has ended during the write has left its name in the row, and one for a taken name waits. Another round sees to both.
         self.answer(plan);
         Ok(if is_waited_for { Outcome::Unsettled } else { Outcome::Settled })
+    }
+
+    /// Returns `false` if another member has written the row first, or has the turn.
+    async fn write_names(&mut self, me: MemberId, row: &Names) -> Result<bool, RoundError> {
+        let now = self.now();
+        let mut others = self.snapshot.members.iter().filter(|(id, _)| **id != me);
+        let another_asks = others.any(|(id, member)| member.asks_for_turn && self.silence.is_fresh(now, *id));
+        if !self.turns.may_write(now, another_asks) {
+            return Ok(false);
+        }
+
+        let is_written = self.put(NAMES_ID, row.encode_to_vec()).await?;
+        if !is_written {
+            self.turns.lost();
+            self.announce_turn(me);
+        }
+        Ok(is_written)
+    }
+
+    /// Brings the next renewal forward if the node has begun or ceased to ask for a turn.
+    fn announce_turn(&mut self, me: MemberId) {
+        if self.snapshot.members[&me].asks_for_turn != self.turns.asks() {
+            self.renew_at = self.now();
+        }
     }
 
     /// Deletes the node's row, which frees all its names.
@@ -308,9 +407,13 @@ impl Rounds {
     fn update_place(&mut self) -> Place {
         self.peers.look(self.now(), &self.snapshot);
         let before = self.place();
-        let place = self
-            .me()
-            .map_or(Place::Unlisted, |me| self.peers.place(self.read_at, &self.snapshot, me, before));
+        let place = match self.me().filter(|_| self.has_read_own_row) {
+            // A node that was removed while it served has no claim to stay.
+            None if self.strangers.count() > 0 => Place::Untrusted(self.strangers.count()),
+            None => Place::Unlisted,
+            Some(_) if self.is_kept_out() => Place::Untrusted(self.strangers.count()),
+            Some(me) => self.peers.place(self.read_at, &self.snapshot, me, before),
+        };
         if place == before {
             return place;
         }
@@ -318,14 +421,22 @@ impl Rounds {
         *self.standing().place.lock() = place;
         if let Place::Aside(nodes) = place {
             let text = format!(
-                "the node stands aside, because it reaches its roster but not {}; check the network between the nodes, and that they \
-                 have the same secret or CA",
+                "the node stands aside, because it reaches its roster but not {}; check the network between the nodes, and \
+                 that no certificate has expired or is revoked",
                 plural(nodes, "member")
             );
             self.core.concerns.raise(Concern::CutOff, text);
             self.revoke(|_, _| true);
         } else {
             self.core.concerns.clear(Concern::CutOff);
+        }
+        if let Place::Untrusted(_) = place {
+            self.core.concerns.raise(Concern::Untrusted, self.strangers.explain(&self.snapshot));
+        } else {
+            self.core.concerns.clear(Concern::Untrusted);
+        }
+        if place == Place::Serving {
+            self.standing().stake.lock().has_served = true;
         }
         self.core.changed();
         place
@@ -389,6 +500,11 @@ impl Rounds {
 
     fn place(&self) -> Place {
         *self.standing().place.lock()
+    }
+
+    /// Those of the current identity, which the program may replace at any time.
+    fn fingerprints(&self) -> Fingerprints {
+        Fingerprints::of(self.core.guard.credentials.lock().identity())
     }
 
     fn standing(&self) -> &Standing {

@@ -9,6 +9,7 @@ use regatta_proto::id::{Incarnation, NodeId, NodeName};
 use regatta_proto::registry::FencingToken;
 
 use super::contract::{RosterRow, RoundError};
+use crate::cluster::trust::Fingerprints;
 
 /// The id of a member's row. Each registration draws a new one.
 pub(super) type MemberId = u64;
@@ -31,6 +32,17 @@ pub(super) struct Member {
     /// The members to which it has had no connection for half a lease.
     #[prost(fixed64, repeated, tag = "6")]
     pub(super) misses: Vec<MemberId>,
+    /// The number of its [`Stake`](crate::cluster::state::standing::Stake), or 0 if its release has none.
+    #[prost(uint32, tag = "7")]
+    pub(super) stake: u32,
+    /// With `trusted`, its [`Fingerprints`].
+    #[prost(fixed64, repeated, tag = "8")]
+    pub(super) issuers: Vec<u64>,
+    #[prost(fixed64, repeated, tag = "9")]
+    pub(super) trusted: Vec<u64>,
+    /// Whether it asks the others to leave the row of names to it.
+    #[prost(bool, tag = "10")]
+    pub(super) asks_for_turn: bool,
 }
 
 impl Member {
@@ -38,6 +50,10 @@ impl Member {
     pub(super) fn node(&self) -> Option<NodeId> {
         let name = NodeName::new(&self.name).ok()?;
         Some(NodeId { name, incarnation: Incarnation::from_raw(self.incarnation) })
+    }
+
+    pub(super) fn fingerprints(&self) -> Fingerprints {
+        Fingerprints { issuers: self.issuers.clone(), trusted: self.trusted.clone() }
     }
 
     pub(super) fn addrs(&self) -> Vec<SocketAddr> {

@@ -58,14 +58,15 @@ impl Silence {
         }
     }
 
-    /// The members that may be removed, each with the stamp that has stood still.
-    pub(super) fn overdue(
-        &self,
-        now: Instant,
-        is_connected: impl Fn(MemberId) -> bool,
-    ) -> Vec<(MemberId, u64)> {
+    /// Whether a member has renewed its row within the last half of its lease, as one that runs does.
+    pub(super) fn is_fresh(&self, now: Instant, id: MemberId) -> bool {
+        self.seen.get(&id).is_some_and(|seen| now - seen.at < seen.limit / 2)
+    }
+
+    /// The members that may be removed, each with the stamp that has stood still. `grace` is the time that one gets beyond its lease.
+    pub(super) fn overdue(&self, now: Instant, grace: impl Fn(MemberId) -> Duration) -> Vec<(MemberId, u64)> {
         let is_overdue = |(id, seen): &(&MemberId, &Seen)| {
-            let limit = if is_connected(**id) { seen.limit + REDIAL } else { seen.limit };
+            let limit = seen.limit + grace(**id);
             now - seen.at >= limit && self.reached_for - seen.reached_for >= limit
         };
         self.seen.iter().filter(is_overdue).map(|(id, seen)| (*id, seen.stamp)).collect()
@@ -74,7 +75,7 @@ impl Silence {
 
 /// The further time of a member that evidently runs. It may need 5 s to give up a dead connection to the database, as all
 /// members do after a fail-over, and then has to make a new one.
-const REDIAL: Duration = Duration::from_secs(6);
+pub(super) const REDIAL: Duration = Duration::from_secs(6);
 
 #[cfg(test)]
 mod tests {
@@ -109,7 +110,10 @@ mod tests {
             self.now += pause;
             self.silence.read(self.now, &self.snapshot);
             self.silence.reached(self.now);
-            !self.silence.overdue(self.now, |_| self.is_connected).is_empty()
+            !self
+                .silence
+                .overdue(self.now, |_| if self.is_connected { REDIAL } else { Duration::ZERO })
+                .is_empty()
         }
 
         fn rounds_until_overdue(&mut self) -> usize {

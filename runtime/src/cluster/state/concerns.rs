@@ -32,6 +32,8 @@ pub(crate) enum Concern {
     Roster,
     /// The node stands aside, because it is cut off from other members of its roster.
     CutOff,
+    /// The node keeps out of its roster, because it and the members do not trust each other.
+    Untrusted,
 }
 
 impl Concern {
@@ -45,7 +47,7 @@ impl Concern {
             Self::AuditLog => "audit",
             Self::Blocked => "workers",
             Self::NetworkLoop => "network",
-            Self::Roster | Self::CutOff => "roster",
+            Self::Roster | Self::CutOff | Self::Untrusted => "roster",
         }
     }
 }

@@ -18,6 +18,12 @@ pub trait Reporter: Send + Sync + 'static {
     fn on_blocked(&self, blocked: &Blocked) {
         let _ = blocked;
     }
+
+    /// Why the part cannot do its work yet, with the remedy. While it returns a text, the node is
+    /// [not ready](crate::cluster::NotReady::Unable). This must neither wait nor ask for the node's readiness.
+    fn obstacle(&self) -> Option<String> {
+        None
+    }
 }
 
 /// Every worker of a node is blocked: see [`Reporter::on_blocked`].
@@ -118,6 +124,11 @@ impl Reporters {
         }
         report.figures.sort_by_key(|figure| figure.name);
         report
+    }
+
+    /// The first obstacle of any part. A reporter that panics has none, and [`ask`](Self::ask) is left to report it.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.all().iter().find_map(|reporter| foreign::catch(|| reporter.obstacle()).ok().flatten())
     }
 
     pub(crate) fn tell_blocked(&self, blocked: &Blocked) {

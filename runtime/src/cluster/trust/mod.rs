@@ -36,6 +36,7 @@ mod development;
 mod directory;
 mod error;
 mod files;
+mod fingerprints;
 mod identity;
 mod issuer;
 mod path;
@@ -63,6 +64,7 @@ pub use certificate::{CertificateError, PeerCertificate, Role, TRUST_DOMAIN};
 #[cfg(feature = "generate")]
 pub use directory::{CaDirectory, CaDirectoryError, IssuedCertificate, RotationStep};
 pub use error::{IdentityError, SetIdentityError};
+pub(super) use fingerprints::Fingerprints;
 pub use identity::{Identity, IdentitySummary};
 pub use issuer::{Issuer, ParseIssuerError};
 pub use quic::{NodeCredentials, endpoint_config};

@@ -204,6 +204,17 @@ impl Roots {
         self.lists.iter().filter(|list| list.issuer == issuer).max_by_key(|list| list.next_update)
     }
 
+    /// The known CAs at which a peer's path from this chain could end. `None` if the issuer of a certificate is unknown.
+    pub(super) fn issuers_of(&self, chain: &[CertificateDer<'_>]) -> Option<Vec<X509<'_>>> {
+        let mut issuers = Vec::new();
+        for certificate in chain {
+            let name = X509::parse(certificate).ok()?.issuer;
+            self.authority(name)?;
+            issuers.extend(self.known().filter(|authority| authority.subject == name));
+        }
+        Some(issuers)
+    }
+
     /// The CA with this name, and the known ones above it.
     fn authorities_from(&self, name: &[u8]) -> impl Iterator<Item = X509<'_>> {
         let above =
@@ -222,7 +233,7 @@ impl Roots {
         self.parsed().chain(self.intermediates.iter().filter_map(|authority| X509::parse(authority).ok()))
     }
 
-    fn parsed(&self) -> impl Iterator<Item = X509<'_>> {
+    pub(super) fn parsed(&self) -> impl Iterator<Item = X509<'_>> {
         self.certificates.iter().filter_map(|root| X509::parse(root).ok())
     }
 }

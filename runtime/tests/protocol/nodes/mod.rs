@@ -18,6 +18,7 @@ mod members;
 mod quorums;
 mod rates;
 mod restarts;
+mod rosters;
 mod sends;
 mod topics;
 mod trust;

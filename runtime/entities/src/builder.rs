@@ -242,7 +242,7 @@ impl<E: Entity> EntitiesBuilder<E> {
         self
     }
 
-    /// Opens the store, waits until the node is [ready](ClusterNode::ready), and starts to take shards. Before that, it brings
+    /// Opens the store, waits until the node is [ready](ClusterNode::ready) and can commit, and starts to take shards. Before that, it brings
     /// each projection with [`TABLES`](Projection::TABLES) up to date, which may take a rebuild. Give all nodes the store as their
     /// [`roster`](regatta::cluster::ClusterNodeBuilder::roster), or set [`expect_nodes`](regatta::cluster::ClusterNodeBuilder::expect_nodes) on all.
     ///
@@ -357,7 +357,9 @@ impl AnyKind {
             layout.store = Some(opened.id);
         }
 
-        if !node.ready().await.is_ready() {
+        // Before the wait, or a member that hosts nothing could keep this one from becoming ready.
+        node.mark_hosting();
+        if !host::wait_for_node(node).await {
             return Err(HostError::Leaving);
         }
         if let Some(text) = layout.disagreement(node.runtime(), kind) {

@@ -2,12 +2,11 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, Either};
-use parking_lot::RwLock;
 use regatta::attach::OperateEntity;
 use regatta::server::Codec;
 use regatta::telemetry::{Relation, TARGET, TraceContext};
@@ -18,8 +17,9 @@ use tracing::{Instrument, info_span};
 use crate::entity::Entity;
 use crate::error::{Cause, EntityError};
 use crate::host::{Shard, cycles};
-use crate::placement::{Layout, is_kind, shard_name, shard_of};
+use crate::placement::{is_kind, shard_name};
 use crate::protocol::{Answer, Ask, Attempt, RequestId, is_key};
+use crate::routes::{Route, Routes};
 use crate::time::{FOREVER, sleep};
 
 /// Calls the entities of type `E`, wherever they are. Clones are cheap; keep one rather than making it for each call.
@@ -39,7 +39,7 @@ impl<E: Entity> Entities<E> {
         let router = Router {
             kind: E::KIND,
             runtime: runtime.clone(),
-            routes: RwLock::default(),
+            routes: Arc::new(Routes::new(runtime, E::KIND)),
             waiting_bytes: 0.into(),
         };
         Self { router: Arc::new(router), timeout: TIMEOUT, entity: PhantomData }
@@ -130,6 +130,10 @@ impl<E: Entity> Entities<E> {
 
     pub(crate) fn runtime(&self) -> &Runtime {
         &self.router.runtime
+    }
+
+    pub(crate) fn routes(&self) -> &Arc<Routes> {
+        &self.router.routes
     }
 }
 
@@ -222,14 +226,9 @@ impl Purpose {
 pub(crate) struct Router {
     kind: &'static str,
     runtime: Runtime,
-    routes: RwLock<Option<Arc<Routes>>>,
+    routes: Arc<Routes>,
     /// Those of the calls that wait for another attempt.
     waiting_bytes: AtomicUsize,
-}
-
-struct Routes {
-    layout: Layout,
-    shards: Vec<OnceLock<ServerRef<Shard>>>,
 }
 
 /// Why an attempt has no reply.
@@ -329,18 +328,14 @@ impl Router {
             if left <= timeout / 20 {
                 break cause;
             }
-            self.refresh();
+            self.routes.refresh();
         };
         Err(EntityError { cause, may_have_happened: sending.may_have_happened })
     }
 
     async fn attempt(&self, key: &str, sending: &mut Sending, timeout: Duration) -> Result<Vec<u8>, Setback> {
-        let known = self.routes.read().clone();
-        let routes = known.or_else(|| self.refresh()).ok_or(Setback::Passing(Cause::NoHost(self.kind)))?;
-        let number = shard_of(key, routes.layout.shards);
-        let name = || shard_name(self.kind, number);
-        let shard = routes.shards[number as usize]
-            .get_or_init(|| ServerRef::global(name()).expect("a kind and a number make a name"));
+        let Route { shard, owner, has_store } = self.routes.find(key).map_err(Setback::Passing)?;
+        let name = || shard_name(self.kind, shard);
 
         // Set first, in case the future is dropped.
         let is_retry = std::mem::replace(&mut sending.may_have_happened, true);
@@ -349,16 +344,16 @@ impl Router {
             sending.id.stamp_us = sending.id.stamp_us.max(self.runtime.clock().unix_us());
         }
         let attempt = Attempt { id: sending.id, is_retry, body: sending.body.clone() };
-        let result = match cycles::Nesting::current(&self.runtime, self.kind, name) {
+        let result = match cycles::Nesting::current(&self.runtime, self.kind, owner) {
             Some(nesting) if matches!(sending.purpose, Purpose::Call) => {
                 Box::pin(nesting.call(key, attempt, timeout)).await
             }
             _ => {
-                self.runtime.call_timeout(shard, sending.purpose.ask(key.to_owned(), attempt), timeout).await
+                let shard = ServerRef::<Shard>::from_pid(owner);
+                self.runtime.call_timeout(&shard, sending.purpose.ask(key.to_owned(), attempt), timeout).await
             }
         };
 
-        let has_store = routes.layout.store.is_some();
         let (may_have_happened, setback) = match result {
             Ok(Answer::Reply(reply)) => return Ok(reply),
             Ok(Answer::Moving) => (false, Setback::Passing(Cause::NoOwner(name()))),
@@ -377,16 +372,6 @@ impl Router {
         };
         sending.may_have_happened = is_retry || may_have_happened;
         Err(setback)
-    }
-
-    /// Learns the layout from the hosts. While none is ready, the last one stays.
-    fn refresh(&self) -> Option<Arc<Routes>> {
-        let layout = Layout::prevailing(&self.runtime, self.kind)?;
-        let mut routes = self.routes.write();
-        routes.take_if(|routes| routes.layout != layout);
-        let new =
-            || Arc::new(Routes { layout, shards: (0..layout.shards).map(|_| OnceLock::new()).collect() });
-        Some(routes.get_or_insert_with(new).clone())
     }
 }
 

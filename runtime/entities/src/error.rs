@@ -37,9 +37,12 @@ impl EntityError {
             _ if self.may_have_happened => 504,
             Cause::BadKey(_) | Cause::BadId(_) => 400,
             Cause::IdReused => 422,
-            Cause::NoHost(_) | Cause::NoOwner(_) | Cause::Overloaded | Cause::Store(_) | Cause::Forgotten => {
-                503
-            }
+            Cause::NoHost(_)
+            | Cause::OtherStore(_)
+            | Cause::NoOwner(_)
+            | Cause::Overloaded
+            | Cause::Store(_)
+            | Cause::Forgotten => 503,
             Cause::BadRequest(_)
             | Cause::BadReply(_)
             | Cause::Failed(_)
@@ -100,6 +103,12 @@ pub enum Cause {
     /// The entity has handled a different request with this id.
     #[error("the id was used for a different request; use a new one")]
     IdReused,
+    /// The only ready hosts of this kind have another store than the caller's node, or than the hosts that the caller has used.
+    #[error(
+        "the hosts of `{0}` that this node reaches have another store, so they are taken for another environment; if the \
+         store was replaced on purpose, restart this program"
+    )]
+    OtherStore(&'static str),
 }
 
 impl Cause {
@@ -110,6 +119,7 @@ impl Cause {
             Self::BadRequest(_) => "bad_request",
             Self::BadReply(_) => "bad_reply",
             Self::NoHost(_) => "no_host",
+            Self::OtherStore(_) => "other_store",
             Self::NoOwner(_) => "no_owner",
             Self::Overloaded => "overloaded",
             Self::Store(_) => "store",

@@ -30,6 +30,7 @@
 //! | `builder` | checks the store and the other nodes, and starts to host |
 //! | `query` | reads the feed and the states, through any host; reads the tables of projections |
 //! | `caller` | finds the shard of a key, and tries again while that is safe |
+//! | `routes` | finds the owner of a shard for a caller |
 //! | `host` | the processes that hold shards and run entities |
 //! | `operation` | has the owner of a key retry, cancel or erase its work |
 //! | `entity`, `error` | what a program implements, and what it is told |
@@ -51,6 +52,7 @@ mod placement;
 mod protocol;
 mod query;
 mod record;
+mod routes;
 pub mod store;
 mod time;
 #[cfg(feature = "transfer")]

@@ -21,6 +21,7 @@ mod simulated {
     pub(crate) mod bad_day;
     pub(crate) mod churn;
     mod drills;
+    pub(crate) mod environments;
     pub(crate) mod generator;
     pub(crate) mod operations;
     pub(crate) mod patterns;
@@ -28,10 +29,12 @@ mod simulated {
     pub(crate) mod punctual;
     pub(crate) mod replicas;
     mod sabotage;
+    pub(crate) mod take_over;
     pub(crate) mod transfers;
     mod way;
 }
 
+use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -41,6 +44,8 @@ use regatta_entities::{Entities, Entity, EntityContext, HostError};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Random, Setup};
 use regatta_harness::linear::{self, Keyed};
 use serde::{Deserialize, Serialize};
+
+use self::simulated::environments::Environment;
 
 fn main() -> ExitCode {
     let model = linear::from_fn(0, |count: &mut u64, operation: &Operation| operation.apply(count));
@@ -53,6 +58,7 @@ fn main() -> ExitCode {
     simulated::patterns::add(&mut behaviours);
     simulated::replicas::add(&mut behaviours);
     simulated::rig::add(&mut behaviours);
+    simulated::take_over::add(&mut behaviours);
     simulated::transfers::add(&mut behaviours);
     behaviours.add_generator("entities", simulated::generator::scenario);
     behaviours.add_generator("roster", simulated::churn::scenario);
@@ -141,6 +147,9 @@ fn draw(random: &mut Random) -> (String, Operation) {
 }
 
 async fn perform(client: Client, (key, operation): (String, Operation)) -> Result<u64, Failure> {
+    if Environment::of(&client.setup) != Environment::Own {
+        return Err(Failure::new(false, &io::Error::other("the history is that of one environment")));
+    }
     let replied = Entities::<Counter>::new(client.context.runtime()).call(&key, operation).await;
     replied.map_err(|error| Failure::new(error.may_have_happened(), &error))
 }

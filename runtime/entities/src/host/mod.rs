@@ -22,6 +22,7 @@
 //! | `shards` | the server of one shard |
 //! | `handlers`, `commits` | runs the handlers of one entity; commits their outcomes in batches |
 //! | `alarm` | wakes entities when their timers are due |
+//! | `store_wait` | waits at the start until the store and the node can be used |
 //! | `terms` | an open shard, and the jobs on their way through it |
 //! | `outbox` | reads the rows of the outbox, and holds the hints about them |
 //! | `health` | what is wrong with the host, and what it counts |
@@ -58,6 +59,7 @@ mod queries;
 mod settings;
 mod shards;
 mod state;
+mod store_wait;
 mod terms;
 mod upkeep;
 
@@ -66,8 +68,8 @@ pub(crate) use operator::server::OperationServer;
 pub(crate) use ownership::settled::wait_for_shards;
 pub(crate) use ownership::start::Prepared;
 pub(crate) use peers::cycles;
-pub(crate) use peers::reach::wait_for_store;
 pub(crate) use queries::query_server::QueryServer;
 pub(crate) use settings::{OutboxSettings, Settings};
 pub(crate) use shards::shard::Shard;
 pub(crate) use state::Host;
+pub(crate) use store_wait::{wait_for_node, wait_for_store};

@@ -10,8 +10,9 @@ use crate::caller::Entities;
 use crate::entity::Entity;
 use crate::error::QueryError;
 use crate::host::OperationServer;
-use crate::placement::{mix, operation_servers_group};
+use crate::placement::{Layout, mix, operation_servers_group};
 use crate::protocol::is_key;
+use crate::store::StoreId;
 use crate::time::sleep;
 
 /// What is left after an [erasure](Entities::erase).
@@ -50,7 +51,8 @@ impl<E: Entity> Entities<E> {
         if !is_key(key) {
             return Err(QueryError::BadKey(key.len()));
         }
-        let erased = Caller::new(self.runtime(), E::KIND, key, Operation::Erase).finish(self.timeout).await;
+        let caller = Caller::new(self.runtime(), E::KIND, key, Operation::Erase);
+        let erased = Caller { store: self.routes().store(), ..caller }.finish(self.timeout).await;
         let done = erased.map_err(|error| QueryError::Unavailable(error.to_string()))?;
         Ok(Erased { projections: done.projections.into_iter().map(|it| (it.name, it.reason)).collect() })
     }
@@ -84,6 +86,8 @@ pub(crate) struct Caller<'a> {
     request: Request,
     /// The kind whose hosts are asked.
     hosts: &'a str,
+    /// The store that the caller has used before.
+    store: Option<StoreId>,
     server: Option<Pid>,
 }
 
@@ -91,7 +95,7 @@ impl<'a> Caller<'a> {
     pub(crate) fn new(runtime: &'a Runtime, kind: &'a str, key: &str, operation: Operation) -> Self {
         let id = mix(runtime.incarnation().raw() ^ mix(runtime.new_reference().raw()));
         let request = Request { id, kind: kind.to_owned(), key: key.to_owned(), operation };
-        Self { runtime, request, hosts: kind, server: None }
+        Self { runtime, request, hosts: kind, store: None, server: None }
     }
 
     /// Asks the hosts of another kind, which has the same store.
@@ -165,9 +169,13 @@ impl<'a> Caller<'a> {
 
     /// That of this node if it has one. Any server knows the owner.
     fn any_server(&self) -> Option<Pid> {
-        let servers = self.runtime.group_members(operation_servers_group(self.hosts));
-        let random = self.runtime.new_reference().raw();
         let here = self.runtime.incarnation();
+        let layout = Layout::for_caller(self.runtime, self.hosts, self.store);
+        let has_store = |node| layout.is_some_and(|layout| layout.is_that_of(self.runtime, self.hosts, node));
+        let mut servers = self.runtime.group_members(operation_servers_group(self.hosts));
+        servers.retain(|server| server.incarnation() == here || has_store(server.incarnation()));
+
+        let random = self.runtime.new_reference().raw();
         servers
             .into_iter()
             .max_by_key(|server| (server.incarnation() == here, mix(server.incarnation().raw() ^ random)))

@@ -5,6 +5,7 @@
 //! | `entities/cart` | the local name of a node's balancer |
 //! | `entities/cart/17` | the confirmed name of a shard |
 //! | `entities/cart/hosts/256/<store id>` | the group of the balancers that are ready, with this number of shards and this store |
+//! | `entities/cart/all/256/<store id>` | the same for all balancers, also those that take no shards now |
 //! | `entities/cart/stewards` | the group of the peer servers, which answer the questions of other hosts |
 //! | `entities/cart/clerks` | the group of the query servers, which take hints and answer queries |
 //! | `entities/cart/readers` | the group of those query servers that read the feed |
@@ -20,7 +21,7 @@
 use std::cmp::Reverse;
 use std::fmt;
 
-use regatta::Runtime;
+use regatta::{Incarnation, Runtime};
 
 use crate::store::StoreId;
 
@@ -34,12 +35,32 @@ pub(crate) struct Layout {
 impl Layout {
     /// The layout that most ready hosts have. Among equals, all nodes choose the same.
     pub(crate) fn prevailing(runtime: &Runtime, kind: &str) -> Option<Self> {
-        let prefix = hosts_prefix(kind);
-        let groups = runtime.groups_starting_with(&prefix);
-        let layouts = groups.iter().filter_map(|group| {
-            Some((Self::parse(&group.as_str()[prefix.len()..])?, runtime.group_members(group).len()))
-        });
-        layouts.min_by_key(|(_, hosts)| Reverse(*hosts)).map(|(layout, _)| layout)
+        Self::prevailing_in(runtime, kind, None)
+    }
+
+    /// The layout whose hosts a caller may use: that of the store with which its own node hosts the kind, or else of the
+    /// store that it has `used` before. Hosts of any other store are another environment, which has met this one by mistake.
+    pub(crate) fn for_caller(runtime: &Runtime, kind: &str, used: Option<StoreId>) -> Option<Self> {
+        let mut layouts = Self::under(runtime, &all_prefix(kind)).into_iter();
+        let own =
+            layouts.find(|layout| has_member_on(runtime, layout.all_group(kind), runtime.incarnation()));
+        Self::prevailing_in(runtime, kind, own.and_then(|own| own.store).or(used))
+    }
+
+    fn prevailing_in(runtime: &Runtime, kind: &str, store: Option<StoreId>) -> Option<Self> {
+        let layouts = Self::under(runtime, &hosts_prefix(kind)).into_iter();
+        let of_store = layouts.filter(|layout| store.is_none() || layout.store == store);
+        of_store.min_by_key(|layout| Reverse(runtime.group_members(layout.group(kind)).len()))
+    }
+
+    fn under(runtime: &Runtime, prefix: &str) -> Vec<Self> {
+        let groups = runtime.groups_starting_with(prefix);
+        groups.iter().filter_map(|group| Self::parse(&group.as_str()[prefix.len()..])).collect()
+    }
+
+    /// Whether a node hosts the kind with this layout. One of release 0.1.4 or an earlier one tells that only while it is ready.
+    pub(crate) fn is_that_of(self, runtime: &Runtime, kind: &str, node: Incarnation) -> bool {
+        has_member_on(runtime, self.all_group(kind), node) || has_member_on(runtime, self.group(kind), node)
     }
 
     /// Why a node with this layout must not host, if it must not.
@@ -47,9 +68,14 @@ impl Layout {
         let other = Self::prevailing(runtime, kind).filter(|other| *other != self)?;
         let host = runtime.group_members(other.group(kind)).into_iter().find_map(|pid| runtime.node_of(pid));
         let host = host.map_or_else(|| "another node".to_owned(), |name| format!("node `{name}`"));
-        Some(format!(
-            "{host} hosts `{kind}` with {other}, and this node with {self}; give all nodes the same"
-        ))
+
+        let remedy = if self.store.is_some() && other.store.is_some() {
+            "if they are two environments, give each its own secret or CA, and restart them; otherwise correct the address \
+             of the wrong database"
+        } else {
+            "give all nodes the same"
+        };
+        Some(format!("{host} hosts `{kind}` with {other}, and this node with {self}; {remedy}"))
     }
 
     /// The kind and the layout of a group of balancers.
@@ -59,8 +85,16 @@ impl Layout {
     }
 
     pub(crate) fn group(self, kind: &str) -> String {
+        self.after(&hosts_prefix(kind))
+    }
+
+    pub(crate) fn all_group(self, kind: &str) -> String {
+        self.after(&all_prefix(kind))
+    }
+
+    fn after(self, prefix: &str) -> String {
         let store = self.store.map_or_else(|| NO_STORE.to_owned(), |id| id.to_string());
-        format!("{}{}/{store}", hosts_prefix(kind), self.shards)
+        format!("{prefix}{}/{store}", self.shards)
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -120,6 +154,14 @@ pub(crate) fn projection_prefix(kind: &str, name: &str) -> String {
 
 fn hosts_prefix(kind: &str) -> String {
     format!("entities/{kind}/hosts/")
+}
+
+fn all_prefix(kind: &str) -> String {
+    format!("entities/{kind}/all/")
+}
+
+fn has_member_on(runtime: &Runtime, group: String, node: Incarnation) -> bool {
+    runtime.group_members(group).iter().any(|member| member.incarnation() == node)
 }
 
 /// Whether a text may be an [`Entity::KIND`](crate::Entity::KIND).

@@ -1,20 +1,23 @@
 //! Finds a host that answers a query.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use regatta::{Pid, Runtime, ServerRef};
 
 use crate::caller::Entities;
 use crate::entity::Entity;
-use crate::error::{Cause, QueryError};
+use crate::error::QueryError;
 use crate::host::QueryServer;
-use crate::placement::{Layout, mix, query_servers_group};
+use crate::placement::{mix, query_servers_group};
 use crate::protocol::{Found, Query, Refusal};
+use crate::routes::Routes;
 use crate::time::sleep;
 
 pub(super) struct QueryClient {
     pub(super) runtime: Runtime,
     kind: &'static str,
+    routes: Arc<Routes>,
     timeout: Duration,
     /// Those that have not failed yet. The last one is asked, for as long as it answers.
     left: Vec<Pid>,
@@ -25,6 +28,7 @@ impl QueryClient {
         Self {
             runtime: entities.runtime().clone(),
             kind: E::KIND,
+            routes: entities.routes().clone(),
             timeout: entities.timeout,
             left: Vec::new(),
         }
@@ -68,7 +72,7 @@ impl QueryClient {
 
     async fn attempt(&self, query: &Query, time_left: Duration) -> Result<Found, Refusal> {
         let query_server =
-            *self.left.last().ok_or_else(|| Refusal::Unavailable(Cause::NoHost(self.kind).to_string()))?;
+            *self.left.last().ok_or_else(|| Refusal::Unavailable(self.routes.no_host().to_string()))?;
         let query_server = ServerRef::<QueryServer>::from_pid(query_server);
 
         // That there are no events is no failure, however little time is left.
@@ -82,7 +86,7 @@ impl QueryClient {
 
     /// Those of the ready hosts, in another order on each node. That of this node is the last.
     fn ready(&self) -> Vec<Pid> {
-        let Some(layout) = Layout::prevailing(&self.runtime, self.kind) else { return Vec::new() };
+        let Some(layout) = self.routes.refresh() else { return Vec::new() };
         let balancers = self.runtime.group_members(layout.group(self.kind));
         let here = self.runtime.incarnation();
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use regatta::{ClusterClient, ClusterNode};
 use regatta_entities::store::{Simulated, StoreId};
-use regatta_entities::{Entities, HostError};
+use regatta_entities::{Cause, Entities, HostError};
 
 use super::world::{
-    Do, LONG, Metrics, SHARDS, Tally, alone, ask, builder, cluster, gauge, health, host, identity, run,
-    until, until_spread,
+    Do, LONG, Metrics, SHARDS, SHORT, Tally, alone, ask, builder, cluster, gauge, health, host, identity,
+    run, until, until_spread,
 };
 
 #[test]
@@ -75,7 +75,8 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
         assert_eq!(
             refusal(builder(&other)).await,
             "node `n0` hosts `tally` with 16 shards in the store 0000000000000000, and this node with 16 shards in the store \
-             000000000000beef; give all nodes the same"
+             000000000000beef; if they are two environments, give each its own secret or CA, and restart them; otherwise \
+             correct the address of the wrong database"
         );
         assert!(
             refusal(Entities::builder().shards(4)).await.contains("this node with 4 shards and no store")
@@ -91,7 +92,7 @@ fn a_node_with_another_store_or_number_of_shards_is_refused_and_told_why() {
 }
 
 #[test]
-fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_check_says_why() {
+fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_no_call_goes_to_the_other_store() {
     run(async {
         let identity = identity();
         let bind =
@@ -99,7 +100,9 @@ fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_check_says_why()
         let nodes = ["a", "b"].map(|name| bind(name).expect("it starts"));
         let other = Arc::<Simulated>::default();
         other.set_id(StoreId(1));
-        tokio::join!(host(builder(&Arc::default()), &nodes[0]), host(builder(&other), &nodes[1]));
+        let (own, foreign) =
+            tokio::join!(host(builder(&Arc::default()), &nodes[0]), host(builder(&other), &nodes[1]));
+        assert_eq!(foreign.call("k", Do::Add).await, Ok(1));
 
         nodes[1].connect(nodes[0].local_addr().expect("it runs")).await.expect("they connect");
         until(async || !health(&nodes[1]).await.concerns.is_empty() && gauge(&nodes[1], "shards").await == 0)
@@ -107,6 +110,41 @@ fn of_two_hosts_that_meet_later_and_disagree_one_steps_down_and_check_says_why()
         until_spread(&nodes[..1]).await;
         let findings = ask(&nodes[0], "check --window 50ms").await;
         assert!(findings.contains("entities of b: node `a` hosts `tally` with"), "{findings}");
+
+        // A new caller knows the store from the host on its node.
+        for caller in [foreign, Entities::new(nodes[1].runtime())] {
+            let caller = caller.with_timeout(SHORT);
+            let error = caller.call("k", Do::Add).await.expect_err("its store has no host");
+            assert_eq!((error.cause(), error.may_have_happened()), (&Cause::OtherStore("tally"), false));
+        }
+        assert_eq!(own.call("k", Do::Add).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_caller_that_hosts_nothing_stays_with_the_store_that_it_has_used() {
+    run(async {
+        let identity = identity();
+        let bind = |name| {
+            ClusterNode::bind(name, regatta::Runtime::new(), ([127, 0, 0, 1], 0).into(), &identity)
+                .expect("it starts")
+        };
+        let [live, test] = ["live", "test"].map(bind);
+        let other = Arc::<Simulated>::default();
+        other.set_id(StoreId(1));
+        let (_, foreign) = tokio::join!(host(builder(&Arc::default()), &live), host(builder(&other), &test));
+
+        let client = ClusterNode::builder("front", regatta::Runtime::new(), &identity).hidden(true);
+        let client = client.bind(([127, 0, 0, 1], 0).into()).expect("it starts");
+        client.connect(live.local_addr().expect("it runs")).await.expect("they connect");
+        let tallies = Entities::<Tally>::new(client.runtime());
+        assert_eq!(tallies.call("k", Do::Add).await, Ok(1));
+
+        live.leave(SHORT).await;
+        client.connect(test.local_addr().expect("it runs")).await.expect("they connect");
+        let error = tallies.with_timeout(SHORT).call("k", Do::Add).await.expect_err("its store has no host");
+        assert_eq!(error.cause(), &Cause::OtherStore("tally"));
+        assert_eq!(foreign.call("k", Do::Add).await, Ok(1));
     });
 }
 

@@ -1,8 +1,11 @@
 //! The scenario file of a seed for nodes with a roster: one to nine replicas that come and go under new names, beside other faults.
+//!
+//! Some replicas host nothing. Others come back as nodes of another environment, and strays with another CA use the same store.
 
 use regatta_harness::behaviour::Random;
 
 use super::rig::pick;
+use super::way::STRAYS;
 
 pub(crate) fn scenario(seed: u64) -> String {
     let mut plan = Plan {
@@ -11,6 +14,11 @@ pub(crate) fn scenario(seed: u64) -> String {
         started: 0,
         steps: Vec::new(),
         outages: Vec::new(),
+        callers: Vec::new(),
+        reused: Vec::new(),
+        strays: 0,
+        now_ms: 0,
+        outages_end_ms: 0,
     };
     let first = pick(&mut plan.random, &[1, 2, 2, 3, 3, 4, 5, REPLICAS_MAX]);
     plan.start(first);
@@ -30,6 +38,15 @@ struct Plan {
     started: usize,
     steps: Vec<String>,
     outages: Vec<String>,
+    /// The replicas that host nothing.
+    callers: Vec<String>,
+    /// Those whose addresses have gone to the other environment.
+    reused: Vec<String>,
+    /// How many strays were started.
+    strays: usize,
+    /// The sum of the sleeps so far, and that sum at which the last outage ends at the latest.
+    now_ms: u64,
+    outages_end_ms: u64,
 }
 
 impl Plan {
@@ -38,7 +55,7 @@ impl Plan {
         let hold_ms = pick(&mut self.random, &[1_000, 4_000, 12_000]) / 2 + self.random.below(6_000);
         let held = |fault: String| format!("fault = {{ {fault}, hold = '{hold_ms}ms' }}");
 
-        match self.random.below(10) {
+        match self.random.below(14) {
             0 => {
                 let more = 1 + self.random.below(4) as usize;
                 return self.start_and_go_on(more);
@@ -60,11 +77,17 @@ impl Plan {
                 let offset = pick(&mut self.random, &["-2min", "-20s", "1h"]);
                 self.steps.push(held(format!("clock = {some:?}, offset = '{offset}'")));
             }
+            8 => return self.reuse_addresses(&some),
+            9 => return self.meet_strays(),
+            10 | 11 => {
+                let free = self.random.below(6);
+                self.begin_outage(&format!("free_connections = {free}"), 2 * hold_ms);
+                let more = 1 + self.random.below(3) as usize;
+                return self.start_and_go_on(more);
+            }
             _ => {
                 let is_silent = self.random.happens(0.5);
-                self.outages
-                    .push(format!("{{ nodes = {some:?}, hold_ms = {hold_ms}, is_silent = {is_silent} }}"));
-                self.steps.push("act = 'database'".to_owned());
+                self.begin_outage(&format!("nodes = {some:?}, is_silent = {is_silent}"), hold_ms);
                 // The next strike often meets this outage.
                 return self.pause_up_to(hold_ms);
             }
@@ -72,14 +95,51 @@ impl Plan {
         self.sleep(hold_ms + 1);
     }
 
-    /// Ends nodes at once, and starts others, at least one if none is left.
+    fn begin_outage(&mut self, keys: &str, hold_ms: u64) {
+        self.outages.push(format!("{{ {keys}, hold_ms = {hold_ms} }}"));
+        self.steps.push("act = 'database'".to_owned());
+        self.outages_end_ms = self.outages_end_ms.max(self.now_ms) + hold_ms;
+    }
+
+    /// Nodes crash, and nodes of the other environment get their addresses and names at once.
+    fn reuse_addresses(&mut self, nodes: &[String]) {
+        self.reused.extend_from_slice(nodes);
+        self.replace(nodes, |node| {
+            format!("kill = {{ node = '{node}' }} }}, {{ start = {{ node = '{node}' }}")
+        });
+    }
+
+    /// Three strays start, and then a replica crashes. They may take a store that no replica uses, so they meet no outage or full stop.
+    fn meet_strays(&mut self) {
+        self.sleep(self.outages_end_ms.saturating_sub(self.now_ms) + 1);
+        let replicas = self.running.len();
+        self.steps.push(format!(
+            "await = \"nodes.filter(n, 'ready' in n.states).size() == {replicas}\", within = '2min'"
+        ));
+
+        let strays: Vec<String> = (1..=3).map(|number| format!("{STRAYS}{}", self.strays + number)).collect();
+        self.strays += strays.len();
+        self.steps.extend(strays.iter().map(|node| format!("start = {{ node = '{node}' }}")));
+        self.sleep(5_000);
+
+        let first = [self.running[0].clone()];
+        self.replace(&first, |node| format!("kill = {{ node = '{node}' }}"));
+        self.sleep(12_000);
+        self.steps.extend(strays.iter().map(|node| format!("kill = {{ node = '{node}' }}")));
+    }
+
+    /// Ends nodes at once, and starts others, at least one if no host is left.
     fn replace(&mut self, nodes: &[String], end: impl Fn(&str) -> String) {
         self.steps.extend(nodes.iter().map(|node| end(node)));
         self.running.retain(|node| !nodes.contains(node));
         self.pause_up_to(1_000);
 
         let more = self.random.below(nodes.len() as u64 + 1) as usize;
-        self.start_and_go_on(more.max(self.running.is_empty().into()));
+        self.start_and_go_on(if self.has_host() { more } else { more.max(1) });
+    }
+
+    fn has_host(&self) -> bool {
+        self.running.iter().any(|node| !self.callers.contains(node))
     }
 
     fn start_and_go_on(&mut self, count: usize) {
@@ -92,6 +152,9 @@ impl Plan {
             self.started += 1;
             let node = format!("r{}", self.started);
             self.steps.push(format!("start = {{ node = '{node}' }}"));
+            if self.has_host() && self.random.happens(0.25) {
+                self.callers.push(node.clone());
+            }
             self.running.push(node);
         }
     }
@@ -112,6 +175,7 @@ impl Plan {
     }
 
     fn sleep(&mut self, ms: u64) {
+        self.now_ms += ms;
         self.steps.push(format!("sleep = '{ms}ms'"));
     }
 
@@ -122,7 +186,13 @@ impl Plan {
         let shards = pick(random, &[1, 4, 12]);
         let reads_on_lease = random.below(2);
 
-        let Self { started, running, .. } = &self;
+        let is_copy = random.below(2);
+
+        // An outage that outlasts the calm phase would keep a newcomer from becoming ready.
+        self.sleep(self.outages_end_ms.saturating_sub(self.now_ms + 20_000) + 1);
+        let Self { started, running, callers, reused, .. } = &self;
+        let strays = self.strays.max(2);
+        let apart = reused.len();
         let outages = self.outages.join(", ");
         let steps: String = self.steps.iter().map(|step| format!("    {{ {step} }},\n")).collect();
         let members = running.len();
@@ -133,9 +203,14 @@ timeout = "20min"
 calm = "1min"
 process_order = "{order}"
 fault_points = {fault_points}
-node = [{{ name = "r", count = {started}, roster = true, start = "manual" }}, {{ name = "db", cluster = false }}]
+trust = {{ stray = {{ ca = "stray" }} }}
+node = [
+    {{ name = "r", count = {started}, roster = true, start = "manual" }},
+    {{ name = "{STRAYS}", count = {strays}, roster = true, start = "manual", trust = "stray" }},
+    {{ name = "db", cluster = false }},
+]
 process = [
-    {{ on = "r", behaviour = "host-and-lead", args = {{ shards = {shards}, reads_on_lease = {reads_on_lease} }} }},
+    {{ on = ["r", "{STRAYS}"], behaviour = "host-and-lead", args = {{ shards = {shards}, reads_on_lease = {reads_on_lease}, callers = {callers:?}, reused = {reused:?}, is_copy = {is_copy} }} }},
     {{ on = "r", behaviour = "client", args = {{ every_ms = 400, timeout_ms = 12000 }} }},
     {{ on = "db", behaviour = "database", args = {{ outages = [{outages}] }} }},
 ]
@@ -145,6 +220,7 @@ expect = [
     {{ id = "linearizable", history = "client" }},
     {{ id = "no-panic", history = "no-panic" }},
     {{ id = "every-key-answers", finally = "nodes.filter(n, 'ready' in n.states && 'served' in n.states).size() == {members}" }},
+    {{ id = "the-other-environment-serves", finally = "nodes.filter(n, 'apart' in n.states).size() == {apart}" }},
     {{ id = "one-leads", finally = "nodes.filter(n, 'leads' in n.states).size() == 1" }},
     {{ id = "only-they-are-members", finally = "nodes.all(n, !('ready' in n.states) || n.members.size() == {members})" }},
 ]

@@ -4,39 +4,50 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use regatta::cluster::{FencingToken, Quorum};
+use regatta::cluster::{FencingToken, NotReady, Quorum};
 use regatta::{ClusterNode, always, sometimes};
 use regatta_entities::store::{RosterStore, SharedStore, Simulated};
-use regatta_entities::{Entities, HostError};
+use regatta_entities::{Entities, EntitiesBuilder, HostError};
 use regatta_harness::behaviour::{Behaviours, Inbox, Setup};
 use serde::Deserialize;
 use tokio::time::sleep;
 
+use super::environments::{Environment, OTHER_KEYS, copy_roster, lists};
 use super::way::{Faults, Way};
 use crate::{Counter, KEYS, Operation};
 
 pub(crate) fn add(behaviours: &mut Behaviours) {
-    behaviours.set_roster(|setup| SharedStore::new(Way::of(setup)));
+    behaviours.set_roster(|setup| {
+        Environment::assign(setup);
+        SharedStore::new(Way::of(setup))
+    });
     behaviours.add("host-and-lead", host_and_lead);
     behaviours.add("database", database);
 }
 
-/// Hosts counters, and is a candidate for the name `leader`. Leaves when it is told to.
+/// Hosts counters, and is a candidate for the name `leader`. Those in the argument `callers` do neither. Leaves when it is told to.
 ///
-/// It has the state `ready` as the node has, `served` while every key answers, and `leads` while it has the name.
+/// It has the state `ready` as the node has, `unable` if it says that it cannot use the store, `served` while every key answers,
+/// and `leads` while it has the name.
 async fn host_and_lead(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    let leading = setup.clone();
-    node.run_unique("leader", Quorum::default(), move |_, token| lead(leading.clone(), token))
-        .expect("it is a name");
+    if Environment::of(&setup) == Environment::Other {
+        return host_apart(&setup, &node).await;
+    }
+    let is_host = !lists(&setup, "callers");
+    if is_host {
+        let leading = setup.clone();
+        node.run_unique("leader", Quorum::default(), move |_, token| lead(leading.clone(), token))
+            .expect("it is a name");
+    }
 
-    let mut builder =
-        Entities::<Counter>::builder().shards(setup.number("shards", 6) as u32).start_timeout(Duration::MAX);
+    let mut builder = builder(&setup);
     if setup.number("reads_on_lease", 0) == 1 {
         builder = builder.reads_on_lease();
     }
     let serve = async {
-        match builder.store(Way::of(&setup)).host(&node).await {
+        let hosted = if is_host { builder.host(&node).await } else { Ok(Entities::new(node.runtime())) };
+        match hosted {
             Ok(counters) => probe(&setup, counters).await,
             Err(HostError::Leaving) => std::future::pending().await,
             Err(error) => panic!("{error}"),
@@ -48,6 +59,26 @@ async fn host_and_lead(mut inbox: Inbox, setup: Setup) {
         () = serve => {}
         () = report_readiness(&setup, &node) => {}
         _ = inbox.next() => drop(node.leave(Duration::from_secs(2)).await),
+    }
+}
+
+fn builder(setup: &Setup) -> EntitiesBuilder<Counter> {
+    Entities::builder()
+        .shards(setup.number("shards", 6) as u32)
+        .start_timeout(Duration::MAX)
+        .store(Way::of(setup))
+}
+
+/// Hosts the counters of the other environment, and changes them. It has the state `apart` while every key answers.
+async fn host_apart(setup: &Setup, node: &ClusterNode) {
+    copy_roster(setup).await;
+    let Ok(counters) = builder(setup).host(node).await else { return };
+
+    let keys: Vec<String> = (0..KEYS).map(|key| format!("{OTHER_KEYS}-{key}")).collect();
+    loop {
+        let replies = join_all(keys.iter().map(|key| counters.call(key, Operation::Add))).await;
+        setup.report_state("apart", replies.iter().all(Result::is_ok));
+        sleep(Duration::from_millis(500)).await;
     }
 }
 
@@ -63,7 +94,10 @@ async fn probe(setup: &Setup, counters: Entities<Counter>) {
 
 async fn report_readiness(setup: &Setup, node: &ClusterNode) {
     loop {
-        setup.report_state("ready", node.readiness().is_ready());
+        let readiness = node.readiness();
+        setup.report_state("ready", readiness.is_ready());
+        let names_store = || readiness.to_string().contains("`counter`");
+        setup.report_state("unable", readiness.reasons().contains(&NotReady::Unable) && names_store());
         sleep(TICK).await;
     }
 }
@@ -110,13 +144,33 @@ impl Drop for Leads<'_> {
 }
 
 /// What the database does at a message.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 struct Outage {
-    nodes: Vec<String>,
     hold_ms: u64,
-    /// Whether the nodes get an error only after 5 s.
-    #[serde(default)]
+    /// Those that do not reach it.
+    nodes: Vec<String>,
+    /// Whether they get an error only after 5 s.
     is_silent: bool,
+    /// The nodes that may not write records.
+    may_not_write: Vec<String>,
+    /// How many more connections it takes.
+    free_connections: Option<usize>,
+    /// What each operation takes.
+    delay_ms: u64,
+}
+
+impl Outage {
+    fn apply(&self, setup: &Setup) {
+        let faults = setup.shared::<Faults>();
+        faults.is_silent.store(self.is_silent, Relaxed);
+        *faults.cut.lock() = self.nodes.iter().cloned().collect();
+        *faults.may_not_write.lock() = self.may_not_write.iter().cloned().collect();
+        setup.shared::<Simulated>().set_delay(Duration::from_millis(self.delay_ms));
+
+        let mut connections = faults.connections.lock();
+        connections.max = self.free_connections.map(|free| connections.open + free);
+    }
 }
 
 /// At each message, begins the next of the argument `outages`.
@@ -125,17 +179,16 @@ struct Outage {
 async fn database(mut inbox: Inbox, setup: Setup) {
     let faults = setup.shared::<Faults>();
     // A crash of this node must not make an outage last for ever.
-    faults.cut.lock().clear();
+    Outage::default().apply(&setup);
     let outages: Option<Vec<Outage>> =
         serde_json::from_value(setup.args["outages"].clone()).expect("a list of outages");
 
     let fail = async {
-        for Outage { nodes, hold_ms, is_silent } in outages.unwrap_or_default() {
+        for outage in outages.unwrap_or_default() {
             inbox.next().await;
-            faults.is_silent.store(is_silent, Relaxed);
-            faults.cut.lock().extend(nodes);
-            sleep(Duration::from_millis(hold_ms)).await;
-            faults.cut.lock().clear();
+            outage.apply(&setup);
+            sleep(Duration::from_millis(outage.hold_ms)).await;
+            Outage::default().apply(&setup);
         }
     };
     tokio::join!(fail, watch_roster(&setup, &faults));

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta::always;
 use regatta::cluster::{RosterRow, RosterWrite};
 use regatta_entities::store::{
     Commit, Epoch, Opened, OutboxStore, RosterStore, Row, Simulated, Span, Sql, SqlRow, SqlStore, Store,
@@ -15,6 +16,7 @@ use regatta_entities::store::{
 use regatta_harness::behaviour::Setup;
 use tokio::time::sleep;
 
+use super::environments::Environment;
 use super::sabotage::Sabotage;
 
 /// What is wrong in this run.
@@ -39,6 +41,25 @@ pub(crate) struct Faults {
     pub(crate) blocks: AtomicU64,
     /// How many writes to the roster all nodes have tried.
     pub(crate) roster_writes: AtomicU64,
+    pub(crate) connections: Mutex<Connections>,
+    /// The nodes whose commits fail if they have any change, as with a role that may not write the records.
+    pub(crate) may_not_write: Mutex<BTreeSet<String>>,
+}
+
+/// Those of all nodes to the store.
+#[derive(Default)]
+pub(crate) struct Connections {
+    pub(crate) open: usize,
+    pub(crate) max: Option<usize>,
+}
+
+/// As with PostgreSQL, a node opens a connection for each of these when it first needs it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Line {
+    Roster,
+    Claims,
+    Reads,
+    Commits,
 }
 
 /// The store as one node sees it. It writes 50 MB a second.
@@ -47,14 +68,22 @@ pub(crate) struct Way {
     faults: Arc<Faults>,
     sabotage: Arc<Sabotage>,
     node: String,
+    environment: Environment,
+    /// The time from the node to its roster.
+    distance: Duration,
+    lines: Mutex<BTreeSet<Line>>,
     /// The rows of the roster that this node has last read.
     rows: Mutex<Vec<RosterRow>>,
 }
 
 impl Way {
     pub(crate) fn of(setup: &Setup) -> Self {
+        let environment = Environment::of(setup);
         Self {
-            store: setup.shared(),
+            store: environment.store(setup),
+            environment,
+            distance: Duration::from_millis(setup.number("roster_ms", 0)) / 2,
+            lines: Mutex::default(),
             faults: setup.shared(),
             sabotage: setup.shared(),
             node: setup.node.clone(),
@@ -66,12 +95,33 @@ impl Way {
         self.sabotage.renews_in_vain && self.faults.cut.lock().contains(&self.node)
     }
 
-    async fn reach(&self) -> Result<&Simulated, StoreError> {
+    async fn reach(&self, line: Line) -> Result<&Simulated, StoreError> {
         if !self.faults.cut.lock().contains(&self.node) {
-            return Ok(&self.store);
+            return self.connect(line).map(|()| &*self.store);
         }
         sleep(Duration::from_millis(if self.faults.is_silent.load(Relaxed) { 5_000 } else { 1 })).await;
         Err(StoreError::new("the store is not reached"))
+    }
+
+    fn connect(&self, line: Line) -> Result<(), StoreError> {
+        let mut lines = self.lines.lock();
+        if lines.contains(&line) || self.environment == Environment::Other {
+            return Ok(());
+        }
+
+        let mut connections = self.faults.connections.lock();
+        if connections.max.is_some_and(|max| connections.open >= max) {
+            return Err(StoreError::new("the store has too many connections"));
+        }
+        connections.open += 1;
+        lines.insert(line);
+        Ok(())
+    }
+
+    async fn travel(&self) {
+        if !self.distance.is_zero() {
+            sleep(self.distance).await;
+        }
     }
 
     async fn write(
@@ -80,8 +130,16 @@ impl Way {
         commits: Vec<Commit>,
         writes: Vec<Write>,
     ) -> Result<Vec<u32>, StoreError> {
-        let store = self.reach().await?;
+        let store = self.reach(Line::Commits).await?;
         let changes = || commits.iter().flat_map(|commit| &commit.changes);
+        let is_own = |key: &str| key.is_empty() || Environment::of_key(key) == self.environment;
+        always!(
+            changes().all(|change| is_own(&change.key)) && !self.node.starts_with(STRAYS),
+            "no write reaches the store of another cluster"
+        );
+        if changes().next().is_some() && self.faults.may_not_write.lock().contains(&self.node) {
+            return Err(StoreError::new("the node may not write"));
+        }
         if self.faults.is_locked.load(Relaxed) && changes().any(|change| &*change.key == BAD) {
             sleep(Duration::from_millis(2)).await;
             return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
@@ -103,18 +161,25 @@ impl Way {
     }
 }
 
+impl Drop for Way {
+    fn drop(&mut self) {
+        self.faults.connections.lock().open -= self.lines.get_mut().len();
+    }
+}
+
 impl Store for Way {
     async fn open(&self, kind: &'static str, shards: u32) -> Result<Opened, StoreError> {
-        let store = if self.faults.is_open.load(Relaxed) { &self.store } else { self.reach().await? };
+        let store =
+            if self.faults.is_open.load(Relaxed) { &self.store } else { self.reach(Line::Claims).await? };
         store.open(kind, shards).await
     }
 
     async fn claim(&self, kind: &'static str, shard: u32) -> Result<Epoch, StoreError> {
-        self.reach().await?.claim(kind, shard).await
+        self.reach(Line::Claims).await?.claim(kind, shard).await
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
-        self.reach().await?.load(kind, shard, key).await
+        self.reach(Line::Reads).await?.load(kind, shard, key).await
     }
 
     async fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Result<Vec<u32>, StoreError> {
@@ -128,7 +193,7 @@ impl Store for Way {
         now_us: u64,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
-        self.reach().await?.due(kind, shards, now_us, max).await
+        self.reach(Line::Reads).await?.due(kind, shards, now_us, max).await
     }
 
     async fn keys(
@@ -138,7 +203,7 @@ impl Store for Way {
         first: &str,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
-        self.reach().await?.keys(kind, shards, first, max).await
+        self.reach(Line::Reads).await?.keys(kind, shards, first, max).await
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {
@@ -156,11 +221,11 @@ impl Store for Way {
 
 impl OutboxStore for Way {
     fn enable(&self, kind: &'static str) -> StoreFuture<'_, ()> {
-        Box::pin(async move { self.reach().await?.enable(kind).await })
+        Box::pin(async move { self.reach(Line::Claims).await?.enable(kind).await })
     }
 
     fn enabled(&self) -> StoreFuture<'_, Vec<(String, u32)>> {
-        Box::pin(async { self.reach().await?.enabled().await })
+        Box::pin(async { self.reach(Line::Reads).await?.enabled().await })
     }
 
     fn commit_with(
@@ -174,7 +239,7 @@ impl OutboxStore for Way {
 
     fn read(&self, kind: &'static str, spans: Vec<Span>, bytes_max: usize) -> StoreFuture<'_, Vec<Vec<Row>>> {
         Box::pin(async move {
-            let rows = self.reach().await?.read(kind, spans, bytes_max).await;
+            let rows = self.reach(Line::Reads).await?.read(kind, spans, bytes_max).await;
             if regatta::fault_point!("commits overtake the answer to a read") {
                 sleep(Duration::from_millis(50)).await;
             }
@@ -183,31 +248,33 @@ impl OutboxStore for Way {
     }
 
     fn last_events(&self, kind: &'static str, shards: Range<u32>) -> StoreFuture<'_, Vec<Option<Vec<u8>>>> {
-        Box::pin(async move { self.reach().await?.last_events(kind, shards).await })
+        Box::pin(async move { self.reach(Line::Reads).await?.last_events(kind, shards).await })
     }
 
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
-        Box::pin(async move { self.reach().await?.backlog(max).await })
+        Box::pin(async move { self.reach(Line::Reads).await?.backlog(max).await })
     }
 }
 
 impl RosterStore for Way {
     fn mode(&self) -> StoreFuture<'_, StoreMode> {
-        Box::pin(async { self.reach().await?.mode().await })
+        Box::pin(async { self.reach(Line::Roster).await?.mode().await })
     }
 
     fn mark(&self) -> StoreFuture<'_, ()> {
-        Box::pin(async { self.reach().await?.mark().await })
+        Box::pin(async { self.reach(Line::Roster).await?.mark().await })
     }
 
     fn unmark(&self) -> StoreFuture<'_, ()> {
-        Box::pin(async { self.reach().await?.unmark().await })
+        Box::pin(async { self.reach(Line::Roster).await?.unmark().await })
     }
 
     fn read_roster(&self, _known: u64) -> StoreFuture<'_, Vec<RosterRow>> {
         Box::pin(async {
             if !self.renews_in_vain() {
-                *self.rows.lock() = self.reach().await?.read_roster(0).await?;
+                self.travel().await;
+                *self.rows.lock() = self.reach(Line::Roster).await?.read_roster(0).await?;
+                self.travel().await;
             }
             Ok(self.rows.lock().clone())
         })
@@ -219,7 +286,10 @@ impl RosterStore for Way {
                 return Ok(true);
             }
             self.faults.roster_writes.fetch_add(1, Relaxed);
-            self.sabotage.write_to_roster(self.reach().await?, write).await
+            self.travel().await;
+            let written = self.sabotage.write_to_roster(self.reach(Line::Roster).await?, write).await;
+            self.travel().await;
+            written
         })
     }
 }
@@ -234,13 +304,15 @@ impl SqlStore for Way {
                     .await
                     .map_err(|error| StoreError::of(&error))?;
             }
-            self.reach().await?.transact(guard, statements).await
+            self.reach(Line::Reads).await?.transact(guard, statements).await
         })
     }
 
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
-        Box::pin(async move { self.reach().await?.query(query, max).await })
+        Box::pin(async move { self.reach(Line::Reads).await?.query(query, max).await })
     }
 }
 
 pub(crate) const BAD: &str = "bad";
+/// The group of nodes that have another CA, and use the store by mistake.
+pub(crate) const STRAYS: &str = "stray";

@@ -19,6 +19,8 @@ pub(crate) enum Concern {
     Unsteady,
     /// The node has given up its shards, because it alone lacks the store.
     Cut,
+    /// The node has given back shards, because it alone cannot open them.
+    Unopened,
     /// Another cluster claims the shards.
     Rival,
     Stuck,

@@ -21,6 +21,12 @@ impl Reporter for Host {
         }
     }
 
+    /// A host that has served stays ready, because it can pass calls on. A new replica that cannot work must stop a rollout.
+    fn obstacle(&self) -> Option<String> {
+        let error = self.terms.unopened.has_only_failed(self.now())?;
+        Some(format!("cannot open a shard of `{}`: {error}", self.kind))
+    }
+
     fn on_blocked(&self, blocked: &Blocked) {
         blocked::give_up(self, blocked);
     }

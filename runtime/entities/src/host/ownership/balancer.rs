@@ -24,6 +24,7 @@ use crate::host::peers::reach::{self, BackOff};
 use crate::host::queries::query_server::QueryServer;
 use crate::host::shards::opener::Opener;
 use crate::host::shards::shard::{Notice, Shard};
+use crate::host::store_wait::may_take_shards;
 use crate::host::terms::term::Channels;
 use crate::placement::{Candidate, Plan, mix, shard_name};
 use crate::time::sleep;
@@ -60,6 +61,8 @@ impl Balancer {
         host.node.add_entity_desk(&host);
         let mut balancer = Self::new(ctx, host, activate);
         balancer.ctx.monitor_group(&balancer.group);
+        // Without it, callers use this host only while it is ready.
+        let _refused = balancer.ctx.join_group(balancer.host.layout.all_group(balancer.host.kind));
 
         let mut changes = balancer.host.node.changes();
         let mut ended = std::pin::pin!(balancer.host.node.ended());
@@ -185,7 +188,8 @@ impl Balancer {
             .findings
             .set_about(Concern::Refused, blockers.first_refused(now).zip(blockers.concern(now)));
         self.host.health.findings.expire(now);
-        self.set_member(readiness.is_ready() && !steps_down);
+        let cannot_open = self.host.health.findings.has(Concern::Unopened);
+        self.set_member(may_take_shards(&readiness) && !steps_down && !cannot_open);
 
         if cannot_serve {
             // Their calls would not be committed anyway.
@@ -194,6 +198,11 @@ impl Balancer {
         if steps_down {
             self.host.health.findings.set(Concern::NoOwner, None);
             self.shards.iter_mut().for_each(|shard| shard.is_closing = shard.process.is_some());
+        }
+        if cannot_open {
+            for (number, shard) in (0..).zip(&mut self.shards) {
+                shard.is_closing |= shard.process.is_some() && self.host.terms.of(number).is_none();
+            }
         }
         let is_settled = steps_down || self.follow_plan();
 

@@ -15,10 +15,11 @@ use crate::host::handlers::activation::Activate;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
 use crate::host::outbox::state::POLL_EVERY;
-use crate::host::peers::reach::wait_for_store;
+use crate::host::peers::reach::probe_all;
 use crate::host::projections::first_build::bring_up_to_date;
 use crate::host::projections::projector;
 use crate::host::settings::Settings;
+use crate::host::store_wait::wait_for_store;
 use crate::host::upkeep::keep_up;
 use crate::placement::{Layout, balancer_name, projection_group, query_servers_group};
 use crate::time::sleep;
@@ -39,7 +40,11 @@ impl Prepared {
         activate: Activate,
     ) -> Result<Self, HostError> {
         let has_tables = prepare_tables(node, kind, layout, &settings).await?;
-        Ok(Self { host: Arc::new(Host::new(kind, layout, settings, node, has_tables)), activate })
+        let host = Arc::new(Host::new(kind, layout, settings, node, has_tables));
+
+        // A node that cannot commit would take shards from hosts that can.
+        wait_for_store(node, kind, &host.settings, || Box::pin(probe_all(&host))).await?;
+        Ok(Self { host, activate })
     }
 
     /// No kind takes shards before the projections of all are built, so a release with a broken one gets no traffic. If the future

@@ -30,12 +30,12 @@ pub(crate) struct Nesting {
 }
 
 impl Nesting {
-    /// `None` outside of a handler, and if the owner of the shard is unknown or of a release without peer servers.
-    pub(crate) fn current(runtime: &Runtime, kind: &'static str, shard: impl Fn() -> String) -> Option<Self> {
+    /// `None` outside of a handler, and if the owner of the shard is of a release without peer servers.
+    pub(crate) fn current(runtime: &Runtime, kind: &'static str, shard: Pid) -> Option<Self> {
         let caller = HANDLING.try_with(Arc::clone).ok()?;
-        let host =
-            Some(&caller.term.host).filter(|host| host.runtime.incarnation() == runtime.incarnation())?;
-        let shard = host.node.whereis_global_pid(&shard())?;
+        if caller.term.host.runtime.incarnation() != runtime.incarnation() {
+            return None;
+        }
         let mut peer_servers = runtime.group_members(peer_servers_group(kind)).into_iter();
         let peer_server =
             peer_servers.find(|peer_server| peer_server.incarnation() == shard.incarnation())?;

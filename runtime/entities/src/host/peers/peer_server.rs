@@ -18,7 +18,7 @@ pub(crate) struct PeerServer {
     probe: Option<Pid>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Question {
     /// Which handlers wait for this entity, for the search of the call `id` to the entity `to`.
     Waiters { key: String, to: Place, id: RequestId },
@@ -28,6 +28,8 @@ pub(crate) enum Question {
     Probe,
     /// These entities, each with its label and its process, block every worker of a node.
     Blocked(Vec<(String, Pid)>),
+    /// Whether the node reaches the store now, and opens and commits without trouble.
+    Opens,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -76,10 +78,16 @@ impl Server for PeerServer {
 
     async fn call(&mut self, question: Question, caller: ReplyTo<Self>, ctx: &mut Context) -> Next {
         match question {
-            Question::Probe if self.probe.is_none_or(|probe| !ctx.runtime().is_alive(probe)) => {
+            Question::Probe | Question::Opens
+                if self.probe.is_none_or(|probe| !ctx.runtime().is_alive(probe)) =>
+            {
                 let host = self.host.clone();
-                let probe =
-                    |_| async move { caller.reply(Reply::Reaches(reach::probe(&host).await.is_ok())) };
+                let probe = |_| async move {
+                    caller.reply(Reply::Reaches(match question {
+                        Question::Opens => reach::opens(&host).await,
+                        _ => reach::probe(&host).await.is_ok(),
+                    }));
+                };
                 self.probe = Some(ctx.spawn(probe).pid());
             }
             question => caller.reply(self.answer(question)),
@@ -98,7 +106,7 @@ impl PeerServer {
         let host = &self.host;
         match question {
             Question::Waiters { key, to, id } => return Reply::Waiters(host.terms.waiters.of(&key, &to, id)),
-            Question::Probe => return Reply::Reaches(false),
+            Question::Probe | Question::Opens => return Reply::Reaches(false),
             Question::Withdraw { key, id, path } => waiters::withdraw(host, &key, id, &path),
             Question::Blocked(culprits) => host.health.blockers.note(culprits, host.now()),
         }

@@ -1,110 +1,130 @@
-//! Whether a node reaches its store: it waits for that at its start, and gives up its shards if it alone does not.
+//! Whether a node can use its store. It gives up its shards if it alone cannot.
 //!
-//! All hosts make the same probe. So trouble that they all have, or that the probe does not meet, moves nothing.
+//! All hosts make the same probe, and a node acts only if another one fares better. So trouble that they all have moves nothing.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use parking_lot::Mutex;
-use regatta::ClusterNode;
-use regatta::cluster::{NotReady, Report, Reporter};
+use regatta::Pid;
 
 use super::peer_server::{self, Question, Reply};
-use crate::error::HostError;
 use crate::host::Host;
 use crate::host::health::findings::Concern;
-use crate::host::settings::Settings;
-use crate::store::{Scope, StoreError, StoreFuture};
+use crate::store::{Span, Sql, StoreError, Table};
 use crate::time::sleep;
 
-/// Repeats a step of the start while the store is not up yet.
-pub(crate) async fn wait_for_store<'a, T>(
-    node: &ClusterNode,
-    kind: &'static str,
-    settings: &Settings,
-    step: impl Fn() -> StoreFuture<'a, T>,
-) -> Result<T, HostError> {
-    let runtime = node.runtime();
-    let until = runtime.clock().now() + settings.start_timeout;
-    let waiting = Arc::new(Starting::default());
-    node.add_reporter(&waiting);
-
-    loop {
-        match step().await {
-            Ok(done) => return Ok(done),
-            Err(error) if error.scope == Scope::Lasting || runtime.clock().now() >= until => {
-                return Err(error.into());
-            }
-            Err(_) if node.readiness().reasons().contains(&NotReady::Leaving) => {
-                return Err(HostError::Leaving);
-            }
-            Err(error) => {
-                let text = format!("waits for the store of `{kind}`: {error}");
-                if waiting.0.lock().replace(text.clone()).is_none() {
-                    tracing::warn!(kind, "{text}");
-                }
-            }
-        }
-        sleep(runtime, OPEN_EVERY).await;
-    }
-}
-
-/// Why a node does not host yet.
-#[derive(Default)]
-struct Starting(Mutex<Option<String>>);
-
-impl Reporter for Starting {
-    fn report(&self, report: &mut Report) {
-        self.0.lock().iter().for_each(|text| report.concern("entities", text.clone()));
-    }
-}
-
-/// Writes to the store and reads from it, and changes nothing.
+/// Uses the store in each way that an open shard needs, and changes nothing. A store may have a connection for each.
 pub(crate) async fn probe(host: &Host) -> Result<(), StoreError> {
     let Some(store) = host.store() else { return Ok(()) };
     store.open(host.kind, host.layout.shards).await?;
     store.due(host.kind, vec![0], 0, 1).await?;
+    store.commit(host.kind, Vec::new()).await?;
     host.require_lease()
 }
 
-/// Raises [`Concern::Cut`] for as long as the node should have no shards. The balancer acts on it.
+/// The same for a node that is about to host, with the uses that its readers need. What it lacks now, it would lack under load.
+pub(crate) async fn probe_all(host: &Host) -> Result<(), StoreError> {
+    probe(host).await?;
+    if host.outbox.is_some() {
+        let nothing = Span::new(Table::Events, 0, Vec::new()..Vec::new(), 1);
+        host.read(vec![nothing], 1).await?;
+        host.outbox_store().backlog(1).await?;
+    }
+    if !host.settings.outbox.projections.is_empty() {
+        host.sql_store().query(Sql::new("SELECT 1"), 1).await?;
+    }
+    Ok(())
+}
+
+/// Raises [`Concern::Cut`] while the node should have no shards, and [`Concern::Unopened`] while it should keep only those
+/// that are open. The balancer acts on them.
 pub(crate) async fn watch(host: Arc<Host>) {
     let mut back_off = BackOff::default();
     while host.store().is_some() {
         sleep(&host.runtime, LOOK_EVERY).await;
-        if !is_cut_alone(&host).await {
+        if is_cut_alone(&host).await {
+            stay_without_shards(&host, back_off.next(host.now())).await;
+        } else if let Some(error) = fails_to_open_alone(&host).await {
+            take_no_shards(&host, &error, back_off.next(host.now())).await;
+        } else {
             continue;
         }
-
-        let text = format!(
-            "the node has given up its shards of `{}`, because it alone does not reach the store",
-            host.kind
-        );
-        host.health.findings.set(Concern::Cut, Some(text));
-        sleep(&host.runtime, back_off.next(host.now())).await;
-
-        // If no other host is left, callers should get the store's error.
-        while host.health.note_store(Concern::Writes, probe(&host).await).is_err()
-            && !peer_server::of_other_hosts(&host).is_empty()
-        {
-            sleep(&host.runtime, LOOK_EVERY).await;
-        }
-        host.health.findings.set(Concern::Reads, None);
-        host.health.findings.set(Concern::Cut, None);
         back_off.ended(host.now());
     }
 }
 
+async fn stay_without_shards(host: &Host, pause: Duration) {
+    let findings = &host.health.findings;
+    let text = format!(
+        "the node has given up its shards of `{}`, because it alone does not reach the store",
+        host.kind
+    );
+    findings.set(Concern::Cut, Some(text));
+    sleep(&host.runtime, pause).await;
+
+    // If no other host is left, callers should get the store's error.
+    while host.health.note_store(Concern::Writes, probe(host).await).is_err()
+        && !peer_server::of_other_hosts(host).is_empty()
+    {
+        sleep(&host.runtime, LOOK_EVERY).await;
+    }
+    findings.set(Concern::Reads, None);
+    findings.set(Concern::Cut, None);
+}
+
+/// The probe does not meet this trouble, so only another try can show that it is over.
+async fn take_no_shards(host: &Host, error: &str, pause: Duration) {
+    let text = format!(
+        "the node has given back the shards of `{}` that it cannot open, and takes no others for now: {error}",
+        host.kind
+    );
+    host.health.findings.set(Concern::Unopened, Some(text));
+
+    let until = host.now() + pause;
+    host.terms.unopened.pause_until(until);
+    while host.now() < until && !peer_server::of_other_hosts(host).is_empty() {
+        sleep(&host.runtime, LOOK_EVERY).await;
+    }
+    host.health.findings.set(Concern::Writes, None);
+    host.health.findings.set(Concern::Unopened, None);
+}
+
+/// The error of a shard that keeps failing to open, before and after another host has shown that it has no such trouble.
+async fn fails_to_open_alone(host: &Host) -> Option<String> {
+    let shard = host.terms.unopened.failing_for(OPEN_WITHIN, host.now())?.shard;
+    if !host.node.has_lease() || !has_witness(host, Question::Opens).await {
+        return None;
+    }
+
+    // After an outage, each shard tries again within a second.
+    sleep(&host.runtime, 2 * LOOK_EVERY).await;
+    host.terms.unopened.failing_for(OPEN_WITHIN, host.now()).filter(|it| it.shard == shard).map(|it| it.error)
+}
+
+/// What a host answers to [`Question::Opens`].
+pub(crate) async fn opens(host: &Host) -> bool {
+    let has_trouble = host.terms.unopened.failing_for(Duration::ZERO, host.now()).is_some()
+        || host.health.findings.has(Concern::Writes);
+    !has_trouble && probe(host).await.is_ok()
+}
+
+/// Whether another host answers this question with yes.
+async fn has_witness(host: &Host, question: Question) -> bool {
+    let others = peer_server::of_other_hosts(host).into_iter().take(WITNESSES_MAX);
+    let newer = host.runtime.group_members(host.layout.all_group(host.kind));
+    let ask = |peer_server: Pid| {
+        // A host of an earlier release is not in that group, and knows only the probe.
+        let is_newer = newer.iter().any(|balancer| balancer.incarnation() == peer_server.incarnation());
+        peer_server::ask(host, peer_server, if is_newer { question.clone() } else { Question::Probe })
+    };
+    let replies = join_all(others.map(ask)).await;
+    replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true))))
+}
+
 /// Whether this node fails before and after another one has succeeded. So a store that returns for all is not taken for that.
 async fn is_cut_alone(host: &Host) -> bool {
-    if !fails(host).await {
-        return false;
-    }
-    let others = peer_server::of_other_hosts(host).into_iter().take(WITNESSES_MAX);
-    let replies =
-        join_all(others.map(|peer_server| peer_server::ask(host, peer_server, Question::Probe))).await;
-    if !replies.iter().any(|reply| matches!(reply, Some(Reply::Reaches(true)))) {
+    if !fails(host).await || !has_witness(host, Question::Probe).await {
         return false;
     }
 
@@ -145,8 +165,8 @@ impl BackOff {
     }
 }
 
-/// A store that comes up is noticed soon, and one that is down is not flooded.
-const OPEN_EVERY: Duration = Duration::from_millis(500);
+/// By then a shard has tried about seven times. With the look that follows, it moves before its callers give up.
+const OPEN_WITHIN: Duration = Duration::from_secs(2);
 /// A hiccup of the store is over within this time, and moves no shard.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Longer than a busy store takes, and shorter than callers wait by default.

@@ -44,8 +44,9 @@ impl Opener {
     /// Returns whether the shard's name was confirmed for this process.
     pub(crate) async fn confirm(&self, pid: Pid) -> bool {
         let name = shard_name(self.host.kind, self.shard);
-        let options = ConfirmName { deadline: Some(CONFIRM_WITHIN), ..ConfirmName::default() };
         let node = &self.host.node;
+        let within = if node.has_roster() { LISTED_WITHIN } else { CONFIRM_WITHIN };
+        let options = ConfirmName { deadline: Some(within), ..ConfirmName::default() };
         // Without a store, no epoch fences the shard.
         let confirmed = match self.host.store() {
             Some(_) => node.register_global_fenced(&name, pid, options).await,
@@ -56,18 +57,31 @@ impl Opener {
 
     /// Begins a term, however long the store takes to allow that.
     pub(crate) async fn claim(&self, claims: &mut Claims) -> Arc<Term> {
+        let host = &self.host;
+        let opening = host.terms.unopened.begin(self.shard);
         let mut pause = PAUSE_MIN;
         loop {
             claims.explained = claims.explained.map(|epoch| epoch.saturating_add(1));
             claims.tries += 1;
-            if let Ok(claimed) = self.host.health.note_store(Concern::Writes, self.try_claim().await) {
-                self.host.health.figures.claims.add(1);
-                self.look_for_rival(claims, claimed.epoch);
-                if let Some(term) = self.begin(claims, claimed).await {
-                    claims.tries = 0;
-                    return term;
+            match self.try_claim().await {
+                // A claim that succeeds clears no finding, because commits may still fail.
+                Ok(claimed) => {
+                    host.health.figures.claims.add(1);
+                    self.look_for_rival(claims, claimed.epoch);
+                    if let Some(term) = self.begin(claims, claimed).await {
+                        claims.tries = 0;
+                        opening.succeeded();
+                        return term;
+                    }
                 }
+                failed => drop(host.health.note_store(Concern::Writes, failed)),
             }
+
+            let error = host.health.findings.text(Concern::Writes);
+            opening.failed(
+                error.unwrap_or_else(|| "the store has refused its first commit".to_owned()),
+                host.now(),
+            );
             self.pause(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
         }
@@ -142,6 +156,7 @@ impl Opener {
             return Ok(Claimed { epoch: Epoch(0), record: ShardRecord::default(), head: 0, announced: None });
         }
 
+        let _turn = self.host.terms.unopened.claims.acquire().await;
         // Without a lease, the shard may have another owner. A claim would interrupt that, and a commit would outdate its reads.
         self.host.require_lease()?;
         let announced = self.announce().await;
@@ -191,6 +206,8 @@ pub(crate) async fn claim_in_store(
 
 /// The votes take one round trip. After this long, the balancer decides anew who should ask.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(2);
+/// A slow roster takes several rounds. A request that ends during one leaves its name there, which costs two more writes.
+const LISTED_WITHIN: Duration = Duration::from_secs(8);
 /// The pause between two claims doubles from the first of these to the second.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);

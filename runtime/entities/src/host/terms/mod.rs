@@ -4,6 +4,7 @@ pub(crate) mod care;
 pub(crate) mod job;
 pub(crate) mod spans;
 pub(crate) mod term;
+pub(crate) mod unopened;
 pub(crate) mod waiters;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use tokio::sync::Notify;
 
 use self::care::Turns;
 use self::term::Term;
+use self::unopened::Unopened;
 use self::waiters::Waiters;
 use super::health::figures::Count;
 
@@ -21,6 +23,7 @@ use super::health::figures::Count;
 #[derive(Default)]
 pub(crate) struct Terms {
     open: Mutex<BTreeMap<u32, Weak<Term>>>,
+    pub(crate) unopened: Unopened,
     /// Has the alarm look at once.
     pub(crate) alarm: Notify,
     pub(crate) waiters: Waiters,

@@ -260,7 +260,7 @@ fn while_pg_restore_is_connected_no_store_is_created_and_no_restored_one_is_used
     run(async {
         let restorer = session(&server).await;
         let call_it = async |name| {
-            restorer.batch_execute(&format!("SET application_name = {name}")).await.expect("SQL")
+            restorer.batch_execute(&format!("SET application_name = {name}")).await.expect("SQL");
         };
         let store = Postgres::new(&server.url()).expect("settings");
         let waits_for_it = async || {

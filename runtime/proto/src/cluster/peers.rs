@@ -161,6 +161,7 @@ mod tests {
             message_bytes_max: 1,
             features: None,
             application_version: String::new(),
+            has_roster: false,
         }
     }
 

@@ -113,7 +113,7 @@ impl<'a> Fields<'a> {
             Item::Tagged(_, item) => self.add(item),
             Item::List(items) => items.iter().for_each(|item| self.add(item)),
             Item::Map(entries) => {
-                entries.iter().for_each(|(key, value)| self.0.entry(key).or_default().add(value))
+                entries.iter().for_each(|(key, value)| self.0.entry(key).or_default().add(value));
             }
             Item::Plain(_) | Item::Bytes(_) | Item::Text(_) => {}
         }

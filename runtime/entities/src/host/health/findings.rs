@@ -66,7 +66,13 @@ impl Concern {
         match self {
             Self::Disagreement => "nodes".to_owned(),
             // These affect whole shards, and the list shows which node has each.
-            Self::NoOwner | Self::Writes | Self::Reads | Self::Unsteady | Self::Cut | Self::Rival => {
+            Self::NoOwner
+            | Self::Writes
+            | Self::Reads
+            | Self::Unsteady
+            | Self::Cut
+            | Self::Unopened
+            | Self::Rival => {
                 format!("names entities/{kind}/")
             }
             Self::Stuck | Self::RequestIds => format!("entity top {}", argument(node)),

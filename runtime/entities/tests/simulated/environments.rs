@@ -74,4 +74,4 @@ pub(crate) fn lists(setup: &Setup, argument: &str) -> bool {
     setup.args[argument].as_array().is_some_and(|nodes| nodes.iter().any(|node| *node == *setup.node))
 }
 
-pub(crate) const OTHER_KEYS: &str = "other";
+pub(crate) const OTHER_KEYS: &str = "other-environment";

@@ -122,7 +122,7 @@ impl fmt::Display for NotReady {
             Self::Untrusted { nodes } => {
                 write!(
                     f,
-                    "keeps out of a roster in which {} another secret or CA",
+                    "stands aside, and keeps out of a roster in which {} another secret or CA",
                     match nodes {
                         1 => "1 member has".to_owned(),
                         _ => format!("{nodes} members have"),

@@ -94,7 +94,7 @@ async fn delete_expired(host: &Host, table: Table) {
             return;
         }
 
-        let commits = deletions.into_iter().map(async |Deletion { term, writes, .. }| {
+        let commits = deletions.into_iter().map(|Deletion { term, writes, .. }| async move {
             // An erasure must not write an event again that this has deleted.
             let _no_edit = term.edits.read().await;
             term.commit(writes).await

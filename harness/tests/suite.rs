@@ -4,6 +4,7 @@ mod suite {
     pub(crate) mod conformance;
     pub(crate) mod inputs;
     pub(crate) mod ordinary;
+    pub(crate) mod seeded;
     pub(crate) mod shop;
     pub(crate) mod shutdown;
     pub(crate) mod sockets;
@@ -22,6 +23,7 @@ use regatta_harness::linear;
 use suite::conformance::*;
 use suite::inputs::*;
 use suite::ordinary::*;
+use suite::seeded::*;
 use suite::shop::*;
 use suite::shutdown::*;
 use suite::sockets::*;
@@ -97,6 +99,12 @@ fn main() -> ExitCode {
         a_service_that_cannot_be_told_is_named_and_one_that_never_asks_is_ended,
         a_digest_is_the_same_on_a_host_with_other_cores_variables_and_folders,
         a_fault_is_aimed_at_a_state_and_at_a_write,
+        seeded_chunks_find_code_that_takes_a_stream_for_messages,
+        correct_services_pass_and_repeat_with_seeded_chunks_and_tasks,
+        a_large_transfer_stays_whole_and_fast_with_seeded_chunks,
+        seeded_tasks_find_races_that_first_in_first_out_never_does,
+        shrink_keeps_only_the_seeded_choice_that_a_failure_needs,
+        the_latency_of_the_disk_follows_the_file,
         explore_draws_arguments_aims_at_writes_and_finds_a_service_that_stays_down,
     ];
     let has_machines = cfg!(all(target_os = "linux", not(regatta_portable)));
@@ -133,6 +141,7 @@ fn behaviours() -> Behaviours {
     suite::sockets::add(&mut behaviours);
     suite::inputs::add(&mut behaviours);
     suite::shutdown::add(&mut behaviours);
+    suite::seeded::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::waits::add(&mut behaviours);
     behaviours.add("diarist", diarist);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
@@ -27,6 +28,8 @@ struct State {
     real: BTreeMap<String, DataFolder>,
     /// The run's seed, if disks are simulated.
     seed: Option<u64>,
+    /// The longest time of most syncs of a simulated disk.
+    latency: Duration,
     simulated: BTreeMap<String, SimDisk>,
 }
 
@@ -46,8 +49,10 @@ enum Root {
 
 impl DataFolders {
     /// Gives each node a simulated disk.
-    pub(crate) fn simulate(&self, seed: u64) {
-        self.state.lock().seed = Some(seed);
+    pub(crate) fn simulate(&self, seed: u64, latency: Duration) {
+        let mut state = self.state.lock();
+        state.seed = Some(seed);
+        state.latency = latency;
     }
 
     /// Uses the [`root`](Self::root) of another OS process.
@@ -71,8 +76,11 @@ impl DataFolders {
     pub(crate) fn of(&self, node: &str) -> io::Result<DataFolder> {
         let state = &mut *self.state.lock();
         if let Some(seed) = state.seed {
-            let new =
-                || SimDisk::new(Random::apart(seed, &format!("disk {node}"))).watched(node, &self.writes);
+            let new = || {
+                SimDisk::new(Random::apart(seed, &format!("disk {node}")))
+                    .with_latency(state.latency)
+                    .watched(node, &self.writes)
+            };
             return Ok(state.simulated.entry(node.to_owned()).or_insert_with(new).mount());
         }
 

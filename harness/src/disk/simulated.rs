@@ -14,7 +14,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use regatta::disk::DataFolder;
 use regatta::disk::device::{File, Folder, Operation};
-use regatta_scenario::model::WriteMoment;
+use regatta_scenario::model::{DISK_LATENCY_DEFAULT, WriteMoment};
 use regatta_scenario::random::Random;
 use tokio::time::sleep;
 
@@ -33,6 +33,8 @@ struct State {
     used_bytes: usize,
     crashes: u64,
     random: Random,
+    /// The longest time of most syncs.
+    sync_ms_max: u64,
     /// The name of its node, and who is told of its writes.
     watcher: Option<(String, Arc<Writes>)>,
 }
@@ -44,8 +46,14 @@ impl SimDisk {
             used_bytes: 0,
             crashes: 0,
             random,
+            sync_ms_max: whole_ms(DISK_LATENCY_DEFAULT),
             watcher: None,
         })))
+    }
+
+    pub(super) fn with_latency(self, latency: Duration) -> Self {
+        self.0.lock().sync_ms_max = whole_ms(latency);
+        self
     }
 
     pub(super) fn watched(self, node: &str, writes: &Arc<Writes>) -> Self {
@@ -110,8 +118,9 @@ impl Mount {
 
     /// Does something that becomes durable at some moment within the time of a sync.
     async fn durably<T>(&self, work: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        let (before_ms, after_ms) = self.now(|State { random, .. }| {
-            let max_ms = if random.happens(SLOW_SYNCS) { SLOW_SYNC_MS_MAX } else { SYNC_MS_MAX };
+        let (before_ms, after_ms) = self.now(|State { random, sync_ms_max, .. }| {
+            let max_ms =
+                if random.happens(SLOW_SYNCS) { *sync_ms_max * SLOW_SYNC_FACTOR } else { *sync_ms_max };
             let takes_ms = 1 + random.below(max_ms);
             let after_ms = random.below(takes_ms);
             Ok((takes_ms - after_ms, after_ms))
@@ -221,14 +230,17 @@ fn at_once<'a, T: Send + 'a>(result: io::Result<T>) -> Operation<'a, T> {
     Box::pin(ready(result))
 }
 
+/// At least 1, because tokio's timers count whole milliseconds.
+fn whole_ms(time: Duration) -> u64 {
+    u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1).into()
+}
+
 fn index(offset: u64) -> usize {
     usize::try_from(offset).unwrap_or(usize::MAX)
 }
 
 /// What the files of one node may hold.
 const CAPACITY_BYTES: usize = 256 << 20;
-/// The longest time of most syncs.
-const SYNC_MS_MAX: u64 = 10;
-/// The share of syncs that may take longer, and their longest time.
+/// The share of syncs that may take longer, and how many times as long.
 const SLOW_SYNCS: f64 = 0.02;
-const SLOW_SYNC_MS_MAX: u64 = 200;
+const SLOW_SYNC_FACTOR: u64 = 20;

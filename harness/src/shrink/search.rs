@@ -109,6 +109,9 @@ impl Search<'_> {
             }
             self.first_of(self.best.without_process_order());
             self.first_of(self.best.without_constants());
+            self.first_of(self.best.without_task_order());
+            self.first_of(self.best.without_tcp_chunks());
+            self.first_of(self.best.without_disk_latency());
             for place in self.best.places() {
                 let step = place.step().and_then(|step| self.best.step(step));
                 if step.is_some_and(|step| self.recovery.contains(&step)) {

@@ -11,10 +11,12 @@
 //! | `stack` | the calls on a socket, and the arrival of a packet |
 //! | `hosts` | names, addresses and ports |
 //! | `tcp` | one end of a connection |
+//! | `chunks` | which of its reads and writes are short |
 //! | `udp` | the datagrams that wait in a socket |
 //! | `remarks` | what the report says about the network |
 //! | `packet`, `options` | plain data |
 
+mod chunks;
 mod descriptors;
 mod hosts;
 mod options;

@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use regatta_scenario::random::Random;
 use rustix::io::Errno;
 
+use super::chunks::{Chunks, earliest};
 use super::options::Options;
 use super::packet::{Segment, TcpHeader};
 use super::pollers::Readiness;
@@ -21,6 +23,7 @@ pub(super) struct Connection {
     pub(super) sent: Vec<Segment>,
     sender: Sender,
     receiver: Receiver,
+    chunks: Chunks,
     /// When the program closed its socket.
     orphaned_ns: Option<u64>,
     /// The time of the call that it handles.
@@ -114,6 +117,7 @@ impl Connection {
                 echoed_ns: syn.map_or(0, |syn| syn.sent_ns),
                 ..Receiver::default()
             },
+            chunks: Chunks::whole(),
             orphaned_ns: None,
             now_ns,
             heard_ns: now_ns,
@@ -125,6 +129,14 @@ impl Connection {
         connection
     }
 
+    /// Lets `random` decide which reads and writes are short, if there is one.
+    pub(super) fn chunked(mut self, random: Option<&mut Random>) -> Self {
+        if let Some(random) = random {
+            self.chunks = Chunks::seeded(random.next_u64());
+        }
+        self
+    }
+
     /// As `tcp_poll` of Linux reports it.
     pub(super) fn readiness(&self) -> Readiness {
         let is_closed = self.state == State::Closed;
@@ -133,8 +145,8 @@ impl Connection {
         // Linux waits until a third of the buffer is free.
         let has_room = self.state == State::Established && self.sender.buffer.len() <= BUFFER_BYTES / 3 * 2;
         Readiness {
-            is_readable: is_read_closed || !self.receiver.buffer.is_empty(),
-            is_writable: is_write_closed || has_room,
+            is_readable: is_read_closed || self.unread() > 0,
+            is_writable: is_write_closed || has_room && !self.chunks.is_full(),
             is_read_closed,
             is_closed: is_read_closed && is_write_closed,
             has_error: self.error.is_some(),
@@ -162,7 +174,7 @@ impl Connection {
     }
 
     pub(super) fn unread(&self) -> usize {
-        self.receiver.buffer.len()
+        self.receiver.buffer.len() - self.chunks.late_bytes()
     }
 
     /// Whether nothing can happen to it any more.
@@ -177,14 +189,15 @@ impl Connection {
         }
         let buffer = &mut self.sender.buffer;
         let before = buffer.len();
-        if self.state != State::Established || before == BUFFER_BYTES {
+        if self.state != State::Established || before == BUFFER_BYTES || self.chunks.is_full() {
             return Err(Errno::AGAIN);
         }
 
+        let offered: usize = parts.iter().map(|part| part.len()).sum();
+        let written = self.chunks.handle_write(now_ns, offered.min(BUFFER_BYTES - before));
         for part in parts {
-            buffer.extend(&part[..part.len().min(BUFFER_BYTES - buffer.len())]);
+            buffer.extend(&part[..part.len().min(before + written - buffer.len())]);
         }
-        let written = buffer.len() - before;
         self.transmit(now_ns);
         Ok(written)
     }
@@ -192,8 +205,8 @@ impl Connection {
     /// Returns at most so many bytes, and none at the end of the stream. Bytes that came before a reset can still be read.
     pub(super) fn peek(&mut self, bytes_max: usize) -> Result<Bytes, Errno> {
         let receiver = &self.receiver;
-        if !receiver.buffer.is_empty() || receiver.has_fin {
-            return Ok(copy(&receiver.buffer, 0, bytes_max.min(receiver.buffer.len())));
+        if self.unread() > 0 || receiver.has_fin {
+            return Ok(copy(&receiver.buffer, 0, bytes_max.min(self.unread())));
         }
         match self.error.take() {
             Some(error) => Err(error),
@@ -276,7 +289,7 @@ impl Connection {
         // A probe is a bare segment with an old number.
         let wants_ack = !is_bare || header.sequence < self.receiver.expected;
         if !is_bare {
-            self.receiver.insert(segment);
+            self.receive(segment);
         }
         let sent_before = self.sent.len();
         self.transmit(now_ns);
@@ -286,6 +299,16 @@ impl Connection {
 
         if self.receiver.has_fin && self.sender.is_fin_acknowledged {
             self.end(None);
+        }
+    }
+
+    fn receive(&mut self, segment: Segment) {
+        let before = self.receiver.buffer.len();
+        self.receiver.insert(segment);
+        self.chunks.handle_arrival(self.now_ns, self.receiver.buffer.len() - before);
+        // No byte comes after the end of the stream.
+        if self.receiver.has_fin {
+            self.chunks.release();
         }
     }
 
@@ -335,6 +358,11 @@ impl Connection {
 
     /// When [`handle_timeout`](Self::handle_timeout) has something to do.
     pub(super) fn poll_timeout(&self, options: &Options) -> Option<u64> {
+        earliest(self.protocol_timeout(options), self.chunks.poll_timeout())
+    }
+
+    /// When it has to repeat a segment, send a probe or give up.
+    fn protocol_timeout(&self, options: &Options) -> Option<u64> {
         if self.state == State::Closed {
             return None;
         }
@@ -348,7 +376,8 @@ impl Connection {
     }
 
     pub(super) fn handle_timeout(&mut self, now_ns: u64, options: &Options) {
-        if self.poll_timeout(options).is_none_or(|due_ns| due_ns > now_ns) {
+        self.chunks.handle_timeout(now_ns);
+        if self.protocol_timeout(options).is_none_or(|due_ns| due_ns > now_ns) {
             return;
         }
         self.now_ns = now_ns;
@@ -481,6 +510,7 @@ impl Connection {
         self.state = State::Closed;
         self.error = error;
         self.sender.buffer = VecDeque::new();
+        self.chunks = Chunks::whole();
     }
 }
 
@@ -581,8 +611,6 @@ const ORPHAN_NS: u64 = 60_000_000_000;
 
 #[cfg(test)]
 mod tests {
-    use regatta_scenario::random::Random;
-
     use super::*;
 
     #[test]

@@ -208,6 +208,21 @@ impl Draft {
         self.without_key("constants")
     }
 
+    /// A copy in which tokio tasks run first in, first out; `None` if it has no `task_order`.
+    pub fn without_task_order(&self) -> Option<Self> {
+        self.without_key("task_order")
+    }
+
+    /// A copy in which no read or write of TCP is cut; `None` if it has no `tcp_chunks`.
+    pub fn without_tcp_chunks(&self) -> Option<Self> {
+        self.without_key("tcp_chunks")
+    }
+
+    /// A copy in which disks have their usual speed; `None` if it has no `disk_latency`.
+    pub fn without_disk_latency(&self) -> Option<Self> {
+        self.without_key("disk_latency")
+    }
+
     fn without_key(&self, key: &str) -> Option<Self> {
         self.tree.get(key)?;
         let mut draft = self.clone();

@@ -32,8 +32,8 @@ pub use load::{
 pub use nemesis::{Distribution, Nemesis, Strikes};
 pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests};
 pub use scenario::{
-    Capability, Constants, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario, TIMEOUT_DEFAULT, Tolerance,
-    World,
+    Capability, Constants, DISK_LATENCY_DEFAULT, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario,
+    TIMEOUT_DEFAULT, TaskOrder, TcpChunks, Tolerance, World,
 };
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,

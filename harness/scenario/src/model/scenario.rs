@@ -20,6 +20,8 @@ pub const HEAVY_TAG: &str = "heavy";
 
 /// The time that a scenario has when its file does not say.
 pub const TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
+/// The longest time of most syncs of a simulated disk, unless the file says otherwise.
+pub const DISK_LATENCY_DEFAULT: Duration = Duration::from_millis(10);
 
 /// One cell of a scenario file, checked.
 #[derive(Debug, Clone)]
@@ -52,6 +54,12 @@ pub struct Scenario {
     pub process_order: ProcessOrder,
     /// The sizes of the runtime's logs, pages and batches in `sim`.
     pub constants: Constants,
+    /// The order of a node's tokio tasks in `sim`.
+    pub task_order: TaskOrder,
+    /// Where the reads and writes of a service's TCP sockets end in `sim`.
+    pub tcp_chunks: TcpChunks,
+    /// The longest time of most syncs of a simulated disk; from 1 ms to 10 s.
+    pub disk_latency: Duration,
     /// The entries of `[trust]`; `member` is always there.
     pub trust: BTreeMap<String, Trust>,
     /// Every node, `count` written out, in the order in which they start.
@@ -285,6 +293,26 @@ words! {
         /// As in production.
         Usual = "usual",
         /// The seed makes some of them tiny.
+        Seeded = "seeded",
+    }
+}
+
+words! {
+    /// The order of a node's tokio tasks in `sim`.
+    pub enum TaskOrder {
+        /// A task runs as soon as those that were woken before it wait.
+        Fifo = "fifo",
+        /// The seed delays tasks, and makes them yield early.
+        Seeded = "seeded",
+    }
+}
+
+words! {
+    /// Where the reads and writes of a service's TCP sockets end in `sim`.
+    pub enum TcpChunks {
+        /// A write takes all bytes that fit, and a segment can be read as soon as it arrives.
+        Whole = "whole",
+        /// The seed makes some writes short, and splits or merges what reads return.
         Seeded = "seeded",
     }
 }

@@ -1,8 +1,10 @@
 //! The file as a whole.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -13,11 +15,13 @@ use super::fields::Fields;
 use super::load::{gate, load};
 use super::step::step;
 use super::{points, totals, verdicts};
-use crate::model::{Cell, Scenario, TIMEOUT_DEFAULT, World};
+use crate::model::{Cell, DISK_LATENCY_DEFAULT, Scenario, TIMEOUT_DEFAULT, World};
 use crate::name_text;
 
 /// The latest version of the format. A file without `format` has version 1.
 pub(super) const FORMAT: u64 = 1;
+/// The timers of a simulated disk count whole milliseconds. A disk beyond the upper bound is broken rather than slow.
+const DISK_LATENCIES: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(10);
 
 /// Where a cell comes from.
 #[derive(Default)]
@@ -74,6 +78,15 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .word("constants")
             .about("The sizes of the runtime's logs, pages and batches in `sim`.")
             .or_default(),
+        task_order: f.word("task_order").about("The order of a node's tokio tasks in `sim`.").or_default(),
+        tcp_chunks: f
+            .word("tcp_chunks")
+            .about("Whether reads and writes of TCP sockets are sometimes short or merged in `sim`.")
+            .or_default(),
+        disk_latency: f
+            .duration("disk_latency")
+            .about("The longest time of most syncs of the disk in `sim`, from 1ms to 10s.")
+            .or(DISK_LATENCY_DEFAULT),
         trust: trust(f),
         nodes: f.tables("node", "The nodes.", nodes).not_empty().required().concat(),
         network: f.table("network", network).about("What the network does to packets.").or_default(),
@@ -112,6 +125,9 @@ fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
     if scenario.worlds.iter().enumerate().any(|(at, world)| scenario.worlds[..at].contains(world)) {
         f.report("worlds", "a world is listed twice", None);
+    }
+    if !DISK_LATENCIES.contains(&scenario.disk_latency) {
+        f.report("disk_latency", "`disk_latency` must be from 1ms to 10s", "without the key, it is 10ms");
     }
     if scenario.steps.is_empty() && scenario.expectations.is_empty() && scenario.loads.is_empty() {
         let help = "add a [[step]], for example `await = \"nodes.all(n, n.running)\"`";

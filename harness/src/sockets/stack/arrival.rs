@@ -67,7 +67,7 @@ impl Stack {
             opening.insert(id);
         }
         let stream = Stream {
-            connection: Connection::open(self.now_ns, id.0, Some(syn)),
+            connection: Connection::open(self.now_ns, id.0, Some(syn)).chunked(self.chunks.as_mut()),
             peer: packet.from,
             peer_host: packet.from_host,
             listener: Some(listener),

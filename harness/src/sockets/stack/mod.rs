@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bytes::Bytes;
+use regatta_scenario::random::Random;
 use rustix::io::Errno;
 
 pub(crate) use self::ports::Binding;
@@ -28,6 +29,8 @@ pub(crate) struct Stack {
     pub(crate) now_ns: u64,
     pub(crate) hosts: Hosts,
     pub(crate) remarks: Remarks,
+    /// Decides which reads and writes of TCP are short. Without it, none is.
+    pub(crate) chunks: Option<Random>,
     /// What the simulation has to do.
     pub(crate) output: Vec<Output>,
     /// The sockets whose event loops have to be told.
@@ -165,14 +168,13 @@ impl Stack {
         }
         let Packet { from_host, to_host, from, to, .. } = self.address(id, peer, Body::PortUnreachable)?;
 
-        let now_ns = self.now_ns;
-        let socket = self.socket(id)?;
+        let socket = self.sockets.get_mut(&id).ok_or(Errno::NETDOWN)?;
         socket.local = Some(from);
         if let Role::Datagrams { datagrams, .. } = &mut socket.role {
             datagrams.peer = Some(to);
             return Ok(());
         }
-        let connection = Connection::open(now_ns, id.0, None);
+        let connection = Connection::open(self.now_ns, id.0, None).chunked(self.chunks.as_mut());
         let stream = Stream { connection, peer: to, peer_host: to_host, listener: None, timer_ns: None };
         socket.role = Role::Stream(Box::new(stream));
         self.connections.insert((from_host, from, to), id);

@@ -11,7 +11,7 @@ use futures_util::future::ready;
 use parking_lot::Mutex;
 use regatta::actor::Spawner;
 use regatta::{Clock, Identity, Incarnation, Runtime};
-use regatta_scenario::model::{ProcessOrder, Tcp};
+use regatta_scenario::model::{ProcessOrder, TaskOrder, Tcp, TcpChunks};
 use regatta_scenario::random::Random;
 use tokio::sync::oneshot;
 
@@ -53,10 +53,12 @@ pub(crate) struct SimBackend {
 
 impl SimBackend {
     pub(crate) fn new(sim: Arc<Sim>, context: Arc<RunContext>) -> Self {
-        context.shared.folders.simulate(context.settings.seed);
+        context.shared.folders.simulate(context.settings.seed, context.scenario.disk_latency);
         context.shared.set_hosts(&context.scenario, |node| address_of(node).into());
         sim.system.with_sockets(|sockets| {
             context.scenario.nodes.iter().for_each(|node| sockets.stack.hosts.add(&node.name));
+            let is_seeded = context.scenario.tcp_chunks == TcpChunks::Seeded;
+            sockets.stack.chunks = is_seeded.then(|| Random::apart(context.settings.seed, "tcp chunks"));
         });
         Self { sim, context, starts_us: Mutex::default() }
     }
@@ -71,7 +73,10 @@ impl SimBackend {
     fn start(&self, launch: &NodeLaunch, identity: &Identity) -> Result<NodeHandle, StartError> {
         let (sim, context) = (&self.sim, &self.context);
         let name = context.scenario.nodes[launch.index].name.clone();
-        let machine = sim.machines.start(&name, &sim.system)?;
+        let purpose = format!("node {name} {}", launch.before);
+        let task_order = (context.scenario.task_order == TaskOrder::Seeded)
+            .then(|| Random::apart(context.settings.seed, &format!("tasks of {purpose}")));
+        let machine = sim.machines.start(&name, &sim.system, task_order)?;
         let _inside = machine.as_deref().map(Machine::enter);
         sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(launch.index, true));
         let owner = sim.executor.add_owner(&name, machine.clone());
@@ -80,7 +85,6 @@ impl SimBackend {
         if has_tcp {
             sim.network.lock().listen(socket);
         }
-        let purpose = format!("node {name} {}", launch.before);
         let mut random = Random::apart(context.settings.seed, &purpose);
         let clock = NodeClock::new(context.clock.clone());
         sim.system.add_node(&name, &clock);

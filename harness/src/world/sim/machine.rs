@@ -9,15 +9,17 @@
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_scenario::random::Random;
 use tokio::runtime::{Builder, EnterGuard, Handle, Runtime, RuntimeMetrics};
 
 use super::ahead::{self, Ahead, Following};
-use super::system::SimSystem;
+use super::system::{SimSystem, TICK_NS};
+use super::task_order::{self, EVENT_INTERVAL, TaskOrder};
 use crate::history::{Entered, enter};
 use crate::sockets::{EventLoop, PollerId};
 
@@ -46,6 +48,8 @@ pub(super) struct Machine {
     /// Whether its code has run since its last step.
     is_touched: AtomicBool,
     busy_steps: AtomicU32,
+    /// It gets no step before this tick. 0 if it was never late.
+    late_until_ns: AtomicU64,
 }
 
 /// When a machine needs its next step, unless something wakes it.
@@ -79,7 +83,10 @@ struct Loop {
     pending: Arc<Pending>,
     is_woken: AtomicBool,
     has_real_descriptors: AtomicBool,
+    /// [`POLLS_IN_STEP`], or more if the runtime polls fewer tasks in between.
+    polls_in_step: u32,
     step: Mutex<Step>,
+    task_order: Option<Mutex<TaskOrder>>,
 }
 
 #[derive(Default)]
@@ -104,25 +111,32 @@ impl Machine {
         new_builder: impl FnOnce(Ahead) -> Builder,
         system: &Arc<SimSystem>,
         pending: &Arc<Pending>,
+        task_order: Option<Random>,
     ) -> io::Result<Self> {
+        let ahead = Ahead::default();
+        let mut builder = new_builder(ahead.clone());
+        let task_order = task_order.map(|random| TaskOrder::new(random, &mut builder));
+        let event_interval = task_order.as_ref().map_or(EVENT_INTERVAL, |order| order.event_interval);
+
         let event_loop = Arc::new(Loop {
             id,
             pending: pending.clone(),
             is_woken: false.into(),
             has_real_descriptors: false.into(),
+            polls_in_step: POLLS_IN_STEP * EVENT_INTERVAL / event_interval,
             step: Mutex::default(),
+            task_order: task_order.map(Mutex::new),
         });
         let poller = system.with_sockets(|sockets| {
             let poller = sockets.pollers.add(event_loop.clone());
             *sockets.pollers.building.insert(poller)
         });
 
-        let ahead = Ahead::default();
         let runtime = {
             // Its timers count milliseconds from now, so they fall on those of the simulation.
             let _clocks = ahead::follow(&ahead);
             system.begin_turn();
-            new_builder(ahead.clone()).enable_all().build()
+            builder.enable_all().build()
         };
         system.with_sockets(|sockets| sockets.pollers.building = None);
         let runtime = runtime?;
@@ -140,6 +154,7 @@ impl Machine {
             ahead,
             is_touched: false.into(),
             busy_steps: 0.into(),
+            late_until_ns: 0.into(),
         })
     }
 
@@ -171,7 +186,7 @@ impl Machine {
 
     /// Wakes it if code outside of its runtime has spawned or woken a task.
     pub(super) fn wake_if_queued(&self) {
-        if self.metrics.global_queue_depth() > 0 && !self.is_paused.load(Relaxed) {
+        if self.metrics.global_queue_depth() > 0 && !self.is_paused.load(Relaxed) && !self.is_late() {
             self.wake();
         }
     }
@@ -185,6 +200,22 @@ impl Machine {
         self.event_loop.is_woken.swap(false, Relaxed)
     }
 
+    fn is_late(&self) -> bool {
+        self.system.tick_ns() < self.late_until_ns.load(Relaxed)
+    }
+
+    /// The tick for which its next step has to wait, if the seed makes it late.
+    pub(super) fn late_until_ns(&self, tick_ns: u64) -> Option<u64> {
+        let order = self.event_loop.task_order.as_ref()?;
+        let until_ns = self.late_until_ns.load(Relaxed);
+        // In the tick for which it has waited it is not late again, so no work waits for more than one tick.
+        let has_waited = until_ns > 0 && tick_ns / TICK_NS == until_ns / TICK_NS;
+        if !self.is_late() && !has_waited && order.lock().is_late() {
+            self.late_until_ns.store((tick_ns / TICK_NS + 1) * TICK_NS, Relaxed);
+        }
+        self.is_late().then(|| self.late_until_ns.load(Relaxed))
+    }
+
     /// Runs its tasks for a while. The thread must not be inside of another runtime's `block_on`.
     pub(super) fn step(&self) -> NextStep {
         let runtime = self.runtime.lock();
@@ -192,6 +223,7 @@ impl Machine {
         // A step finds all timers, so it needs no further one.
         self.is_touched.store(true, Relaxed);
         let inside = self.enter();
+        self.event_loop.begin_round();
         let next = runtime.block_on(poll_fn(|cx| {
             let mut step = self.event_loop.step.lock();
             match step.end.take() {
@@ -202,6 +234,7 @@ impl Machine {
                 }
             }
         }));
+        task_order::end_rounds();
         drop(inside);
         self.is_touched.store(false, Relaxed);
 
@@ -230,6 +263,14 @@ impl Machine {
     }
 }
 
+impl Loop {
+    fn begin_round(&self) {
+        if let Some(order) = &self.task_order {
+            order.lock().begin_round();
+        }
+    }
+}
+
 impl EventLoop for Loop {
     fn wake(&self) {
         if !self.is_woken.swap(true, Relaxed) {
@@ -241,9 +282,10 @@ impl EventLoop for Loop {
         let is_woken = self.is_woken.swap(false, Relaxed);
         let is_idle = !has_events && !is_woken && timeout != Some(Duration::ZERO);
 
+        self.begin_round();
         let mut step = self.step.lock();
         step.polls += 1;
-        if is_idle || step.polls >= POLLS_IN_STEP {
+        if is_idle || step.polls >= self.polls_in_step {
             step.polls = 0;
             step.end =
                 Some(if is_idle { timeout.map_or(NextStep::Never, NextStep::After) } else { NextStep::Now });

@@ -60,8 +60,13 @@ impl Machines {
         }
     }
 
-    /// Starts a machine, unless all nodes share the runtime of the harness.
-    pub(super) fn start(&self, node: &str, system: &Arc<SimSystem>) -> io::Result<Option<Arc<Machine>>> {
+    /// Starts a machine, unless all nodes share the runtime of the harness. `task_order` varies the order of its tasks.
+    pub(super) fn start(
+        &self,
+        node: &str,
+        system: &Arc<SimSystem>,
+        task_order: Option<Random>,
+    ) -> io::Result<Option<Arc<Machine>>> {
         let Some(new_builder) = &*self.new_builder.lock() else { return Ok(None) };
         let mut state = self.state.lock();
         let machine = Arc::new(Machine::start(
@@ -70,6 +75,7 @@ impl Machines {
             |ahead| new_builder(Some(ahead)),
             system,
             &self.pending,
+            task_order,
         )?);
         state.started += 1;
         state.all.insert(machine.id, (machine.clone(), None));
@@ -142,6 +148,10 @@ impl Machines {
     pub(super) fn step_woken(&self, tick_ns: u64, after_each: impl Fn()) {
         for machine in self.take_woken() {
             if !machine.take_is_woken() || machine.is_paused.load(Relaxed) {
+                continue;
+            }
+            if let Some(until_ns) = machine.late_until_ns(tick_ns) {
+                self.set_deadline(machine.id, Some(until_ns));
                 continue;
             }
             *self.running.lock() = Some(machine.node.clone());

@@ -10,6 +10,7 @@
 //!   the same millisecond.
 //! - Each node has a tokio runtime and [sockets](crate::sockets) of its own, a [machine]. The runtime of the harness has the paused
 //!   clock, and moves it to the next timer of any machine. Where the C library allows no machines, all nodes share that runtime.
+//!   With `task_order = "seeded"`, the seed varies the [order of a machine's tasks](task_order).
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
 //! - The clocks and the randomness of the operating system are [simulated](system) too, and [blocking] tasks take turns.
 //!
@@ -30,6 +31,7 @@ mod signatures;
 mod simulation;
 mod socket;
 mod system;
+mod task_order;
 mod timer;
 mod workers;
 

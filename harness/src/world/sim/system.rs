@@ -13,6 +13,7 @@ use regatta_scenario::random::Random;
 
 use super::ahead;
 use super::blocking::{self, BlockingPool};
+use super::task_order::may_take_budget;
 use crate::history::{Spawners, current_node};
 use crate::sockets::{Output, Sockets, losses};
 use crate::system::{self, Escape, Escapes, Simulated};
@@ -152,6 +153,7 @@ impl SimSystem {
 
 impl Simulated for SimSystem {
     fn monotonic(&self) -> Duration {
+        may_take_budget();
         let tick_ns = self.tick_ns();
         self.origin + Duration::from_nanos(tick_ns) + self.read(tick_ns)
     }
@@ -172,6 +174,7 @@ impl Simulated for SimSystem {
     }
 
     fn sockets(&self) -> MutexGuard<'_, Sockets> {
+        may_take_budget();
         let mut sockets = self.sockets.lock();
         sockets.stack.now_ns = self.now_ns();
         self.has_output.store(true, Relaxed);

@@ -18,7 +18,7 @@ use regatta_text::{files, name_text};
 use super::TICK;
 use super::source::read;
 use super::tally::{Example, Tally, failure};
-use crate::report::{commands, folder};
+use crate::report::{commands, entities, folder};
 use crate::run::{DIGEST, Job, RunOptions, STANDSTILL, STANDSTILL_MIN};
 use crate::shrink::{self, Ended, RUNS_DEFAULT, Size};
 
@@ -155,6 +155,7 @@ impl Case<'_> {
             }
         }
 
+        self.discovery.entity_events = entities::last_events(&report);
         folder::explain(root, &mut report)?;
         self.discovery.folder = report.folder.map(name_text);
         Ok(())

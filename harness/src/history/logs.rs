@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use regatta_text::name_text;
 use tracing::field::Field;
 use tracing::subscriber::DefaultGuard;
 use tracing::{Dispatch, Event, Subscriber};
@@ -181,7 +182,7 @@ impl io::Write for &Kept {
     }
 }
 
-/// Starts a line with the time since the run's start, the level, and the process that logs it.
+/// Starts a line with the time since the run's start, the level, the process that logs it, and the entity whose handler that is.
 struct Line {
     time: Arc<Recorder>,
     written: Targets,
@@ -229,6 +230,9 @@ where
         let has_span = context.event_scope().into_iter().flatten().any(|span| span.name() == "process");
         if let Some(pid) = regatta::actor::current().filter(|_| !has_span) {
             write!(writer, "process{{pid={pid}}}: ")?;
+        }
+        if let Some(entity) = self.time.entities.current_entity() {
+            write!(writer, "entity{{{}}}: ", name_text(entity))?;
         }
         self.rest.format_event(context, writer, event)
     }

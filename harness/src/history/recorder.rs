@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use regatta::{Clock, SystemClock};
 use regatta_scenario::fnv;
 
+use super::entities::EntityRecorder;
 use super::event::{Event, EventKind};
 use super::panics;
 use crate::disk::without_temporary_names;
@@ -30,6 +31,8 @@ pub(crate) struct Recorder {
     pub(crate) messages: bool,
     /// Whether the run is simulated, so that it has a digest.
     pub(super) simulated: bool,
+    /// What the entities do. It is recorded if messages are.
+    pub(crate) entities: EntityRecorder,
     kept: Mutex<Kept>,
 }
 
@@ -51,7 +54,14 @@ impl Default for Recorder {
 impl Recorder {
     /// A recorder of a run that started at `started`. `messages`: whether it records single messages.
     pub(crate) fn new(clock: Arc<dyn Clock>, started: Instant, messages: bool) -> Self {
-        Self { clock, started, messages, simulated: false, kept: Mutex::default() }
+        Self {
+            clock,
+            started,
+            messages,
+            simulated: false,
+            entities: EntityRecorder::default(),
+            kept: Mutex::default(),
+        }
     }
 
     /// A recorder of a simulation that starts now.

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use regatta::instrument::entities::Note;
 use regatta::instrument::{Observer, Site, set_observer};
 use regatta_scenario::random::Random;
 
@@ -96,6 +97,7 @@ impl Observer for ThreadObserver {
         let mut details = details.to_string();
         details.truncate(details.floor_char_boundary(DETAILS_BYTES_MAX));
         tracing::error!(target: "always", "violated: {name}");
+        self.recorder.entities.record_violation(self.recorder.now_ns(), name);
 
         let node = current_node().map(|node| node.to_string());
         let violation = Violation { at_ns: self.recorder.now_ns(), name: name.to_owned(), node, details };
@@ -121,6 +123,14 @@ impl Observer for ThreadObserver {
             tracing::info!(target: "fault_point", "{name}");
         }
         fires
+    }
+
+    fn records_entities(&self) -> bool {
+        self.recorder.messages
+    }
+
+    fn entity(&self, note: Note) {
+        self.recorder.entities.record(self.recorder.now_ns(), note);
     }
 }
 

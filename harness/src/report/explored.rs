@@ -263,6 +263,12 @@ fn discovery(out: &mut Output<'_>, found: &Discovery) {
     if let Some(note) = &found.note {
         wrapped(out, &indent, note);
     }
+    if let Some(events) = &found.entity_events {
+        writeln!(out, "{indent}{}", out.paint(super::entities::LABEL, Style::new().bold()));
+        for line in events.lines() {
+            writeln!(out, "{indent}{}", out.paint(&format!("| {line}"), Style::new().dimmed()));
+        }
+    }
     // Commands and paths stay on one line, so that they can be copied.
     for (label, text) in [("again with", &found.again), ("explained in", &found.folder)] {
         if let Some(text) = text {

@@ -9,6 +9,7 @@ use std::path::Path;
 use regatta_scenario::Scenario;
 use regatta_text::printable;
 
+use super::entities::{self, Listing};
 use super::{log, pcap, perfetto, sequence, tables};
 use crate::run::Artifacts;
 
@@ -39,6 +40,11 @@ pub(super) fn write(folder: &Path, scenario: &Scenario, artifacts: &Artifacts) -
 
     // People read these in a terminal.
     fs::write(folder.join("log.txt"), printable(&log::merged(artifacts)).as_bytes())?;
+    if !artifacts.entities.events.is_empty() {
+        let listing = Listing::new(&artifacts.entities);
+        stream(&folder.join(entities::BY_TIME), |out| listing.write_by_time(out, scenario, artifacts))?;
+        stream(&folder.join(entities::BY_KEY), |out| listing.write_by_key(out))?;
+    }
     if let Some(views) = tables::differing_names(artifacts) {
         fs::write(folder.join("views.txt"), printable(&views).as_bytes())?;
     }

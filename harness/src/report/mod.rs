@@ -2,6 +2,7 @@
 
 mod arrows;
 pub(crate) mod commands;
+pub(crate) mod entities;
 mod events;
 pub(crate) mod explored;
 mod exports;

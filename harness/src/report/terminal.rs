@@ -2,8 +2,8 @@
 //! adds tables of all that was measured.
 //!
 //! Where they apply, the report of a failure also lists the global names on which nodes disagree, the processes that
-//! waited a long time for a reply (with deadlocks marked), the processes that ended abnormally, and the last lines that
-//! the service logged, each with the step that was running.
+//! waited a long time for a reply (with deadlocks marked), the processes that ended abnormally, the last lines that
+//! the service logged, each with the step that was running, and the last events of the entities that a finding names.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -15,7 +15,7 @@ use regatta_text::{name_text, plural};
 
 use super::notes;
 use super::output::Output;
-use super::{commands, json, log, processes, tables};
+use super::{commands, entities, json, log, processes, tables};
 use crate::run::{Job, RunReport};
 
 /// The width of the bar that shows the progress of several runs.
@@ -198,6 +198,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         if let Some(views) = report.artifacts.as_deref().and_then(tables::differing_names) {
             self.labelled("names that differ between nodes", "");
             self.quote(&views);
+        }
+        if let Some(events) = entities::last_events(report) {
+            self.labelled(entities::LABEL, "");
+            self.quote(&events);
         }
         self.processes(report);
         if let Some(folder) = &report.folder {

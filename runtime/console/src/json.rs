@@ -54,7 +54,8 @@ impl fmt::Display for Json {
 }
 
 /// CBOR as a text and as a part of a JSON document. Other bytes are shown in hexadecimal.
-pub(crate) fn as_json(cbor: &[u8]) -> (String, Value) {
+#[must_use]
+pub fn as_json(cbor: &[u8]) -> (String, Value) {
     let bytes = || (payload::to_hex(cbor), payload::to_hex(cbor).into());
     Json::from_cbor(cbor).map_or_else(bytes, |json| (json.to_string(), json.to_value()))
 }

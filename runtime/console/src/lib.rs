@@ -51,6 +51,8 @@ pub mod verb;
 
 pub use command::{Command, Console};
 pub use connect::{Destination, issuer_of};
+#[doc(hidden)]
+pub use json::as_json as cbor_as_json;
 pub use line_reader::LineReader;
 pub use node::load_acl;
 pub use own_cluster::OwnCluster;

@@ -139,6 +139,9 @@ pub struct Discovery {
     pub again: Option<String>,
     /// The folder that explains a run of the file.
     pub folder: Option<String>,
+    /// The last events of the entities that the finding names, as lines of a report. The document leaves them to the folder.
+    #[serde(skip)]
+    pub entity_events: Option<String>,
     /// The size of the run that the file was made from.
     pub before: Option<Extent>,
     /// The size of the file, if it was shrunk.
@@ -240,6 +243,7 @@ impl Discovery {
             file: None,
             again: None,
             folder: None,
+            entity_events: None,
             before: None,
             after: None,
             note: None,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::capture::Captured;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
-use crate::history::Event;
+use crate::history::{EntityHistory, Event};
 use crate::run::session::{FaultRecord, Session, step_at};
 
 /// What explains a run. Times are counted from the run's start.
@@ -19,6 +19,8 @@ pub(crate) struct Artifacts {
     pub(crate) events: Vec<Event>,
     /// How many older events were dropped.
     pub(crate) forgotten: u64,
+    /// What the entities did.
+    pub(crate) entities: EntityHistory,
     /// The labels of processes.
     pub(crate) labels: BTreeMap<Pid, String>,
     /// The name of the node for each start of one.
@@ -76,6 +78,7 @@ impl Artifacts {
             files,
             events,
             forgotten,
+            entities: shared.recorder.entities.history(),
             labels: shared.registry.labels(),
             nodes: session.starts(),
             faults: faults.records().into_iter().map(with_counts).collect(),

@@ -187,6 +187,7 @@ impl ChildProcess {
             }
         }
         report.events.into_iter().for_each(|event| shared.add_event(event));
+        shared.recorder.entities.extend(report.entities);
         self.context.keys.extend(report.keys);
         {
             let mut state = self.state.lock();

@@ -174,6 +174,7 @@ fn start(
     }
     let clock = Arc::new(SystemClock);
     let recorder = Recorder::new(clock.clone(), instant_at(spec.started_ns), spec.settings.records);
+    recorder.entities.keep_for_reports();
     let recorder = Arc::new(recorder);
     // A program that has set a subscriber keeps it.
     let _set = subscriber(recorder.clone(), std::io::stderr).try_init();
@@ -302,6 +303,7 @@ impl Reporter<'_> {
         let counts = self.node.tap.as_ref().map(|tap| tap.counts()).unwrap_or_default();
         let report = Report {
             events: shared.recorder.take(),
+            entities: shared.recorder.entities.take(),
             keys: keys.take(),
             state: changed(&mut self.state, shared.export()),
             counts: changed(&mut self.counts, counts),

@@ -26,7 +26,7 @@ use super::contained::ToContainer;
 use crate::behaviour::{RegistryEntries, StateUpdate, TallyCounts};
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network};
-use crate::history::Event;
+use crate::history::{Event, TimedNote};
 use crate::world::backend::NodeLaunch;
 use crate::world::command::{NodeCommand, NodeReply};
 use crate::world::context::RunSettings;
@@ -131,6 +131,9 @@ pub(super) struct Report {
     pub(super) counts: Option<BTreeMap<Key, Counts>>,
     /// New events.
     pub(super) events: Vec<Event>,
+    /// New notes of entities.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) entities: Vec<TimedNote>,
     /// New secrets of connections.
     pub(super) keys: Vec<String>,
 }

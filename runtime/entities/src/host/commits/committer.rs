@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use regatta::instrument::entities::Commit as Stage;
 use regatta::{Context, fault_point, sometimes};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -13,6 +14,7 @@ use super::hints;
 use crate::entity::Event;
 use crate::host::Host;
 use crate::host::alarm;
+use crate::host::handlers::recording;
 use crate::host::health::findings::Concern;
 use crate::host::terms::job::{Outcome, Ticket};
 use crate::host::terms::term::Term;
@@ -81,6 +83,7 @@ async fn send(
         host.health.figures.commits.add((!batch.is_empty()).into());
         host.health.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
 
+        recording::commit_all(outcomes_of(&batch), || Stage::Sent);
         let begun = host.now();
         let writes = hints::writes_of(&batch);
         let result = match store.outbox() {
@@ -94,6 +97,10 @@ async fn send(
                 .flat_map(|group| &mut group.outcomes)
                 .for_each(|outcome| outcome.responder.set_committing(false));
             continue;
+        }
+
+        if let Err(error) = &result {
+            recording::commit_all(outcomes_of(&batch), || Stage::Failed(error.to_string()));
         }
 
         // A check that succeeds does not show that the store takes writes.
@@ -116,6 +123,10 @@ async fn send(
         batches.committed(&batch, now - begun, now);
         return batch.into_iter().for_each(|group| settle(is_accepted(&group.entity.term), group));
     }
+}
+
+fn outcomes_of(batch: &[Group]) -> impl Iterator<Item = &Outcome> {
+    batch.iter().flat_map(|group| &group.outcomes)
 }
 
 /// Refuses the changes of the entities that an error blames. Returns whether there are any.
@@ -147,6 +158,7 @@ fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
 
 fn refuse(group: Group) {
     let reason = group.entity.refusal().map_or("", |refusal| &refusal.reason);
+    recording::commit_all(&group.outcomes, || Stage::Refused(reason.to_owned()));
     group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Store(reason.to_owned())));
 }
 
@@ -195,10 +207,12 @@ fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
 
 fn settle(is_accepted: bool, group: Group) {
     if !is_accepted {
+        recording::commit_all(&group.outcomes, || Stage::Refused("the store has a newer owner".to_owned()));
         group.entity.term.end();
         return group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Moving));
     }
 
+    recording::commit_all(&group.outcomes, || Stage::Accepted);
     group.entity.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
     group.entity.uncommitted_rows.subtract(group.rows());
     group.outcomes.into_iter().for_each(Outcome::release);

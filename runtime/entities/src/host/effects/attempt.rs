@@ -13,6 +13,7 @@ use super::rate::wait_for_slot;
 use crate::entity::{AfterFailure, AnyEffect, EffectAttempt};
 use crate::host::Host;
 use crate::host::handlers::failure::{caught, shortened};
+use crate::host::handlers::recording;
 use crate::host::health::findings::Concern;
 use crate::host::outbox::state::{BACK_OFF_MAX, POLL_EVERY};
 use crate::host::shards::release::OUTCOME_TIME;
@@ -267,7 +268,10 @@ async fn outcome_of(host: &Arc<Host>, effect: &AnyEffect, mut stored: StoredEffe
         number: stored.attempts,
         after_failure: Arc::default(),
     };
-    let reason = match call(host, effect, &stored.request, attempt.clone()).await {
+    recording::attempt_began(host, effect.name, &stored, &attempt);
+    let result = call(host, effect, &stored.request, attempt.clone()).await;
+    recording::attempt_ended(host, &stored, &result);
+    let reason = match result {
         Ok(output) => {
             host.health.outbox_figures.effects.add(1);
             return Successor::of_result(stored, effect.name, Ok(output), host);

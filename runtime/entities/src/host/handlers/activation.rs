@@ -5,12 +5,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use regatta::instrument::entities::Commit;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use tracing::Instrument;
 
 use super::failure::failure;
 use super::live::{Live, Step};
+use super::recording;
 use super::timers::{TIMER_RETRY, wake};
 use crate::entity::Entity;
 use crate::host::health::findings::Concern;
@@ -76,7 +78,8 @@ struct Activated<E> {
 }
 
 impl<E: Entity> Handler for Activated<E> {
-    fn handle(&mut self, Job { work, responder, listed, was_queued, ticket }: Job) -> BoxFuture<'_, ()> {
+    fn handle(&mut self, Job { work, responder, listed, was_queued, mut ticket }: Job) -> BoxFuture<'_, ()> {
+        recording::job_began(&mut ticket);
         Box::pin(async move {
             let entity = &ticket.entity;
             let host = &entity.term.host;
@@ -130,9 +133,13 @@ fn conclude(
     listed: Option<Box<ListedCall>>,
 ) {
     let responder = listed.map_or(responder, |listed| listed.end());
+    if let Err(answer) = &stepped {
+        recording::refused(&ticket, answer);
+    }
     match stepped {
         // Nothing is left to commit or to publish.
         Ok(step) if ticket.entity.term.host.store().is_none() && step.events.is_empty() => {
+            recording::commit(&ticket, || Commit::Accepted);
             responder.answer(Answer::Reply(step.reply));
         }
         Ok(Step { reply, change, events, writes }) => {
@@ -173,18 +180,25 @@ async fn step<E: Entity>(
 
     let live = match live {
         Some(live) => live,
-        None => match Box::pin(load(entity)).await? {
-            None => live.insert(Live::new(term.floor_us.load(Ordering::SeqCst))),
-            Some(bytes) => match Record::decode(&bytes) {
-                Ok(record) => live.insert(Live::stored(record)),
-                Err(_) if matches!(work, Work::Delete) => {
-                    live.insert(Live::new(host.runtime.clock().unix_us()))
-                }
-                Err(why) => {
-                    return unreadable(entity, bytes, &why, !matches!(work, Work::Wake | Work::WakeInTurn));
-                }
-            },
-        },
+        None => {
+            let loaded = match Box::pin(load(entity)).await? {
+                None => Live::new(term.floor_us.load(Ordering::SeqCst)),
+                Some(bytes) => match Record::decode(&bytes) {
+                    Ok(record) => Live::stored(record),
+                    Err(_) if matches!(work, Work::Delete) => Live::new(host.runtime.clock().unix_us()),
+                    Err(why) => {
+                        return unreadable(
+                            entity,
+                            bytes,
+                            &why,
+                            !matches!(work, Work::Wake | Work::WakeInTurn),
+                        );
+                    }
+                },
+            };
+            recording::loaded(entity, &loaded.record);
+            live.insert(loaded)
+        }
     };
     match work {
         Work::Call(ref attempt) => live.call(entity, attempt).await,
@@ -242,6 +256,7 @@ fn pass_on(mut outcome: Outcome) {
         && !host.health.findings.has(Concern::Rival)
         && host.node.has_lease();
     if settings.store.is_none() || reads_on_lease {
+        recording::commit(ticket, || Commit::Accepted);
         return outcome.release();
     }
 

@@ -9,6 +9,7 @@ use tracing::Instrument;
 
 use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Origin, Step};
+use super::recording::{self, Handling};
 use super::resumed::is_for_build;
 use crate::entity::{Entity, StoredReply};
 use crate::host::health::findings::Concern;
@@ -210,6 +211,7 @@ async fn handle<E: Entity>(
     // Release 0.1.3 has stored no id.
     let id = notes.id.unwrap_or_else(|| term.host.new_work_id());
     let span = spans::of(&term.host, &entity.key, Activity::Message, message.cause.as_ref());
+    recording::began(entity, &live.record, Handling::Message { id, sender, body: &message.body });
     let handler = async {
         match &message.body {
             Body::Request { request, wants_reply } => {
@@ -224,7 +226,9 @@ async fn handle<E: Entity>(
             }
         }
     };
-    guarded(entity, handler).instrument(span).await
+    let result = guarded(entity, handler).instrument(span).await;
+    recording::ended(entity, &live.record, result.as_ref());
+    result
 }
 
 /// The message of a row, unless it waits for its retry or for an operator. That is reported.

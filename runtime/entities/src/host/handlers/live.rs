@@ -9,6 +9,7 @@ use super::discards::note_discards;
 use super::failure::{Undone, guarded};
 use super::known_ids::KnownIds;
 use super::outputs::{Source, check_room, check_timer_data, stage};
+use super::recording::{self, Handling};
 use super::versions::{blank_form, is_in, note_dropped_field, stored_form};
 use crate::entity::{Ending, Entity, EntityContext, Event, Output, StoredReply, StoredState};
 use crate::host::health::stuck::watched;
@@ -42,8 +43,8 @@ pub(crate) struct Handled {
     pub(crate) reply: Vec<u8>,
     /// Whether the record differs.
     pub(crate) has_changed: bool,
-    events: Vec<Event>,
-    writes: Vec<Write>,
+    pub(super) events: Vec<Event>,
+    pub(super) writes: Vec<Write>,
 }
 
 /// Where a request comes from.
@@ -77,20 +78,26 @@ impl<E: Entity> Live<E> {
         attempt: &Attempt,
     ) -> Result<Step, Answer> {
         let host = &entity.term.host;
+        recording::began(entity, &self.record, Handling::Call(attempt));
         let recall = self.record.requests.recall(attempt.id, attempt.is_retry);
         sometimes!(matches!(recall, Recall::Replied(_)), "a retry gets the reply that was stored");
         match recall {
             Recall::New => {}
-            Recall::Replied(reply) => return Ok(Step { reply: reply.to_vec(), ..Step::default() }),
+            Recall::Replied(reply) => {
+                recording::repeated(entity, reply);
+                return Ok(Step { reply: reply.to_vec(), ..Step::default() });
+            }
             Recall::Forgotten { horizon_us } => {
                 host.health.figures.forgotten.add(1);
                 return Err(Answer::Forgotten { horizon_us });
             }
         }
 
-        let Handled { reply, has_changed, events, writes } =
+        let result =
             guarded(entity, self.request(entity, &attempt.body, Origin::Caller(Source::Call(attempt.id))))
-                .await?;
+                .await;
+        recording::ended(entity, &self.record, result.as_ref());
+        let Handled { reply, has_changed, events, writes } = result?;
 
         // A retry is stored even if it has changed nothing, because the attempt before it may still arrive, and would.
         let is_stored = host.store().is_some()
@@ -315,7 +322,10 @@ impl<E: Entity> Live<E> {
     /// Deletes the record for an operator. That emits no event, so a mark tells the projections.
     pub(crate) fn delete(&mut self, entity: &ActiveEntity) -> Step {
         let term = &entity.term;
+        recording::began(entity, &self.record, Handling::Deletion);
         let mut step = Step { change: Some(self.expire(entity)), ..Step::default() };
+        recording::ended(entity, &self.record, Ok(&Handled { has_changed: true, ..Handled::default() }));
+
         term.host.health.findings.timers_changed(&entity.key);
         if !term.host.settings.outbox.projections.is_empty() {
             let mark = StoredEvent::of_mark(&Mark::Removed(Some(entity.key.to_string())), term.host.now_us());

@@ -9,6 +9,7 @@ mod known_ids;
 pub(crate) mod live;
 pub(crate) mod once;
 pub(crate) mod outputs;
+pub(crate) mod recording;
 pub(crate) mod resumed;
 pub(crate) mod same_request;
 pub(crate) mod timers;

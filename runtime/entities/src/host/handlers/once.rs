@@ -6,6 +6,7 @@ use super::failure::{failure, guarded};
 use super::known_ids::{KnownIds, read_committed};
 use super::live::{Live, Origin, Step};
 use super::outputs::Source;
+use super::recording::{self, Handling};
 use super::same_request::is_same_request;
 use crate::entity::Entity;
 use crate::error::Cause;
@@ -27,6 +28,7 @@ impl Once {
             return Err(Answer::Failed(Cause::BadId(self.id.len()).to_string()));
         }
 
+        recording::began(entity, &live.record, Handling::Once(&self));
         let today = StoredRequest::day(host.runtime.clock().unix_us());
         let digest = bytes_hash(&self.body);
         let key = StoredRequest::key(today, &entity.key, &self.id);
@@ -40,6 +42,7 @@ impl Once {
         let first = if may_be_repeat { self.recall(entity, today).await? } else { None };
         match first {
             Some(first) if first.digest == digest || self.is_repeat_of::<E>(&first) => {
+                recording::repeated(entity, &first.reply);
                 return Ok(Step { reply: first.reply, ..Step::default() });
             }
             Some(_) => {
@@ -56,7 +59,9 @@ impl Once {
         }
 
         let origin = Origin::Caller(Source::Once { id: &self.id, digest });
-        let mut handled = guarded(entity, live.request(entity, &self.body, origin)).await?;
+        let result = guarded(entity, live.request(entity, &self.body, origin)).await;
+        recording::ended(entity, &live.record, result.as_ref());
+        let mut handled = result?;
         let stored = StoredRequest {
             digest,
             reply: std::mem::take(&mut handled.reply),

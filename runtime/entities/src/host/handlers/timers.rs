@@ -9,6 +9,7 @@ use tracing::Instrument;
 use super::failure::{Undone, guarded};
 use super::live::{Handled, Live, Step, context};
 use super::outputs::{Source, check_room};
+use super::recording::{self, Handling};
 use crate::entity::Entity;
 use crate::host::alarm;
 use crate::host::health::findings::Concern;
@@ -173,6 +174,7 @@ async fn handle<E: Entity>(
 ) -> Result<Handled, Undone> {
     let host = &entity.term.host;
     let span = spans::of(host, &entity.key, Activity::Timer(name), live.record.timer_causes.get(name));
+    recording::began(entity, &live.record, Handling::Timer { id, name });
     let handler = async {
         let mut state = live.take_state(entity)?;
         let mut ctx = context(entity, &live.record);
@@ -184,7 +186,9 @@ async fn handle<E: Entity>(
         check_room(host, &ctx.outputs)?;
         live.finish(entity, state, &mut ctx, Source::Stored(id)).await
     };
-    guarded(entity, handler).instrument(span).await
+    let result = guarded(entity, handler).instrument(span).await;
+    recording::ended(entity, &live.record, result.as_ref());
+    result
 }
 
 fn put_off<E>(live: &mut Live<E>, entity: &ActiveEntity, name: &str, notes: TimerNotes, time: Duration) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::cancel::{address, chosen_effect, drop_messages, for_receivers};
 use super::editor::{Edited, Editor, IfBusy};
+use crate::host::handlers::recording;
 use crate::host::projections::status::{is_replaced, trouble_of};
 use crate::operation::{Done, Filter, Operation, OperationError, PendingProjection};
 use crate::outbox::{
@@ -36,6 +37,7 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     editor
         .commit(Some(Change { key: key.into(), record: None, due_us: None }), Vec::from_iter(add_mark))
         .await?;
+    recording::erased(host, key);
     host.health.findings.timers_changed(key);
     if !editor.has_tables() {
         host.health.outbox_figures.erased.add(1);

@@ -36,6 +36,8 @@ pub(crate) struct ActiveEntity {
     pub(crate) uncommitted_rows: Count,
     /// Whether a timer of it waits for its [turn](super::care::in_turn).
     pub(crate) awaits_turn: AtomicBool,
+    /// The number of its latest job, in a run that the harness records.
+    pub(crate) last_job: AtomicU32,
     refusal: OnceLock<Box<Refused>>,
 }
 
@@ -57,6 +59,7 @@ impl ActiveEntity {
             uncommitted: 0.into(),
             uncommitted_rows: Count::default(),
             awaits_turn: false.into(),
+            last_job: 0.into(),
             refusal: OnceLock::new(),
         }
     }
@@ -104,6 +107,8 @@ pub(crate) struct Ticket {
     pub(crate) entity: Arc<ActiveEntity>,
     pub(crate) bytes: usize,
     pub(crate) is_wake: bool,
+    /// The number of its job in a run that the harness records, or else 0.
+    pub(crate) job: u32,
     /// The `commit` span of a traced call, until the store has accepted its outcome.
     pub(crate) span: Option<Box<Span>>,
 }
@@ -111,7 +116,7 @@ pub(crate) struct Ticket {
 impl Ticket {
     pub(crate) fn new(entity: &Arc<ActiveEntity>, bytes: usize) -> Self {
         entity.jobs.fetch_add(1, Ordering::SeqCst);
-        let mut ticket = Self { entity: entity.clone(), bytes: 0, is_wake: false, span: None };
+        let mut ticket = Self { entity: entity.clone(), bytes: 0, is_wake: false, job: 0, span: None };
         ticket.grow(JOB_BYTES + bytes);
         ticket
     }

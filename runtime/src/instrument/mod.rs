@@ -3,7 +3,9 @@
 //!
 //! Without the feature `instrument`, which only the harness enables, each macro expands to code that is type-checked and
 //! never runs. With it, each place reports to the observer of its thread. A run sets that on the threads of its nodes,
-//! so runs in one program do not see each other.
+//! so runs in one program do not see each other. The notes of [`entities`] go to the same observer.
+
+pub mod entities;
 
 /// States a condition that holds whenever the code gets here. In a run of the harness, a violation fails the run, with
 /// this file and line; the process goes on.
@@ -186,6 +188,14 @@ mod on {
 
         /// Whether a `fault_point!` fires now.
         fn fires(&self, site: Site) -> bool;
+
+        /// Whether it wants the notes of entities.
+        fn records_entities(&self) -> bool {
+            false
+        }
+
+        /// Something has happened to an entity.
+        fn entity(&self, _note: super::entities::Note) {}
     }
 
     thread_local! {

@@ -3,6 +3,7 @@
 mod suite {
     pub(crate) mod conformance;
     pub(crate) mod inputs;
+    pub(crate) mod moments;
     pub(crate) mod ordinary;
     pub(crate) mod seeded;
     pub(crate) mod shop;
@@ -22,6 +23,7 @@ use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
 use suite::conformance::*;
 use suite::inputs::*;
+use suite::moments::*;
 use suite::ordinary::*;
 use suite::seeded::*;
 use suite::shop::*;
@@ -74,6 +76,13 @@ fn main() -> ExitCode {
         a_panic_in_a_task_is_a_finding_in_every_world,
         a_service_that_ends_its_program_fails_its_run_and_no_other,
         a_simulation_whose_program_ends_leaves_a_folder_that_replays,
+        waiting_for_a_moment_leaves_the_digest_as_it_is,
+        a_stop_at_a_moment_leaves_the_digest_as_it_is,
+        the_prompt_sees_the_cluster_as_it_is_at_its_moment,
+        a_run_waits_for_the_prompt_of_a_moment_and_can_be_given_up_there,
+        a_moment_that_is_wrong_or_never_comes_is_explained,
+        a_standstill_ends_a_run_before_its_moment_but_not_at_the_prompt,
+        a_replay_stops_at_a_moment_behind_its_timeout_and_is_the_same_run,
     ];
     let with_machines = trials![
         the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_the_kernel,
@@ -141,6 +150,7 @@ fn behaviours() -> Behaviours {
     suite::sockets::add(&mut behaviours);
     suite::inputs::add(&mut behaviours);
     suite::shutdown::add(&mut behaviours);
+    suite::moments::add(&mut behaviours);
     suite::seeded::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
     suite::waits::add(&mut behaviours);

@@ -13,12 +13,13 @@ use super::terminal::{Failure, Terminal};
 use crate::report::folder;
 use crate::report::kept::{self, Kept};
 use crate::report::terminal::Reporter;
-use crate::run::{DIGEST, Job, RunOptions};
+use crate::run::{DIGEST, Job, RunOptions, break_at};
 
 /// Why two digests differ.
 const OTHER_BUILD: &str = "another build stored the run, and digests repeat only within one build; \
     to look for the failure in this one, run the scenario with `--seeds`";
 const NOT_DETERMINISTIC: &str = "this build stored the run, so it should repeat";
+const AT_PROMPT: &str = "a command at the prompt can change the rest of the run";
 
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
@@ -32,6 +33,10 @@ pub struct Replay {
     /// Write a folder that explains the run into FOLDER, even if it passes.
     #[arg(long, value_name = "FOLDER")]
     report: Option<PathBuf>,
+    /// Stop and open a prompt: before a step (its id, its number from 1, or `end`), at a time (`1.5s`), before a strike
+    /// (`strike:2`), or when a condition holds.
+    #[arg(long, value_name = "MOMENT")]
+    break_at: Option<String>,
     #[command(flatten)]
     previous: PreviousArgs,
 }
@@ -60,6 +65,11 @@ impl Replay {
             with = format!(", with the planted bug `{bug}`");
         }
         options.previous = self.previous.open(manifest.previous.as_ref())?;
+        if let Some(place) = &self.break_at {
+            break_at(&mut options, &scenario, place, false).map_err(Failure::usage)?;
+            // The prompt must not be overwritten.
+            terminal.out.live = false;
+        }
         let (file, seed) = (&then.file, then.seed);
         let finding = then.findings.first().map_or("nothing", |finding| &finding.what);
         writeln!(
@@ -80,7 +90,7 @@ impl Replay {
             writeln!(terminal.err, "note: it ran at revision {before}, and this is {revision}");
         }
 
-        let twice = then.findings.iter().any(|finding| finding.what == DIGEST);
+        let twice = self.break_at.is_none() && then.findings.iter().any(|finding| finding.what == DIGEST);
         let job = Job { scenario: Arc::new(scenario), world, seed, twice };
         let width = job.scenario.full_title().chars().count();
         let mut reporter = Reporter::new(&mut terminal.out, width, 1, false);
@@ -101,10 +111,12 @@ impl Replay {
         };
         writeln!(terminal.out, "{digest}");
         if then.digest.is_some() && now.is_some() && then.digest != now {
-            let why = if manifest.is_of_this_build() {
-                format!("{NOT_DETERMINISTIC}; {}", report.why_it_differs())
-            } else {
+            let why = if !manifest.is_of_this_build() {
                 OTHER_BUILD.to_owned()
+            } else if self.break_at.is_some() {
+                AT_PROMPT.to_owned()
+            } else {
+                format!("{NOT_DETERMINISTIC}; {}", report.why_it_differs())
             };
             writeln!(terminal.err, "note: {why}");
         }

@@ -21,7 +21,7 @@ use super::{orphans, stdout};
 use crate::report::folder;
 use crate::report::json::{document, ending};
 use crate::report::terminal::Reporter;
-use crate::run::{self, Breakpoint, Job, Progress, RunOptions, RunReport, run_all};
+use crate::run::{self, Job, Progress, RunOptions, RunReport, run_all};
 use crate::world::{DockerOptions, runs_programs};
 
 /// The most runs of one command: all reports are kept until the end.
@@ -82,8 +82,9 @@ pub struct Run {
     /// Write the folders of runs that pass too.
     #[arg(long, conflicts_with_all = ["seeds", "repeat"], help_heading = "Reports")]
     explain: bool,
-    /// Stop before a step (its id, its number from 1, or `end`) and open a prompt.
-    #[arg(long, value_name = "STEP", conflicts_with_all = ["seeds", "repeat", "twice"], help_heading = "Control")]
+    /// Stop and open a prompt: before a step (its id, its number from 1, or `end`), at a time (`1.5s`), before a strike
+    /// (`strike:2`), or when a condition holds.
+    #[arg(long, value_name = "MOMENT", conflicts_with_all = ["seeds", "repeat", "twice"], help_heading = "Control")]
     break_at: Option<String>,
     /// Let `regatta attach` and `top` find the nodes, and print their addresses. Stops at `end` unless --break-at is given.
     #[arg(long, conflicts_with_all = ["seeds", "repeat", "twice", "in_turns"], help_heading = "Control")]
@@ -177,7 +178,7 @@ impl Run {
                 "--previous has no effect: no scenario has a node with `build = \"previous\"`",
             ));
         }
-        options.breakpoint = self.breakpoint(&selected).map_err(Failure::usage)?;
+        self.set_breakpoint(&selected, &mut options).map_err(Failure::usage)?;
         let jobs = self.jobs(&selected);
         let live = self
             .live
@@ -206,10 +207,14 @@ impl Run {
         Ok(exit::combine(codes))
     }
 
-    /// Where to stop for commands, if anywhere.
-    fn breakpoint(&self, selected: &[(Arc<Scenario>, World)]) -> Result<Option<Breakpoint>, String> {
-        let Some(step) = self.break_at.as_deref().or(self.attach.then_some(run::END)) else {
-            return Ok(None);
+    /// Sets where to stop for commands, if anywhere.
+    fn set_breakpoint(
+        &self,
+        selected: &[(Arc<Scenario>, World)],
+        options: &mut RunOptions,
+    ) -> Result<(), String> {
+        let Some(place) = self.break_at.as_deref().or(self.attach.then_some(run::END)) else {
+            return Ok(());
         };
         let [(scenario, world)] = selected else {
             let titles: Vec<_> = selected.iter().map(|(scenario, _)| scenario.full_title()).collect();
@@ -229,8 +234,7 @@ impl Run {
                 "only containers reach an overlay network; use --break-at for a prompt, or --keep".to_owned()
             );
         }
-        let before = run::find_step(scenario, step)?;
-        Ok(Some(Breakpoint { before, lists_nodes: self.attach }))
+        run::break_at(options, scenario, place, self.attach)
     }
 
     fn why_none(&self, deselected: &[Deselected]) -> String {

@@ -57,6 +57,9 @@ pub(crate) enum ContainerChange {
 /// A function that a backend calls for as long as it exists.
 pub(crate) type Hook = Weak<dyn Fn() + Send + Sync>;
 
+/// A function that a backend calls once.
+pub(crate) type Alarm = Box<dyn FnOnce() + Send>;
+
 /// Starts nodes.
 pub(crate) trait Backend: Send + Sync {
     /// Starts a node, without the scenario's processes.
@@ -69,6 +72,9 @@ pub(crate) trait Backend: Send + Sync {
 
     /// Calls `hook` after each poll of a task, if the backend has virtual time.
     fn between_tasks(&self, _hook: Hook) {}
+
+    /// Calls `alarm` when everything of the millisecond at `time` has happened, if the backend has virtual time.
+    fn when_idle_at(&self, _time: Duration, _alarm: Alarm) {}
 
     /// The nodes whose tasks of tokio keep a simulation busy. Blocks the thread for a moment.
     fn busy_tasks(&self) -> Vec<Busy> {

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 pub(crate) struct Pulse {
     beats: AtomicU64,
     is_resting: AtomicBool,
+    rests_for_good: AtomicBool,
 }
 
 impl Pulse {
@@ -29,8 +30,13 @@ impl Pulse {
         result
     }
 
+    /// Nothing counts as standing still from now on, because a person has taken over, perhaps with a debugger.
+    pub(crate) fn rest_for_good(&self) {
+        self.rests_for_good.store(true, Relaxed);
+    }
+
     /// Whether the run [rests](Self::rest).
     pub(crate) fn is_resting(&self) -> bool {
-        self.is_resting.load(Relaxed)
+        self.is_resting.load(Relaxed) || self.rests_for_good.load(Relaxed)
     }
 }

@@ -68,6 +68,7 @@ fn simulate(socket: RawFd, behaviours: &Behaviours, play: Play) -> io::Result<()
         time_factor: order.time_factor,
         standstill_max: order.standstill_max,
         breakpoint: order.breakpoint.map(|(before, lists_nodes)| Breakpoint { before, lists_nodes }),
+        moment: order.moment,
         live: order.live.map(inherited).transpose()?.map(|live| Arc::new(File::from(live))),
         stop: Some(stop_at_end_of(socket.try_clone()?)?),
         ..RunOptions::default()

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
-use crate::run::session::{FaultOrigin, FaultRecord};
+use crate::run::session::{FaultOrigin, FaultRecord, Moment};
 use crate::run::verdict::{Artifacts, RunReport};
 
 /// The scenario, and those options that a simulation reads.
@@ -33,6 +33,7 @@ pub(super) struct Order {
     pub(super) standstill_max: Option<Duration>,
     /// The fields of a `Breakpoint`.
     pub(super) breakpoint: Option<(usize, bool)>,
+    pub(super) moment: Option<Moment>,
     pub(super) live: Option<RawFd>,
     pub(super) are_panics_quiet: bool,
 }

@@ -18,7 +18,7 @@ use crate::platform;
 use crate::run::session::RunOptions;
 use crate::run::verdict::{EXITED, RunReport};
 
-/// Keeps the simulations in the process of the command, for a debugger or a profiler.
+/// Keeps the simulations in the process of the command, for a profiler, or a debugger that cannot attach.
 const ONE_PROCESS_VARIABLE: &str = "REGATTA_ONE_PROCESS";
 /// Variables that differ between hosts, and that libraries read without the user's doing. With backtraces, errors such as
 /// anyhow's allocate more, and print another text. The backtraces of panics still follow `RUST_BACKTRACE`.
@@ -83,6 +83,7 @@ fn order(options: &RunOptions, report: &RunReport) -> Order {
         time_factor: options.time_factor,
         standstill_max: options.standstill_max,
         breakpoint: options.breakpoint.map(|at| (at.before, at.lists_nodes)),
+        moment: options.moment.clone(),
         live: options.live.as_ref().map(|file| file.as_raw_fd()),
         are_panics_quiet: are_panics_quiet(),
     }

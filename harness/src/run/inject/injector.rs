@@ -1,7 +1,7 @@
 //! Starts and ends faults.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use regatta_scenario::document::Outcome;
@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use crate::fault::network::{Key, Pairs, Rule};
 use crate::history::EventKind;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
-use crate::world::{ContainerChange, NodeCommand, NodeError, index_of};
+use crate::world::{ContainerChange, NodeCommand, NodeError, Task, index_of};
 
 /// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
 const EXPIRES_AFTER: Duration = Duration::from_secs(2);
@@ -25,11 +25,20 @@ pub(crate) struct FaultInjector {
     pub(crate) striking: tokio::sync::Mutex<()>,
     /// Whether the nemeses are over.
     pub(crate) over: watch::Sender<bool>,
+    pub(crate) before_strike: OnceLock<BeforeStrike>,
 }
+
+/// Is told of each strike. The strike waits for the task that this returns.
+type BeforeStrike = Box<dyn Fn(&Fault) -> Option<Task<()>> + Send + Sync>;
 
 impl FaultInjector {
     pub(crate) fn new(session: Arc<Session>) -> Arc<Self> {
-        Arc::new(Self { session, striking: tokio::sync::Mutex::default(), over: watch::Sender::new(false) })
+        Arc::new(Self {
+            session,
+            striking: tokio::sync::Mutex::default(),
+            over: watch::Sender::new(false),
+            before_strike: OnceLock::new(),
+        })
     }
 
     /// Starts a fault. It is in effect when this returns, and ends by itself after its `hold`.

@@ -69,6 +69,9 @@ impl FaultInjector {
                 fault = due.unwrap_or(fault);
             }
 
+            if let Some(held) = self.before_strike.get().and_then(|tell| tell(&fault)) {
+                held.join().await;
+            }
             let _one = self.striking.lock().await;
             if *self.over.borrow() {
                 return;

@@ -1,8 +1,8 @@
 //! Observes the cluster during a run, and judges expectations and snapshots by what it observes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -49,7 +49,11 @@ pub(crate) struct Monitor {
     collect_for: Duration,
     state: Mutex<State>,
     latest: watch::Sender<Arc<Observation>>,
+    pub(crate) after_observation: OnceLock<AfterObservation>,
 }
+
+/// Is told of each observation once that is judged. It may observe again.
+type AfterObservation = Box<dyn Fn(&Observation) + Send + Sync>;
 
 /// Why a wait for a condition has failed.
 pub(crate) enum Unmet {
@@ -98,6 +102,7 @@ impl Monitor {
             collect_for: COLLECT_FOR * (nodes.saturating_mul(nodes) / PAIRS).max(1),
             state: Mutex::new(state),
             latest: watch::Sender::new(Arc::new(Observation::of([]))),
+            after_observation: OnceLock::new(),
             session,
         })
     }
@@ -131,7 +136,7 @@ impl Monitor {
 
     /// Observes the cluster now, judges the expectations, and takes the snapshots that are due.
     pub(crate) fn observe(&self) -> Arc<Observation> {
-        uncounted(|| {
+        let observation = uncounted(|| {
             // Locked until the observation is judged, so that observations are judged in order.
             let mut state = self.state.lock();
             let observation = self.look(&mut state);
@@ -154,7 +159,16 @@ impl Monitor {
             }
             self.latest.send_replace(observation.clone());
             observation
-        })
+        });
+        if let Some(tell) = self.after_observation.get() {
+            tell(&observation);
+        }
+        observation
+    }
+
+    /// The last observation.
+    pub(crate) fn latest(&self) -> Arc<Observation> {
+        self.latest.borrow().clone()
     }
 
     /// Takes an observation, and records what has changed since the last one.
@@ -182,7 +196,7 @@ impl Monitor {
     /// The variables that conditions use. The others are empty.
     fn observation(&self, state: &mut State) -> Arc<Observation> {
         if self.variables.is_empty() {
-            return self.latest.borrow().clone();
+            return self.latest();
         }
 
         let shared = &self.session.shared;

@@ -9,10 +9,12 @@ mod runner;
 mod shutdown;
 mod standstill;
 mod steps;
+mod stops;
 mod traffic;
 mod turns;
 mod upgrade;
 
+pub(crate) use prompt::break_at;
 pub use prompt::{END, find_step};
 pub(crate) use runner::ScenarioRunner;
 pub(crate) use standstill::{STANDSTILL, STANDSTILL_MIN};

@@ -14,30 +14,33 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use regatta::attach::Listing;
 use regatta_console::{Command, Console, LineReader};
-use regatta_scenario::condition::{Condition, Ids};
+use regatta_scenario::condition::Condition;
 use regatta_scenario::diagnostic::suggestion;
 use regatta_scenario::document::{Finding, Outcome};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::{Scenario, World, duration, files, load_fault, load_str, name_text, printable};
-use regatta_text::diagnostic::Lines;
 use regatta_text::{copied, indented};
 use serde_json::json;
 
 use super::attach;
 use crate::run::inject::FaultInjector;
 use crate::run::observe::Monitor;
-use crate::run::session::{Breakpoint, FaultOrigin, Session, finding};
+use crate::run::session::{
+    Breakpoint, FaultOrigin, Moment, RunOptions, Session, StepOutcome, condition_ids, explained, finding,
+};
+use crate::world::runs_programs;
 
 /// The name of the breakpoint after the last step.
 pub const END: &str = "end";
 
 /// The commands for runs, with their arguments, and what each does.
-const COMMANDS: [(&str, &str, &str); 8] = [
+const COMMANDS: [(&str, &str, &str); 9] = [
     ("eval", "CEL", "the value of an expression, and of its parts"),
     ("fault", "{ … }", "start a fault, as a step would: fault { partition = [[\"n1\"], [\"rest\"]] }"),
     ("heal", "", "end all faults and nemeses"),
     ("sleep", "TIME", "let time pass"),
     ("save", "FILE", "write the scenario, with the changes made here as steps"),
+    ("pid", "", "the OS process of the nodes, for a debugger"),
     ("step", "", "do this step, and stop before the next one"),
     ("go", "", "do all remaining steps"),
     ("quit", "", "end the run"),
@@ -60,6 +63,30 @@ pub fn find_step(scenario: &Scenario, wanted: &str) -> Result<usize, String> {
     })
 }
 
+/// Makes a run stop at the step or the moment that `text` names. A step comes first, whatever its id looks like.
+///
+/// # Errors
+/// If it names neither.
+pub(crate) fn break_at(
+    options: &mut RunOptions,
+    scenario: &Scenario,
+    text: &str,
+    lists_nodes: bool,
+) -> Result<(), String> {
+    let before = match find_step(scenario, text) {
+        Ok(index) => index,
+        Err(no_step) => {
+            let others =
+                "--break-at also takes a time such as `1.5s`, a strike such as `strike:2`, or a condition";
+            options.moment =
+                Some(Moment::read(scenario, text)?.ok_or_else(|| format!("{no_step}\n{others}"))?);
+            scenario.steps.len()
+        }
+    };
+    options.breakpoint = Some(Breakpoint { before, lists_nodes });
+    Ok(())
+}
+
 /// The prompt of one run.
 pub(super) struct Prompt {
     session: Arc<Session>,
@@ -68,6 +95,9 @@ pub(super) struct Prompt {
     breakpoint: Breakpoint,
     /// Whether the run stops before the next step too.
     stops_next: bool,
+    /// Whether the names of processes are completed. Asking a node for them changes a simulation, so at a moment that waits
+    /// until a command has asked a node too.
+    completes_names: bool,
     console: Console,
     reader: Arc<Mutex<LineReader>>,
     listings: BTreeMap<SocketAddr, Option<Listing>>,
@@ -99,6 +129,7 @@ impl Prompt {
             injector: injector.clone(),
             breakpoint,
             stops_next: false,
+            completes_names: session.options.moment.is_none(),
             console: attach::console(&session, &session.scenario.nodes[0].name),
             reader: Arc::new(Mutex::new(LineReader::new(&COMMANDS.map(|(name, ..)| name)))),
             listings: BTreeMap::new(),
@@ -131,7 +162,8 @@ impl Prompt {
             self.list_nodes();
         }
         let asked = std::mem::take(&mut self.stops_next);
-        if self.breakpoint.before != index && !asked {
+        let is_here = self.breakpoint.before == index && self.session.options.moment.is_none();
+        if !is_here && !asked {
             return true;
         }
         let session = self.session.clone();
@@ -148,10 +180,35 @@ impl Prompt {
         let at_s = points.now().saturating_sub(points.first_step().unwrap_or_default()).as_secs_f64();
         (self.index, self.accounted) = (index, points.now());
         say(&format!("held {place}, {at_s:.3} s after the first; `help` lists the commands"));
+        self.converse(&place, step.map(|step| step.line)).await
+    }
 
+    /// Stops at a moment, which `what` describes ahead of its time. Returns whether the run goes on.
+    pub(super) async fn stop_now(&mut self, what: &str) -> bool {
+        if self.breakpoint.lists_nodes {
+            self.list_nodes();
+        }
+        let session = self.session.clone();
+        let steps = &session.scenario.steps;
+        let running =
+            session.results.lock().steps.iter().position(|step| step.outcome == StepOutcome::Running);
+        let within = running.map_or_else(String::new, |at| {
+            format!(", in step {} of {}, `{}`", at + 1, steps.len(), steps[at].verb)
+        });
+        // Rounded down, so that it is the millisecond that was asked for.
+        let at_s = session.points.now().as_millis() as f64 / 1e3;
+        let place = format!("{what}{at_s:.3} s into the run{within}");
+
+        say(&format!("held {place}; `help` lists the commands"));
+        self.converse(&place, running.map(|at| steps[at].line)).await
+    }
+
+    /// Reads and does commands. Returns whether the run goes on.
+    async fn converse(&mut self, place: &str, line: Option<usize>) -> bool {
+        let session = self.session.clone();
         let give_up = || {
             let found = finding(Outcome::Interrupted, "prompt", format!("given up {place}"));
-            session.find(Finding { line: step.map(|step| step.line), ..found });
+            session.find(Finding { line, ..found });
             false
         };
         while let Some(line) = self.ask().await {
@@ -166,7 +223,7 @@ impl Prompt {
         if session.options.is_stopped() {
             return give_up();
         }
-        self.account(points.now());
+        self.account(session.points.now());
         true
     }
 
@@ -174,7 +231,8 @@ impl Prompt {
     async fn ask(&self) -> Option<String> {
         let (reader, node) = (self.reader.clone(), self.console.node.clone());
         let is_by_hand = reader.lock().is_by_hand();
-        let names = if is_by_hand { self.console.names("").await } else { Vec::new() };
+        let names =
+            if is_by_hand && self.completes_names { self.console.names("").await } else { Vec::new() };
         let session = self.session.clone();
         let is_stopped = move || session.options.is_stopped();
         let read = move || reader.lock().read_unless(&node, Box::new(move |_| names.clone()), is_stopped);
@@ -214,6 +272,7 @@ impl Prompt {
                 self.note_step(begun, format!("sleep = {}", json!(rest)));
                 String::new()
             }
+            "pid" => self.pid()?,
             "save" => self.save(rest)?,
             _ => self.attach_command(line, begun).await,
         }))
@@ -224,6 +283,7 @@ impl Prompt {
             Ok(command) => command,
             Err(text) => return text,
         };
+        self.completes_names = true;
         let response = self.console.run(&command).await;
         if command.changes_nodes() {
             // A call that has timed out has still happened.
@@ -261,7 +321,18 @@ impl Prompt {
         }
     }
 
+    fn pid(&self) -> Result<String, String> {
+        if runs_programs(self.session.world) {
+            return Err("each node has an OS process of its own here; debug in `sim` or `inproc`".to_owned());
+        }
+        let pid = std::process::id();
+        Ok(format!("the nodes run in OS process {pid}; in another terminal: rust-gdb -p {pid}"))
+    }
+
     fn save(&mut self, file: &str) -> Result<String, String> {
+        if self.session.options.moment.is_some() {
+            return Err("`save` writes what you did as steps, so it needs --break-at with a step".to_owned());
+        }
         if file.is_empty() || Path::new(file).exists() {
             return Err("`save` needs the name of a file that does not exist yet".to_owned());
         }
@@ -275,18 +346,8 @@ impl Prompt {
     }
 
     fn evaluate(&self, source: &str) -> Result<String, String> {
-        let scenario = &self.session.scenario;
-        let ids = Ids {
-            steps: scenario.steps.iter().filter_map(|step| step.id.clone()).collect(),
-            faults: scenario.fault_ids().into_iter().map(str::to_owned).collect(),
-            loads: scenario.loads.iter().map(|load| load.id.clone()).collect(),
-            labels: None,
-        };
-        let expression = Condition::compile_value(source, &ids).map_err(|errors| {
-            let lines = Lines::new(source);
-            let texts = errors.iter().map(|error| lines.explained(error));
-            texts.collect::<Vec<_>>().join("\n")
-        })?;
+        let expression = Condition::compile_value(source, &condition_ids(&self.session.scenario))
+            .map_err(|problems| explained(source, &problems))?;
         Ok(expression.explain(&self.monitor.observe()).to_string())
     }
 
@@ -316,7 +377,7 @@ fn help() -> String {
     )
 }
 
-fn say(text: &str) {
+pub(super) fn say(text: &str) {
     // The run goes on if nothing can be written.
     let _ = printable(text).lines().try_for_each(|line| writeln!(io::stdout(), "{line}"));
 }

@@ -13,7 +13,7 @@ use regatta_scenario::model::{Point, StartMode, Step, Tolerance};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::prompt::Prompt;
+use super::stops::Stops;
 use super::upgrade::judge_builds;
 use crate::history::EventKind;
 use crate::run::inject::FaultInjector;
@@ -28,7 +28,7 @@ use crate::system;
 use crate::world::{Cause, KeptNode, NodeCommand, NodeHandle, Task, runs_programs};
 
 /// The timeout of a run that waits for a person or for other runs.
-const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
+pub(super) const TIMEOUT_INTERACTIVE: Duration = Duration::from_secs(24 * 3600);
 /// How long the nodes may take to stop after a run.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 /// The finding about what is left after that.
@@ -39,6 +39,7 @@ pub(crate) struct ScenarioRunner {
     pub(crate) session: Arc<Session>,
     pub(super) monitor: Arc<Monitor>,
     pub(super) injector: Arc<FaultInjector>,
+    stops: Arc<Stops>,
     /// The next sequence number from each process to another. A process that was restarted begins anew.
     pub(super) sequences: Mutex<HashMap<(Pid, Pid), u64>>,
     /// Held by the load that has its turn.
@@ -59,9 +60,12 @@ pub(super) enum Stage {
 
 impl ScenarioRunner {
     pub(crate) fn new(session: Arc<Session>) -> Arc<Self> {
+        let monitor = Monitor::new(session.clone());
+        let injector = FaultInjector::new(session.clone());
         Arc::new(Self {
-            monitor: Monitor::new(session.clone()),
-            injector: FaultInjector::new(session.clone()),
+            stops: Stops::new(&monitor, &injector),
+            monitor,
+            injector,
             session,
             sequences: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
@@ -72,13 +76,18 @@ impl ScenarioRunner {
     /// Plays the scenario to its end, and completes the report.
     pub(crate) async fn play(self: Arc<Self>, mut report: RunReport) -> RunReport {
         let Session { scenario, options, cluster, results, .. } = &*self.session;
-        let waits =
-            options.breakpoint.is_some() || options.turns.is_some() && self.session.world != World::Sim;
+        let waits = if self.session.world == World::Sim {
+            // A moment may lie behind the timeout, so that has to come as it does without a breakpoint.
+            options.breakpoint.is_some() && options.moment.is_none()
+        } else {
+            options.breakpoint.is_some() || options.turns.is_some()
+        };
         let within = if waits { TIMEOUT_INTERACTIVE } else { scenario.timeout };
         let observing = self.session.cluster.spawn(self.monitor.clone().watch());
         let nemeses: Vec<Task<()>> = (0..scenario.nemeses.len())
             .map(|index| self.session.cluster.spawn(self.injector.clone().nemesis(index)))
             .collect();
+        self.stops.start();
         let played = tokio::select! {
             biased;
             () = stopped(options.stop.clone()) => {
@@ -87,10 +96,11 @@ impl ScenarioRunner {
                 report.findings = std::mem::take(&mut results.lock().findings);
                 (report.exits, report.exits_left_out) = self.session.exits();
                 report.waits = self.monitor.waits();
+                self.stops.close(&self.monitor).await;
                 cluster.abandon();
                 return report;
             }
-            played = timeout(within, self.play_steps()) => played,
+            played = self.stops.limit(within, self.play_steps()) => played,
         };
         self.injector.over.send_replace(true);
         let lifted = timeout(STOP_WITHIN, async {
@@ -112,11 +122,12 @@ impl ScenarioRunner {
         }
         let has_failed = || self.session.has_findings() || failed_service(&self.session).is_some();
         if let Some(within) = scenario.calm.filter(|_| !has_failed()) {
-            self.calm(within).await;
+            self.stops.during(self.calm(within)).await;
         }
         if !has_failed() {
-            self.rest().await;
+            self.stops.during(self.rest()).await;
         }
+        self.stops.close(&self.monitor).await;
         observing.abort();
         let until = self.session.points.now();
         let blocked = self.collect_reports().await;
@@ -288,12 +299,8 @@ impl ScenarioRunner {
                 }));
             }
         }
-        let mut prompt = Prompt::new(&self.monitor, &self.injector);
         for index in 0..=scenario.steps.len() {
-            let goes_on = match &mut prompt {
-                Some(prompt) => prompt.stop_before(index).await,
-                None => true,
-            };
+            let goes_on = self.stops.before_step(index).await;
             let done = match scenario.steps.get(index) {
                 _ if !goes_on => false,
                 Some(step) => self.play_step(index, step).await,
@@ -348,7 +355,7 @@ impl ScenarioRunner {
 }
 
 /// Waits until the run is stopped from outside; forever if that cannot happen.
-async fn stopped(stop: Option<watch::Receiver<bool>>) {
+pub(super) async fn stopped(stop: Option<watch::Receiver<bool>>) {
     if let Some(mut stop) = stop
         && stop.wait_for(|stop| *stop).await.is_ok()
     {

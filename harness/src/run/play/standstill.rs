@@ -42,8 +42,9 @@ impl ScenarioRunner {
         let of_scenario = scenario.timeout.max(STANDSTILL_MIN).saturating_mul(factor);
 
         match options.breakpoint {
-            Some(_) => Duration::MAX,
-            None => options.standstill_max.unwrap_or(of_scenario),
+            // A simulation is watched until it has reached its moment, which a standstill would keep it from.
+            Some(_) if options.moment.is_none() || *world != World::Sim => Duration::MAX,
+            _ => options.standstill_max.unwrap_or(of_scenario),
         }
     }
 

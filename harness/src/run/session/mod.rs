@@ -3,6 +3,7 @@
 pub(super) mod command;
 mod error;
 mod faults;
+mod moment;
 mod options;
 mod points;
 mod state;
@@ -10,6 +11,8 @@ mod step;
 
 pub(crate) use error::StepError;
 pub(crate) use faults::{FaultOrigin, FaultRecord};
+pub use moment::Moment;
+pub(crate) use moment::{condition_ids, explained};
 pub use options::{Breakpoint, RunOptions};
 pub(crate) use state::{Session, finding, step_at};
 pub(crate) use step::StepOutcome;

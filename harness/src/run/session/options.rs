@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::moment::Moment;
 use crate::behaviour::Behaviours;
 use crate::world::{DockerOptions, PreviousBuild};
 
@@ -49,6 +50,8 @@ pub struct RunOptions {
     pub standstill_max: Option<Duration>,
     /// Where the run stops for commands. It has no timeout then.
     pub breakpoint: Option<Breakpoint>,
+    /// With a `breakpoint`: the run stops at this moment, and not before the step. A simulation then keeps its timeout.
+    pub moment: Option<Moment>,
     /// Where the run asks for each turn, if it takes turns with others that measure. It gets them on the standard
     /// input. It has no timeout then, and cannot be simulated.
     pub turns: Option<Arc<std::fs::File>>,

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -12,7 +13,7 @@ use regatta_scenario::model::Build;
 
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network, NodeIndex, own_rules};
-use crate::world::backend::{Backend, Capture, Hook, NodeHandle};
+use crate::world::backend::{Alarm, Backend, Capture, Hook, NodeHandle};
 use crate::world::busy::{self, Busy};
 use crate::world::command::NodeCommand;
 use crate::world::context::RunContext;
@@ -208,6 +209,11 @@ impl Cluster {
     /// See [`Backend::between_tasks`].
     pub(crate) fn between_tasks(&self, hook: Hook) {
         self.backend.between_tasks(hook);
+    }
+
+    /// See [`Backend::when_idle_at`].
+    pub(crate) fn when_idle_at(&self, time: Duration, alarm: Alarm) {
+        self.backend.when_idle_at(time, alarm);
     }
 
     /// Removes a node that is about to end.

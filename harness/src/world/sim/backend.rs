@@ -33,7 +33,7 @@ use crate::load::SocketCounts;
 use crate::sockets::address_of;
 use crate::system::Escape;
 use crate::world::agent::{Agent, NodePlatform};
-use crate::world::backend::{Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
+use crate::world::backend::{Alarm, Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
 use crate::world::busy::{self, Busy};
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply};
@@ -141,6 +141,10 @@ impl Backend for SimBackend {
 
     fn between_tasks(&self, hook: Hook) {
         self.sim.executor.between_tasks.get_or_init(|| hook);
+    }
+
+    fn when_idle_at(&self, time: Duration, alarm: Alarm) {
+        self.sim.set_alarm(time, alarm);
     }
 
     fn busy_tasks(&self) -> Vec<Busy> {

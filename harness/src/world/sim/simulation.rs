@@ -25,6 +25,7 @@ use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
 use crate::sockets::{Output, Remark};
 use crate::system;
+use crate::world::backend::Alarm;
 use crate::world::pulse::Pulse;
 
 /// How much time passes with each turn of the executor. Events and timers wait until no task is ready, though.
@@ -44,6 +45,8 @@ pub(crate) struct Sim {
     pub(super) queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
     pub(super) system: Arc<SimSystem>,
+    /// With its tick. It is neither a task nor an event, so it changes nothing in the run.
+    alarm: Mutex<Option<(u64, Alarm)>>,
 }
 
 impl Sim {
@@ -64,6 +67,7 @@ impl Sim {
             queue: Mutex::default(),
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
             system,
+            alarm: Mutex::default(),
         })
     }
 
@@ -82,6 +86,12 @@ impl Sim {
         let remarks = self.system.with_sockets(|sockets| sockets.stack.remarks.notes(&sockets.stack.hosts));
         let escapes = self.system.escaped().notes();
         [escapes, remarks, self.machines.notes()].concat()
+    }
+
+    /// Calls `alarm` before time passes beyond the tick that holds `time`.
+    pub(super) fn set_alarm(&self, time: Duration, alarm: Alarm) {
+        let at_ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        *self.alarm.lock() = Some((at_ns / TICK_NS * TICK_NS, alarm));
     }
 
     /// Makes [`run`](Self::run) return as soon as the task that it polls yields. Any thread may call this.
@@ -188,7 +198,9 @@ impl Sim {
                 let Step::Wait(event_ns) = self.step(driver.tick_ns, driver.pulse) else { continue };
                 // The timers that their code has set must be known before time passes.
                 if !self.machines.wake_touched() {
-                    self.wait(event_ns.into_iter().chain(self.machines.next_ns()).min()).await;
+                    let alarm_ns = self.ring_if_due(driver.tick_ns);
+                    self.wait([event_ns, self.machines.next_ns(), alarm_ns].into_iter().flatten().min())
+                        .await;
                     self.begin_tick(driver);
                 }
             }
@@ -201,6 +213,17 @@ impl Sim {
             }
         }
         Pause::End(None)
+    }
+
+    /// Calls the alarm if this is its tick. Returns its tick if that is still to come.
+    fn ring_if_due(&self, tick_ns: u64) -> Option<u64> {
+        let mut set = self.alarm.lock();
+        let Some((_, alarm)) = set.take_if(|(at_ns, _)| *at_ns <= tick_ns) else {
+            return set.as_ref().map(|(at_ns, _)| *at_ns);
+        };
+        drop(set);
+        alarm();
+        None
     }
 
     /// Lets time pass until this tick, or until an earlier timer of the harness or another thread has brought work.

@@ -1,6 +1,7 @@
 //! A suite as `cargo test` and nextest call it. The tests start this program again, and it is the suite then.
 
 mod suite {
+    pub(crate) mod clients;
     pub(crate) mod conformance;
     pub(crate) mod inputs;
     pub(crate) mod moments;
@@ -21,6 +22,7 @@ use regatta::{Received, always, fault_point};
 use regatta_harness::behaviour::message::{self, Kind, Message};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Inbox, Setup};
 use regatta_harness::linear;
+use suite::clients::*;
 use suite::conformance::*;
 use suite::inputs::*;
 use suite::moments::*;
@@ -114,6 +116,8 @@ fn main() -> ExitCode {
         seeded_tasks_find_races_that_first_in_first_out_never_does,
         shrink_keeps_only_the_seeded_choice_that_a_failure_needs,
         the_latency_of_the_disk_follows_the_file,
+        a_client_keeps_its_connection_until_an_operation_times_out_or_its_node_crashes,
+        a_main_fails_its_run_with_an_error_or_an_exit_code,
         explore_draws_arguments_aims_at_writes_and_finds_a_service_that_stays_down,
     ];
     let has_machines = cfg!(all(target_os = "linux", not(regatta_portable)));
@@ -146,6 +150,7 @@ fn behaviours() -> Behaviours {
         tokio::spawn(std::future::pending::<()>());
     });
     suite::ordinary::add(&mut behaviours);
+    suite::clients::add(&mut behaviours);
     suite::conformance::add(&mut behaviours);
     suite::sockets::add(&mut behaviours);
     suite::inputs::add(&mut behaviours);

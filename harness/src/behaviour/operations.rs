@@ -17,6 +17,7 @@ use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
 use super::behaviours::Behaviours;
+use super::client_state::ClientState;
 use super::inbox::Inbox;
 use super::setup::Setup;
 use crate::history::{ClientEvent, Digest, Linearizability, OPERATIONS_OF};
@@ -34,6 +35,8 @@ pub struct Client {
     pub setup: Setup,
     /// A number that no other operation of the run has, for requests that are sent more than once.
     pub id: u64,
+    /// What this client keeps between its operations, such as a connection.
+    pub state: ClientState,
 }
 
 /// Why an operation has no answer. `?` converts the errors of the runtime and of sockets, by whether they say that it may have happened.
@@ -179,6 +182,7 @@ impl<G: Send + Sync + 'static, P: Send + Sync + 'static> Workload<G, P> {
         I: Serialize + Send + 'static,
         O: Serialize + 'static,
     {
+        let state = ClientState::new();
         // A client that is restarted with its node does not repeat itself.
         let mut random =
             Random::apart(setup.seed, &format!("client {} {}", setup.label, setup.starts_before));
@@ -194,7 +198,7 @@ impl<G: Send + Sync + 'static, P: Send + Sync + 'static> Workload<G, P> {
             let options =
                 SpawnOptions { label: Some(format!("{}/operation", setup.label)), ..SpawnOptions::default() };
             let draws = Random::new(random.next_u64());
-            let operation = |context| self.clone().operate(context, setup.clone(), draws);
+            let operation = |context| self.clone().operate(context, setup.clone(), state.share(), draws);
             let process = inbox.context.runtime().spawn_with(options, operation);
             if let ExitReason::Panic(message) = process.join().await {
                 setup.record(&self.kind, &ClientEvent::<(), ()>::Panicked(message.to_string()));
@@ -204,8 +208,13 @@ impl<G: Send + Sync + 'static, P: Send + Sync + 'static> Workload<G, P> {
         while inbox.next().await.is_some() {}
     }
 
-    async fn operate<I, O, F>(self: Arc<Self>, context: Context, setup: Setup, mut random: Random)
-    where
+    async fn operate<I, O, F>(
+        self: Arc<Self>,
+        context: Context,
+        setup: Setup,
+        state: ClientState,
+        mut random: Random,
+    ) where
         G: Fn(&mut Random) -> I,
         P: Fn(Client, I) -> F,
         F: Future<Output = Result<O, Failure>>,
@@ -219,7 +228,7 @@ impl<G: Send + Sync + 'static, P: Send + Sync + 'static> Workload<G, P> {
 
         let input = (self.generate)(&mut random);
         setup.record(&self.kind, &ClientEvent::<_, ()>::Invoked(id, &input));
-        let performed = (self.perform)(Client { context, setup: setup.clone(), id }, input);
+        let performed = (self.perform)(Client { context, setup: setup.clone(), id, state }, input);
 
         let end: ClientEvent<(), O> = match timeout(patience(&setup), performed).await {
             Ok(Ok(output)) => ClientEvent::Answered(id, output),

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
+use std::process::ExitCode;
 
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 
 use super::behaviours::Behaviours;
@@ -29,6 +31,34 @@ pub struct Host {
     ///
     /// After the fault `disconnect`, the node has a new address, but this is still the old one.
     pub ip: IpAddr,
+}
+
+/// What the function of [`Behaviours::add_main`] may return: `()`, an [`ExitCode`], or a `Result` of those.
+pub trait MainOutput {
+    /// Whether the service has succeeded.
+    ///
+    /// # Errors
+    /// Why the service has failed.
+    fn into_result(self) -> Result<(), String>;
+}
+
+impl MainOutput for () {
+    fn into_result(self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+impl MainOutput for ExitCode {
+    fn into_result(self) -> Result<(), String> {
+        if self == Self::SUCCESS { Ok(()) } else { Err(format!("it has returned {self:?}")) }
+    }
+}
+
+impl<T: MainOutput, E: Display> MainOutput for Result<T, E> {
+    fn into_result(self) -> Result<(), String> {
+        // With this flag, anyhow and eyre write the causes too.
+        self.map_err(|error| format!("{error:#}"))?.into_result()
+    }
 }
 
 /// The states that one start of a node reports.
@@ -86,6 +116,26 @@ impl Behaviours {
             }
         });
         self.services.insert(name);
+    }
+
+    /// Like [`add_service`](Self::add_service), for a function that was the body of `main`, and may return no `Result`.
+    ///
+    /// ```
+    /// use regatta_harness::behaviour::Behaviours;
+    /// use tokio::net::TcpListener;
+    ///
+    /// async fn run() {
+    ///     let listener = TcpListener::bind("0.0.0.0:3000").await.expect("the port is free");
+    ///     axum::serve(listener, axum::Router::new()).await.expect("it serves");
+    /// }
+    ///
+    /// Behaviours::default().add_main("web", |_setup| run());
+    /// ```
+    pub fn add_main<F>(&mut self, name: impl Into<String>, run: impl Fn(Setup) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output: MainOutput> + Send + 'static,
+    {
+        self.add_service(name, move |setup| run(setup).map(MainOutput::into_result));
     }
 }
 

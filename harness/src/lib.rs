@@ -6,7 +6,7 @@
 //!
 //! # A suite
 //!
-//! A suite is a test target without the standard harness:
+//! A suite is a test target without the standard harness. The command `regatta init` adds one to a crate:
 //!
 //! ```toml
 //! [[test]]

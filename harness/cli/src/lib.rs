@@ -2,8 +2,8 @@
 //!
 //! `run`, `check`, `replay`, `shrink` and `explore` are those of every suite ([`regatta_harness::cli`]); in a project with a suite, the
 //! suite itself carries them out (`hand_over`). `bench` and `gate` compare many runs. `linear` checks linearizability.
-//! `new` writes a service to start from. `node`, `attach` and `top` come from [`regatta_console`], and `secret`, `ca` and `acl`
-//! from [`regatta_ctl`]. `compat` keeps the command lines of earlier releases working.
+//! `new` writes a service to start from, and `init` adds a suite to an existing crate. `node`, `attach` and `top` come from
+//! [`regatta_console`], and `secret`, `ca` and `acl` from [`regatta_ctl`]. `compat` keeps the command lines of earlier releases working.
 //!
 //! A benchmark or a build script can call the command without starting a program:
 //!
@@ -17,9 +17,11 @@ mod compat;
 mod completions;
 mod gate;
 mod hand_over;
+mod init;
 mod linear;
 mod new;
 mod output;
+mod source;
 
 use std::ffi::OsString;
 
@@ -45,6 +47,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Verb {
     New(new::NewArgs),
+    Init(init::InitArgs),
     #[command(flatten)]
     Suite(regatta_harness::cli::Verb),
     Explore(regatta_harness::cli::Explore),
@@ -95,6 +98,7 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),
             Verb::New(new) => return new.run(terminal),
+            Verb::Init(init) => return init.run(&cli.choice, terminal),
             Verb::Linear(linear) => return linear.run(terminal),
             Verb::Node(node) => return node.run(),
             Verb::Attach(attach) => return attach.run(),

@@ -16,6 +16,7 @@ mod exports;
 mod files;
 mod folder;
 mod forget;
+mod init;
 mod linear;
 mod manual;
 mod missing;

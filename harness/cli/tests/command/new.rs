@@ -53,6 +53,22 @@ fn the_crate_is_formatted_whatever_its_name() {
 }
 
 #[test]
+fn a_minimal_crate_has_its_name_and_is_formatted() {
+    let folder = tempfile::tempdir().expect("a folder");
+    for name in ["a", "tea-room", &"z".repeat(40)] {
+        let (code, output) = new(folder.path(), &[name, "--minimal"]);
+        assert!(code == Some(0) && output.contains("\n    cargo run "), "{output}");
+
+        let made = folder.path().join(name);
+        assert!(read(&made, "src/main.rs").contains(&format!("use {}::", name.replace('-', "_"))));
+        let mut rustfmt = Command::new("rustfmt");
+        rustfmt.args(["--check", "--edition=2024", "src/lib.rs", "src/main.rs", "tests/scenarios.rs"]);
+        let output = rustfmt.current_dir(made).output().expect("rustfmt is installed");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
+    }
+}
+
+#[test]
 fn a_git_url_is_kept_as_it_is() {
     let folder = tempfile::tempdir().expect("a folder");
     let url = "file:///shop/\"regatta\"";

@@ -1,7 +1,34 @@
-//! Where a new crate gets Regatta from.
+//! Where a user's crate gets Regatta from, for `new` and `init`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+#[derive(Debug, Args)]
+pub(super) struct SourceArgs {
+    /// Depend on Regatta in this git repository.
+    #[arg(long, value_name = "URL", value_parser = url)]
+    git: Option<String>,
+    /// Depend on Regatta in this clone.
+    #[arg(long, value_name = "FOLDER", conflicts_with = "git", value_parser = regatta_console::arguments::path())]
+    path: Option<PathBuf>,
+}
+
+impl SourceArgs {
+    pub(super) const fn is_given(&self) -> bool {
+        self.git.is_some() || self.path.is_some()
+    }
+
+    /// The source that the options name, or else that of this command.
+    pub(super) fn source(&self) -> Result<Source, String> {
+        match (&self.git, &self.path) {
+            (Some(url), _) => Ok(Source::Git { url: url.clone(), revision: None }),
+            (None, Some(path)) => Source::clone_at(path),
+            (None, None) => Source::of_this_command(),
+        }
+    }
+}
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Source {
@@ -16,7 +43,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    pub(super) fn clone_at(path: &Path) -> Result<Self, String> {
+    fn clone_at(path: &Path) -> Result<Self, String> {
         let shown = regatta_text::name_text(path);
         let folder = fs::canonicalize(path).map_err(|error| format!("{shown}: {error}"))?;
         if !folder.join("runtime/entities/Cargo.toml").is_file() {
@@ -31,7 +58,7 @@ impl Source {
 
     /// The registry, if this program was built from a package. Otherwise the repository that `cargo install` has noted for it,
     /// or the folder in which it was built.
-    pub(super) fn of_this_command() -> Result<Self, String> {
+    fn of_this_command() -> Result<Self, String> {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
         if is_unpacked(folder) {
             return Ok(Self::Registry);
@@ -75,9 +102,9 @@ impl Source {
         fs::read(Path::new(root).join("Cargo.lock")).ok()
     }
 
-    fn dependency(&self, folder: &str) -> String {
-        // Without control characters, a string of JSON is one of TOML.
-        let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    /// The keys of a dependency on the crate in this folder of Regatta.
+    pub(super) fn dependency(&self, folder: &str) -> String {
+        let quoted = toml_string;
         match self {
             Self::Git { url, revision: None } => format!("git = {}", quoted(url)),
             Self::Git { url, revision: Some(revision) } => {
@@ -101,7 +128,7 @@ impl Source {
     }
 }
 
-pub(super) fn url(text: &str) -> Result<String, String> {
+fn url(text: &str) -> Result<String, String> {
     if text.split_once("://").is_some_and(|(scheme, place)| !scheme.is_empty() && !place.is_empty())
         && is_one_line(text)
     {
@@ -109,6 +136,11 @@ pub(super) fn url(text: &str) -> Result<String, String> {
     } else {
         Err("Cargo needs a URL, such as https://HOST/PATH, ssh://git@HOST/PATH or file:///PATH".to_owned())
     }
+}
+
+/// Without control characters, a string of JSON is one of TOML.
+pub(super) fn toml_string(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
 }
 
 fn is_one_line(text: &str) -> bool {

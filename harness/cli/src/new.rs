@@ -1,18 +1,16 @@
-//! `regatta new`: writes the crate in `template` under another name. `source` says where it gets Regatta from.
-
-mod source;
+//! `regatta new`: writes the crate in `template` or `template-minimal` under another name.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use clap::Args;
 use regatta_harness::cli::Terminal;
 use regatta_text::{exit, name_text};
 
-use source::Source;
+use crate::source::{Source, SourceArgs};
 
 /// Write a crate with a sharded, durable service, its tests and its deployment.
 #[derive(Debug, Args)]
@@ -22,12 +20,19 @@ pub(super) struct NewArgs {
     /// The name of the crate, of its new folder and of its nodes.
     #[arg(value_parser = name)]
     name: String,
-    /// Depend on Regatta in this git repository.
-    #[arg(long, value_name = "URL", value_parser = source::url)]
-    git: Option<String>,
-    /// Depend on Regatta in this clone.
-    #[arg(long, value_name = "FOLDER", conflicts_with = "git", value_parser = regatta_console::arguments::path())]
-    path: Option<PathBuf>,
+    /// Write one entity with one route and one scenario, instead of a shop.
+    #[arg(long)]
+    minimal: bool,
+    #[command(flatten)]
+    source: SourceArgs,
+}
+
+/// The files of a crate. Files that Cargo or git would act on have other names in the template's folder.
+struct Template {
+    /// Its first block has the commands to try.
+    readme: &'static str,
+    /// The path and the text of each other file.
+    files: &'static [(&'static str, &'static str)],
 }
 
 impl NewArgs {
@@ -43,7 +48,8 @@ impl NewArgs {
 
         writeln!(terminal.out, "Created the service `{name}`. Its first build takes some minutes.\n");
         writeln!(terminal.out, "    cd {name}");
-        let commands = README.split("```").nth(1).and_then(|block| block.strip_prefix("sh\n"));
+        let commands =
+            self.template().readme.split("```").nth(1).and_then(|block| block.strip_prefix("sh\n"));
         commands.unwrap_or_default().lines().for_each(|line| writeln!(terminal.out, "    {line}"));
         if let Source::Clone(root) = source {
             let root = name_text(&root);
@@ -55,13 +61,12 @@ impl NewArgs {
         exit::PASS
     }
 
+    const fn template(&self) -> &'static Template {
+        if self.minimal { &MINIMAL } else { &SHOP }
+    }
+
     fn create(&self) -> Result<Source, (u8, String)> {
-        let source = match (&self.git, &self.path) {
-            (Some(url), _) => Ok(Source::Git { url: url.clone(), revision: None }),
-            (None, Some(path)) => Source::clone_at(path),
-            (None, None) => Source::of_this_command(),
-        };
-        let source = source.map_err(|error| (exit::USAGE, error))?;
+        let source = self.source.source().map_err(|error| (exit::USAGE, error))?;
 
         let name = &self.name;
         let folder = Path::new(name);
@@ -71,7 +76,7 @@ impl NewArgs {
             }
             _ => (exit::BAD_FILE, format!("the folder `{name}` cannot be created: {error}")),
         })?;
-        if let Err(error) = write_crate(folder, name, &source) {
+        if let Err(error) = write_crate(folder, name, self.template(), &source) {
             let _may_stay = fs::remove_dir_all(folder);
             return Err((exit::BAD_FILE, format!("`{name}` cannot be written: {error}")));
         }
@@ -85,11 +90,11 @@ impl NewArgs {
     }
 }
 
-fn write_crate(folder: &Path, name: &str, source: &Source) -> io::Result<()> {
-    for (path, template) in FILES {
+fn write_crate(folder: &Path, name: &str, template: &Template, source: &Source) -> io::Result<()> {
+    for (path, text) in template.files.iter().chain([&("README.md", template.readme)]) {
         let name = if path.ends_with(".rs") { name.replace('-', "_") } else { name.to_owned() };
         // The name first, because the source may contain that of the template.
-        let text = source.fill(&template.replace(TEMPLATE_NAME, &name));
+        let text = source.fill(&text.replace(TEMPLATE_NAME, &name));
 
         let path = folder.join(path);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
@@ -126,17 +131,29 @@ fn name(text: &str) -> Result<String, String> {
 
 macro_rules! template {
     ($file:literal) => {
-        include_str!(concat!("../../template/", $file))
+        include_str!(concat!("../template/", $file))
     };
 }
 
+/// The name of the crate in both templates.
 const TEMPLATE_NAME: &str = "shop";
-const README: &str = template!("README.md");
 
-/// Files that Cargo or git would act on have other names in the template.
-const FILES: &[(&str, &str)] = &[
+const MINIMAL: Template = Template {
+    readme: include_str!("../template-minimal/README.md"),
+    files: &[
+        ("Cargo.toml", include_str!("../template-minimal/manifest.toml")),
+        (".gitignore", include_str!("../template-minimal/gitignore")),
+        ("src/lib.rs", include_str!("../template-minimal/src/lib.rs")),
+        ("src/main.rs", include_str!("../template-minimal/src/main.rs")),
+        ("tests/scenarios.rs", include_str!("../template-minimal/tests/scenarios.rs")),
+        ("scenarios/counters/crash.toml", include_str!("../template-minimal/scenarios/counters/crash.toml")),
+    ],
+};
+
+const SHOP: Template = Template { readme: template!("README.md"), files: SHOP_FILES };
+
+const SHOP_FILES: &[(&str, &str)] = &[
     ("Cargo.toml", template!("manifest.toml")),
-    ("README.md", README),
     ("local", template!("local")),
     (".gitignore", template!("gitignore")),
     (".config/nextest.toml", template!("nextest.toml")),

@@ -1,0 +1,218 @@
+//! `regatta init`: adds the suite and the scenario in `template-init` to an existing crate.
+//!
+//! It works out all changes before it makes the first, so a refusal changes nothing. It adds only what the crate lacks, so a
+//! second run changes nothing either.
+
+// | File | Job |
+// |---|---|
+// | `package` | asks Cargo about the crate |
+// | `manifest` | adds lines to `Cargo.toml` |
+// | `split` | turns `main.rs` into a library and a small program |
+// | `changes` | writes all files or none |
+
+mod changes;
+mod manifest;
+mod package;
+mod split;
+
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use clap::Args;
+use regatta_harness::cli::Terminal;
+use regatta_perf::suite::Choice;
+use regatta_text::{exit, name_text, plural};
+
+use self::changes::Change;
+use self::manifest::Manifest;
+use self::package::Package;
+use crate::source::{SourceArgs, toml_string};
+
+/// Add a test suite and a first scenario to the crate in this folder.
+#[derive(Debug, Args)]
+#[command(args = regatta_console::verb::without_suite_options())]
+#[command(
+    after_help = "By default, the suite depends on the same source as the crate's other dependencies on \
+    Regatta, or else on the source that this command was built from. If the crate has a test called `scenarios` \
+    already, give the suite another name with --suite NAME."
+)]
+pub(super) struct InitArgs {
+    /// In a crate without a library, move src/main.rs to src/lib.rs, and write a main.rs that calls it.
+    #[arg(long)]
+    split_main: bool,
+    #[command(flatten)]
+    source: SourceArgs,
+}
+
+/// What `init` is going to do, and what it leaves to the user.
+#[derive(Default)]
+struct Plan {
+    changes: Vec<Change>,
+    steps: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl InitArgs {
+    pub(super) fn run(&self, choice: &Choice, terminal: &mut Terminal<'_>) -> u8 {
+        let planned = Package::around_here().and_then(|package| Ok((self.plan(&package, choice)?, package)));
+        let (plan, package) = match planned {
+            Ok(planned) => planned,
+            Err(error) => {
+                writeln!(terminal.err, "error: {error}\nNothing was changed.");
+                return exit::USAGE;
+            }
+        };
+        if let Err(error) = changes::apply(package.folder(), &plan.changes) {
+            writeln!(terminal.err, "error: {error}");
+            return exit::BAD_FILE;
+        }
+
+        plan.report(&package, terminal);
+        exit::PASS
+    }
+
+    fn plan(&self, package: &Package, choice: &Choice) -> Result<Plan, String> {
+        if package.edition == "2015" {
+            return Err("a suite needs `async`, so set `edition` in Cargo.toml to 2018 or later".to_owned());
+        }
+        let name = suite_name(package, choice)?;
+        let suite = package.test_file(name).unwrap_or_else(|| format!("tests/{name}.rs").into());
+        let shown = name_text(&suite);
+        let has_suite = match read(package, &suite)? {
+            Some(code) if code.contains("regatta_harness") => true,
+            Some(_) => {
+                return Err(format!(
+                    "{shown} exists, and is no suite of Regatta; name the suite with --suite NAME"
+                ));
+            }
+            None => false,
+        };
+
+        let mut plan = Plan::default();
+        let library = package.library();
+        match library {
+            None if self.split_main => {
+                plan.changes.extend(split::main(package)?);
+                plan.steps.push(SPLIT_STEP.to_owned());
+            }
+            _ if has_suite => {}
+            None => plan.steps.push(NO_LIBRARY_STEP.to_owned()),
+            Some(library) => plan.steps.push(format!(
+                "The suite starts your service with `{library}::run()`. Write that async function, or change the call\n\
+                 in {shown}."
+            )),
+        }
+
+        // An existing suite may not have the behaviours that the scenario names.
+        if !has_suite {
+            let library = library.map_or_else(|| package.default_library(), str::to_owned);
+            plan.changes.push(Change::create(&suite, SUITE.replace("my_service", &library)));
+            plan.add_scenario(package)?;
+        }
+        if !plan.changes.is_empty() {
+            plan.steps.push(format!("In {shown}, set `PORT`, and list your service's requests in `visit`."));
+        }
+
+        self.plan_manifest(package, name, &mut plan)?;
+        Ok(plan)
+    }
+
+    fn plan_manifest(&self, package: &Package, suite: &str, plan: &mut Plan) -> Result<(), String> {
+        let before = read(package, Path::new(MANIFEST))?.unwrap_or_default();
+        let mut manifest = Manifest::parse(&before)?;
+
+        if !package.uses_harness() {
+            // With two copies of Regatta, the harness would not see the service's `always!` and `fault_point!`.
+            let source = match package.source_of_harness().filter(|_| !self.source.is_given()) {
+                Some(source) => source,
+                None => self.source.source()?.dependency("harness"),
+            };
+            manifest.add_key("dev-dependencies", &format!("regatta-harness = {{ {source} }}"))?;
+        }
+        manifest.add_test(suite)?;
+        if suite != SUITE_NAME && package.named_suite().is_none() {
+            manifest.add_key("package.metadata.regatta", &format!("suite = {}", toml_string(suite)))?;
+        }
+
+        let after = manifest.into_text();
+        if after != before {
+            plan.changes.push(Change::replace(MANIFEST, before, after));
+        }
+        Ok(())
+    }
+}
+
+impl Plan {
+    fn add_scenario(&mut self, package: &Package) -> Result<(), String> {
+        if read(package, Path::new(SCENARIO_PATH))?.is_none() {
+            self.changes.push(Change::create(SCENARIO_PATH, SCENARIO.to_owned()));
+        }
+
+        let existing = regatta_scenario::discover([package.folder().join("scenarios")]).unwrap_or_default();
+        if !existing.is_empty() {
+            self.warnings.push(format!(
+                "`scenarios` has {} already, which the suite will run too; move away any that is no scenario of Regatta",
+                plural(existing.len(), "TOML file")
+            ));
+        }
+        Ok(())
+    }
+
+    fn report(&self, package: &Package, terminal: &mut Terminal<'_>) {
+        if self.changes.is_empty() {
+            return writeln!(terminal.out, "`{}` has a suite already. Nothing was changed.", package.name);
+        }
+        for change in &self.changes {
+            writeln!(terminal.out, "    {change}");
+        }
+        for warning in &self.warnings {
+            writeln!(terminal.err, "warning: {warning}");
+        }
+
+        // `explore` looks for `scenarios` in the current folder.
+        let is_here = std::env::current_dir().is_ok_and(|here| here == package.folder());
+        let place = if is_here { String::new() } else { format!(" in {}", name_text(package.folder())) };
+        let explore = format!("Run `regatta explore`{place}. Its first build takes some minutes.");
+        writeln!(terminal.out, "\nNext:");
+        for (number, step) in (1..).zip(self.steps.iter().chain([&explore])) {
+            writeln!(terminal.out, "{number}. {}", step.replace('\n', "\n   "));
+        }
+    }
+}
+
+/// The name of the suite's test target.
+fn suite_name<'a>(package: &'a Package, choice: &'a Choice) -> Result<&'a str, String> {
+    let name = choice.suite.as_deref().or(package.named_suite()).unwrap_or(SUITE_NAME);
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+    if !name.starts_with(|first: char| first.is_ascii_alphabetic()) || !name.chars().all(is_allowed) {
+        let name = name_text(name);
+        return Err(format!(
+            "`{name}` cannot name a suite; use letters, digits, `-` and `_`, and a letter first"
+        ));
+    }
+    Ok(name)
+}
+
+/// The text of a file of the package, if the file exists.
+fn read(package: &Package, file: &Path) -> Result<Option<String>, String> {
+    match fs::read_to_string(package.folder().join(file)) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(format!("{} cannot be used: {error}", name_text(file))),
+    }
+}
+
+const MANIFEST: &str = "Cargo.toml";
+/// The test target that the command `regatta` finds without being told.
+const SUITE_NAME: &str = "scenarios";
+const SUITE: &str = include_str!("../../template-init/tests/scenarios.rs");
+const SCENARIO_PATH: &str = "scenarios/http/visits.toml";
+const SCENARIO: &str = include_str!("../../template-init/scenarios/http/visits.toml");
+
+const NO_LIBRARY_STEP: &str = "\
+A test can call only a library, and this crate has none. Run `regatta init --split-main`, which moves
+src/main.rs to src/lib.rs and renames `main` to `run`. Or write a library with a `pub async fn run()` yourself.";
+const SPLIT_STEP: &str = "\
+Your `main` is now `run` in src/lib.rs, and a test calls it again after each crash. If it sets up logging
+or reads the command line, move those lines back to src/main.rs.";

@@ -1,0 +1,139 @@
+//! The package around the current folder, as `cargo metadata` describes it.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use regatta_text::{indented, name_text};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::source::toml_string;
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Package {
+    pub(super) name: String,
+    pub(super) edition: String,
+    manifest_path: PathBuf,
+    dependencies: Vec<Dependency>,
+    targets: Vec<Target>,
+    metadata: Value,
+}
+
+#[derive(Debug, Deserialize)]
+struct Workspace {
+    packages: Vec<Package>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Dependency {
+    name: String,
+    /// Such as `git+URL?branch=main`. A dependency with a path has none.
+    source: Option<String>,
+    path: Option<PathBuf>,
+    /// The versions that it accepts.
+    req: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
+    src_path: PathBuf,
+}
+
+impl Package {
+    pub(super) fn around_here() -> Result<Self, String> {
+        let here = std::env::current_dir().map_err(|error| format!("the current folder is gone: {error}"))?;
+        if !here.ancestors().any(|folder| folder.join("Cargo.toml").is_file()) {
+            return Err(
+                "this folder is in no crate; change to one, or start one with `regatta new`".to_owned()
+            );
+        }
+
+        // With `--no-deps`, Cargo neither uses the network nor writes `Cargo.lock`.
+        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let output = cargo.args(["metadata", "--no-deps", "--format-version", "1"]).output();
+        let output = output.map_err(|error| format!("cannot start `cargo`: {error}"))?;
+        if !output.status.success() {
+            let why = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("Cargo does not accept this project: {}", indented(why.trim())));
+        }
+        let Workspace { packages } = serde_json::from_slice(&output.stdout)
+            .map_err(|error| format!("cannot read `cargo metadata`: {error}"))?;
+
+        let folders: Vec<String> = packages
+            .iter()
+            .map(|package| name_text(package.folder().strip_prefix(&here).unwrap_or(package.folder())))
+            .collect();
+        let around = packages.into_iter().filter(|package| here.starts_with(package.folder()));
+        around.max_by_key(|package| package.folder().components().count()).ok_or_else(|| {
+            format!("this is a workspace; change to the folder of the member to test: {}", folders.join(", "))
+        })
+    }
+
+    pub(super) fn folder(&self) -> &Path {
+        self.manifest_path.parent().unwrap_or(&self.manifest_path)
+    }
+
+    /// The name by which a test uses its library.
+    pub(super) fn library(&self) -> Option<&str> {
+        let library = self.targets.iter().find(|target| target.is_any_of(&["lib", "rlib", "dylib"]))?;
+        Some(&library.name)
+    }
+
+    /// The name that a new `src/lib.rs` would have.
+    pub(super) fn default_library(&self) -> String {
+        self.name.replace('-', "_")
+    }
+
+    /// The file of the test target with this name, relative to the package.
+    pub(super) fn test_file(&self, name: &str) -> Option<PathBuf> {
+        let test = self.targets.iter().find(|target| target.name == name && target.is_any_of(&["test"]))?;
+        Some(test.src_path.strip_prefix(self.folder()).unwrap_or(&test.src_path).to_owned())
+    }
+
+    /// The suite that `[package.metadata.regatta]` names.
+    pub(super) fn named_suite(&self) -> Option<&str> {
+        self.metadata["regatta"]["suite"].as_str()
+    }
+
+    pub(super) fn uses_harness(&self) -> bool {
+        self.dependencies.iter().any(|dependency| dependency.name == "regatta-harness")
+    }
+
+    /// If the package depends on Regatta, the keys of a dependency on the harness from the same source.
+    pub(super) fn source_of_harness(&self) -> Option<String> {
+        let (dependency, to_root) =
+            self.dependencies.iter().find_map(|dependency| match &*dependency.name {
+                "regatta" => Some((dependency, 1)),
+                "regatta-entities" => Some((dependency, 2)),
+                _ => None,
+            })?;
+
+        if let Some(path) = &dependency.path {
+            let harness = path.ancestors().nth(to_root)?.join("harness");
+            return Some(format!("path = {}", toml_string(relative(&harness, self.folder()).to_str()?)));
+        }
+        let Some(place) = dependency.source.as_ref()?.strip_prefix("git+") else {
+            return Some(format!("version = {}", toml_string(dependency.req.trim_start_matches('^'))));
+        };
+        Some(match place.split_once('?').and_then(|(url, query)| Some((url, query.split_once('=')?))) {
+            Some((url, (key, value))) => {
+                format!("git = {}, {key} = {}", toml_string(url), toml_string(value))
+            }
+            None => format!("git = {}", toml_string(place)),
+        })
+    }
+}
+
+impl Target {
+    fn is_any_of(&self, kinds: &[&str]) -> bool {
+        self.kind.iter().any(|kind| kinds.contains(&kind.as_str()))
+    }
+}
+
+/// The way from a folder to a path, which still holds when both are checked out elsewhere. Both are absolute.
+fn relative(path: &Path, from: &Path) -> PathBuf {
+    let shared = path.iter().zip(from).take_while(|(one, other)| one == other).count();
+    from.iter().skip(shared).map(|_| "..".as_ref()).chain(path.iter().skip(shared)).collect()
+}

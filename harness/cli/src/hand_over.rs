@@ -13,6 +13,9 @@ use regatta_text::shell::quoted;
 /// The options of [`Choice`], which the suite does not have.
 const OPTIONS: [&str; 2] = ["--suite", "--profile"];
 
+/// Tells the suite the profile that it was built with.
+const PROFILE_VARIABLE: &str = "REGATTA_PROFILE";
+
 /// Builds the suite of the project, and hands over to it. Returns only if there is none, or if that fails.
 pub(super) fn to_suite(
     choice: &Choice,
@@ -57,6 +60,11 @@ fn to(mut suite: Command, choice: &Choice, arguments: &[OsString]) -> Error {
     let given = OPTIONS.iter().zip([&choice.suite, &choice.profile]);
     let named = given.filter_map(|(option, value)| Some(format!(" {option} {}", quoted(value.as_ref()?))));
     suite.env("REGATTA_COMMAND", format!("regatta{}", named.collect::<String>()));
+    // The folder of a run records the profile, for `replay`.
+    match &choice.profile {
+        Some(profile) => suite.env(PROFILE_VARIABLE, profile),
+        None => suite.env_remove(PROFILE_VARIABLE),
+    };
     suite.args(without_options(arguments)).exec().into()
 }
 

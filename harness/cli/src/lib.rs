@@ -30,7 +30,7 @@ use regatta_console::verb::{AttachArgs, NodeArgs, TopArgs};
 use regatta_ctl::{AclArgs, CaArgs, SecretArgs};
 use regatta_harness::behaviour::Behaviours;
 use regatta_harness::cli::EXIT_CODES;
-use regatta_perf::suite::Choice;
+use regatta_perf::suite::{Choice, EXPLORE_PROFILE};
 
 use compat::{CommandLine, OldVerb};
 
@@ -42,6 +42,13 @@ struct Cli {
     choice: Choice,
     #[command(subcommand)]
     verb: Verb,
+}
+
+impl Cli {
+    /// The choice of a suite, with this profile unless the command line names one.
+    fn choice_with(&self, profile: Option<String>) -> Choice {
+        Choice { profile: self.choice.profile.clone().or(profile), ..self.choice.clone() }
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -88,12 +95,16 @@ pub fn main(arguments: impl IntoIterator<Item: Into<OsString>>) -> u8 {
             writeln!(terminal.err, "warning: {warning}");
         }
         let result = match &cli.verb {
-            Verb::Suite(verb) => match verb.revision_to_build() {
-                Some(revision) => hand_over::with_previous(&revision, &cli.choice, arguments, terminal),
-                None => hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal)),
-            },
+            Verb::Suite(verb) => {
+                let choice = cli.choice_with(verb.profile_to_build());
+                match verb.revision_to_build() {
+                    Some(revision) => hand_over::with_previous(&revision, &choice, arguments, terminal),
+                    None => hand_over::to_suite(&choice, arguments, terminal).map(|()| verb.run(terminal)),
+                }
+            }
             Verb::Explore(verb) => {
-                hand_over::to_suite(&cli.choice, arguments, terminal).map(|()| verb.run(terminal))
+                let choice = cli.choice_with(Some(EXPLORE_PROFILE.to_owned()));
+                hand_over::to_suite(&choice, arguments, terminal).map(|()| verb.run(terminal))
             }
             Verb::Bench(bench) => bench.run(&cli.choice, terminal),
             Verb::Gate(gate) => gate.run(&cli.choice, terminal),

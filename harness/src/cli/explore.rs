@@ -22,7 +22,7 @@ use super::stdout;
 use super::terminal::{Failure, Terminal};
 use crate::explore::{self, Keeping, Plan, Source};
 use crate::report::explored::{self, Progress};
-use crate::report::{folder, junit};
+use crate::report::{folder, junit, manifest};
 use crate::run::RunOptions;
 
 /// How long it explores without `--for` and `--seeds`.
@@ -263,9 +263,9 @@ impl Explore {
             let text = "each of these seeds adds faults; only a multiple of 8 judges the whole file, as it is written";
             explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);
         }
-        if cfg!(debug_assertions) {
+        if cfg!(debug_assertions) && manifest::profile().is_none() {
             let text =
-                "this is a debug build; `--profile release` explores faster, but has no debug assertions";
+                "this is a debug build; in a project, the command `regatta explore` builds a faster one";
             explored::entry(&mut terminal.err, "note", Style::new().dimmed(), text);
         }
     }

@@ -24,7 +24,7 @@ const AT_PROMPT: &str = "a command at the prompt can change the rest of the run"
 /// Repeat a run that did not pass.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Scenario, cell, world, seed and previous build come from the folder of the run, even if the scenario file has changed since. In `sim`, \
+Scenario, cell, world, seed, profile and previous build come from the folder of the run, even if the scenario file has changed since. In `sim`, \
 equal digests prove that every datagram was the same. The exit code is that of the run.")]
 pub struct Replay {
     /// The folder of the run, its name in results/runs or target/regatta, its scenario file, or `last`.
@@ -44,6 +44,10 @@ pub struct Replay {
 impl Replay {
     pub(super) fn revision_to_build(&self) -> Option<String> {
         self.previous.revision_to_build(kept::manifest(&self.run)?.previous.as_ref())
+    }
+
+    pub(super) fn profile_to_build(&self) -> Option<String> {
+        kept::manifest(&self.run)?.profile
     }
 
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {

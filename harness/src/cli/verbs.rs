@@ -54,6 +54,15 @@ impl Verb {
         }
     }
 
+    /// The Cargo profile that the command must build the suite with, unless its user names one: that of the run to replay.
+    #[must_use]
+    pub fn profile_to_build(&self) -> Option<String> {
+        match self {
+            Self::Replay(replay) => replay.profile_to_build(),
+            Self::Run(_) | Self::Check(_) | Self::Shrink(_) | Self::Describe => None,
+        }
+    }
+
     /// Carries out the verb, and returns the exit code.
     pub fn run(&self, terminal: &mut Terminal<'_>) -> u8 {
         let ended = match self {

@@ -20,7 +20,7 @@ use crate::run::RunReport;
 /// The file with the [`Manifest`].
 pub(crate) const MANIFEST: &str = "run.json";
 
-const SCHEMA: &str = "regatta.failure/3";
+const SCHEMA: &str = "regatta.failure/4";
 const FORMAT: Format = Format::new(SCHEMA, upgrade);
 /// How much of the program is read to identify its build.
 const HEAD_BYTES: u64 = 64 << 10;
@@ -35,6 +35,9 @@ pub(crate) struct Manifest {
     /// The [`build`] that made the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     build: Option<String>,
+    /// The Cargo [`profile`] of that build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) profile: Option<String>,
     /// The index of the cell in the scenario's file.
     pub(super) cell_index: usize,
     /// The bug that was planted in the runtime.
@@ -76,6 +79,7 @@ impl Manifest {
             schema: SCHEMA.to_owned(),
             revision: revision(),
             build: build(),
+            profile: profile(),
             cell_index: report.scenario.cell_index,
             planted: report.planted.map(str::to_owned),
             time_factor: report.time_factor,
@@ -138,6 +142,11 @@ pub(super) fn is_free_for(folder: &Path, file: &Path) -> bool {
 pub(crate) fn check_removable(folder: &Path) -> io::Result<()> {
     let refused = |error| io::Error::other(format!("`{}` is left as it is: {error}", name_text(folder)));
     Manifest::read(folder).map(drop).map_err(refused)
+}
+
+/// The profile that the command `regatta` has built this suite with; `None` for that of tests, or if Cargo has started it.
+pub(crate) fn profile() -> Option<String> {
+    std::env::var("REGATTA_PROFILE").ok()
 }
 
 /// Distinguishes this program from other builds: its length, and a checksum of its head, which holds the linker's build id

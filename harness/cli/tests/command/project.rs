@@ -208,6 +208,50 @@ fn a_verb_is_carried_out_by_the_suite_of_the_project() {
     assert!(text(&output).contains("its test targets: suite"), "{}", text(&output));
 }
 
+/// Says how it was built when it is asked to explore, and otherwise is the real command.
+const PROFILED_SUITE: &str = r#"
+use std::os::unix::process::CommandExt;
+use std::{env, process};
+
+fn main() {
+    if env::args().any(|argument| argument == "explore") {
+        let overflows = std::panic::catch_unwind(|| std::hint::black_box(u8::MAX) + 1).is_err();
+        println!("level {}, assertions {}, overflows {overflows}", env!("LEVEL"), cfg!(debug_assertions));
+        println!("again with {}", env::var("REGATTA_COMMAND").unwrap());
+    }
+    panic!("{}", process::Command::new(env::var("REAL").unwrap()).args(env::args().skip(2)).current_dir(env::var("OUTSIDE").unwrap()).exec());
+}
+"#;
+
+#[test]
+fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_that_build() {
+    let project = Project::new();
+    project.write("repo/service/tests/suite.rs", PROFILED_SUITE);
+    let script =
+        r#"fn main() { println!("cargo::rustc-env=LEVEL={}", std::env::var("OPT_LEVEL").unwrap()) }"#;
+    project.write("repo/service/build.rs", script);
+    let fails =
+        "about = 'x'\nnode = [{ name = 'n' }]\nexpect = [{ id = 'no', finally = 'names.size() == 1' }]";
+    project.write("outside/f.toml", fails);
+    let regatta = |line: &str| {
+        let mut command = project.regatta(&line.split(' ').collect::<Vec<_>>());
+        command.env("REAL", env!("CARGO_BIN_EXE_regatta")).env("OUTSIDE", project.folder.path());
+        command.env("REGATTA_RESULTS", project.path("runs"));
+        text(&command.output().expect("it runs"))
+    };
+    let explore = "explore outside/f.toml --seeds 8 --no-shrink";
+    let has =
+        |output: String, parts: &[&str]| assert!(parts.iter().all(|it| output.contains(it)), "{output}");
+
+    has(regatta(explore), &["level 1, assertions true, overflows true", "with regatta --profile explore"]);
+    has(regatta("replay"), &["`explore` profile", "the same run"]);
+    assert!(!project.path("repo/service/target/debug").exists(), "one build serves both");
+
+    has(regatta(&format!("{explore} --profile dev")), &["level 0"]);
+    project.write("repo/service/Cargo.toml", &format!("{MANIFEST}[profile.explore]\ninherits = 'release'"));
+    has(regatta(explore), &["level 3, assertions false"]);
+}
+
 /// Notes the work of its revision each time that it starts as a node, and then is the real command.
 const FORWARDING_SUITE: &str = r#"
 use std::io::Write;

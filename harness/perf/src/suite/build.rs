@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use super::dependencies::Dependencies;
-use super::{Sharing, Stop, Target, child};
+use super::{EXPLORE_PROFILE, Sharing, Stop, Target, child};
 use crate::error::Error;
 
 /// Cargo, the one that started this program if it was Cargo, in this folder.
@@ -39,6 +39,9 @@ impl Target {
         cargo.args(verb).arg(format!("--{kind}")).arg(&self.name);
         if let Some(profile) = profile {
             cargo.args(["--profile", profile]);
+        }
+        if profile == Some(EXPLORE_PROFILE) {
+            cargo.args(self.explore_profile().iter().flat_map(|setting| ["--config", setting]));
         }
         // Only these packages get the debug information, so that their dependencies need no second build.
         for package in &self.with_lines {

@@ -6,6 +6,7 @@
 // |---|---|
 // | `project` | finds the suite of a Cargo project |
 // | `build` | builds it with Cargo |
+// | `optimised` | the profile in which `explore` builds it |
 // | `revision` | builds it as it was at another revision |
 // | `dependencies` | lets that build take over what is compiled |
 // | `previous` | keeps such a build for a run with two builds |
@@ -16,6 +17,7 @@
 mod build;
 pub(crate) mod child;
 mod dependencies;
+mod optimised;
 mod outside;
 mod previous;
 mod program;
@@ -30,6 +32,7 @@ use std::sync::Arc;
 use regatta_scenario::document::{Machine, SuiteInfo};
 
 use dependencies::Dependencies;
+pub use optimised::EXPLORE_PROFILE;
 pub use previous::{Previous, build_previous};
 pub use program::{Program, Stop};
 pub use project::Choice;

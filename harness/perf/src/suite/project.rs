@@ -24,7 +24,7 @@ pub struct Choice {
     /// The test target that is the suite of this project [default: that of Cargo.toml, or `scenarios`].
     #[arg(long, value_name = "TARGET", global = true)]
     pub suite: Option<String>,
-    /// Build it with this Cargo profile [default: `release` to measure, otherwise that of tests].
+    /// Build it with this Cargo profile [default: `release` to measure, `explore` to explore, otherwise that of tests].
     #[arg(long, value_name = "NAME", global = true)]
     pub profile: Option<String>,
 }
@@ -47,7 +47,7 @@ pub(super) struct Target {
     /// Where the gate builds for this workspace, and for no other.
     pub(super) gate_folder: PathBuf,
     /// The packages of its workspace.
-    members: Vec<String>,
+    pub(super) members: Vec<String>,
     /// The packages that are built with the names and lines of their inlined functions.
     pub(super) with_lines: Vec<String>,
 }

@@ -106,6 +106,12 @@ impl Rehearsal {
             _ => None,
         });
         self.swarm.learn_aims(states.collect(), artifacts.written.clone());
+
+        let clients = artifacts.events.iter().filter_map(|event| match &event.kind {
+            EventKind::Recorded { kind, .. } => kind.strip_prefix(OPERATIONS_OF).map(str::to_owned),
+            _ => None,
+        });
+        self.swarm.learn_clients(clients.collect());
     }
 
     /// Notes the usual checks that the swarm has not added, although they would have something to judge.

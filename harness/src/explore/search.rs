@@ -1,6 +1,7 @@
 //! Runs seeds on all cores, until the time or the seeds are used up.
 //!
-//! Sources share the time equally, so that a slow one does not keep the others from their seeds. Nothing of a run is kept but what the [`Tally`] takes.
+//! Sources share the time equally, so that a slow one does not keep the others from their seeds. Only a file that checks little
+//! gets less. Nothing of a run is kept but what the [`Tally`] takes.
 //!
 //! If a generator writes a scenario with mistakes, the search ends at once.
 
@@ -33,6 +34,8 @@ const STANDSTILL_MAX: Duration = Duration::from_secs(10);
 const STANDSTILLS_MAX: u64 = 4;
 /// Longer than most runs, so that all threads do not pick a source whose first run turns out to be slow.
 const UNDER_WAY: Duration = Duration::from_secs(60);
+/// The time of a file that checks little counts so many times. Such a file can still show a panic or a failed assertion.
+const LITTLE_CHECKED_COST: u32 = 5;
 
 /// What to run, and until when.
 #[derive(Debug, Clone)]
@@ -137,8 +140,9 @@ impl Work {
             let started = Instant::now();
             let trial = self.run(source, seed, done);
             {
+                let cost = if self.sources[source].checks_little { LITTLE_CHECKED_COST } else { 1 };
                 let share = &mut self.shares.lock()[source];
-                share.spent = share.spent - UNDER_WAY + started.elapsed();
+                share.spent = share.spent - UNDER_WAY + started.elapsed() * cost;
             }
             if done.send(trial).is_err() {
                 return;

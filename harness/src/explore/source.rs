@@ -5,6 +5,7 @@
 //!
 //! With `explore-answers-again`, the calm phase waits for the answers that the checker `answers-again` requires.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -12,10 +13,12 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use regatta_scenario::Scenario;
-use regatta_scenario::model::{FaultFamily, Tolerance};
+use regatta_scenario::model::{FaultFamily, Rule, Tolerance};
+use regatta_scenario::swarm::Swarm;
 
 use super::rehearsal::Rehearsal;
 use crate::behaviour::Generator;
+use crate::history::NO_PANIC;
 use crate::run::{RunOptions, RunReport, panic_text};
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
@@ -25,6 +28,8 @@ const AS_WRITTEN_EVERY: u64 = 8;
 pub(crate) struct Source {
     /// The name of the generator, or the title of the scenario.
     pub(crate) name: String,
+    /// Whether its runs check no more than every run does: panics, assertions, and that the service recovers.
+    pub(super) checks_little: bool,
     kind: Kind,
     /// The snapshots of the file, or of the last generated scenario that had any.
     snapshots: Mutex<Vec<String>>,
@@ -42,7 +47,12 @@ enum Kind {
 
 impl Source {
     pub(crate) const fn generator(name: String, generator: Generator) -> Self {
-        Self { name, kind: Kind::Generator(generator), snapshots: Mutex::new(Vec::new()) }
+        Self {
+            name,
+            checks_little: false,
+            kind: Kind::Generator(generator),
+            snapshots: Mutex::new(Vec::new()),
+        }
     }
 
     /// A scenario, to which seeds add faults of these families.
@@ -52,6 +62,7 @@ impl Source {
         let snapshots = Mutex::new(snapshots_of(&scenario));
         Self {
             name,
+            checks_little: !has_own_check(&scenario),
             kind: Kind::File { scenario: Arc::new(scenario), families, rehearsal: Box::default() },
             snapshots,
         }
@@ -106,6 +117,14 @@ impl Source {
         matches!(self.kind, Kind::File { .. }) && !seed.is_multiple_of(AS_WRITTEN_EVERY)
     }
 
+    /// The kinds of faults that its seeds may add.
+    pub(super) fn kinds_of_faults(&self) -> BTreeSet<&'static str> {
+        match &self.kind {
+            Kind::File { families, .. } => Swarm::kinds_of_faults(families),
+            Kind::Generator(_) => BTreeSet::new(),
+        }
+    }
+
     /// The file and its rehearsal, if it is a file that has had one.
     pub(super) fn rehearsed(&self) -> Option<(&Scenario, &Rehearsal)> {
         let Kind::File { scenario, rehearsal, .. } = &self.kind else { return None };
@@ -117,6 +136,13 @@ impl Source {
         let reason = "a snapshot is accepted for one seed, so only `run` judges it";
         self.snapshots.lock().iter().map(|id| (id.clone(), reason.to_owned())).collect()
     }
+}
+
+/// Whether a file has an expectation that is judged under added faults, other than the check for panics.
+fn has_own_check(scenario: &Scenario) -> bool {
+    let swarm = Swarm::new(scenario);
+    let judged = scenario.expectations.iter().filter(|own| swarm.judged().any(|id| id == own.id));
+    judged.map(|own| &own.rule).any(|rule| !matches!(rule, Rule::History(name) if name == NO_PANIC))
 }
 
 fn snapshots_of(scenario: &Scenario) -> Vec<String> {

@@ -1,15 +1,17 @@
 //! Counts runs and situations, and groups equal findings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_scenario::Scenario;
 use regatta_scenario::document::explore::{self, Discovery, Exploration, Runs};
 use regatta_scenario::document::{Finding, Outcome, WrongFile};
+use regatta_scenario::model::{Action, Nemesis};
 
 use super::coverage::Coverage;
 use super::source::Source;
+use crate::instrument::library_situations;
 use crate::run::{DIGEST, RunReport, STANDSTILL, declared_situations};
 use crate::shrink::gist;
 
@@ -52,6 +54,8 @@ pub(crate) struct Tally {
     groups: BTreeMap<Group, usize>,
     /// One for each source.
     coverage: Vec<Coverage>,
+    /// The situations in Regatta's own code, which say nothing about the user's tests.
+    left_out: BTreeSet<&'static str>,
 }
 
 /// A run with a finding.
@@ -91,10 +95,14 @@ impl Tally {
             let mut shown = explore::Source::default();
             shown.name.clone_from(&source.name);
             document.sources.push(shown);
+            document.faults.extend(source.kinds_of_faults().into_iter().map(|kind| (kind.to_owned(), 0)));
         }
-        document.situations.extend(declared_situations().into_iter().map(|it| (it.name.to_owned(), 0)));
+
+        let left_out = library_situations();
+        let situations = declared_situations().into_iter().filter(|it| !left_out.contains(it.name));
+        document.situations.extend(situations.map(|it| (it.name.to_owned(), 0)));
         let coverage = vec![Coverage::default(); sources.len()];
-        Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new(), coverage }
+        Self { document, examples: Vec::new(), standstills: 0, groups: BTreeMap::new(), coverage, left_out }
     }
 
     /// Adds to the document what the runs of each source have not judged.
@@ -121,8 +129,13 @@ impl Tally {
             document.end_seed = document.end_seed.max(seed + 1);
         }
         document.virtual_ms += report.virtual_time.unwrap_or_default().as_millis() as u64;
-        for (name, held) in report.situations() {
+        for (name, held) in
+            report.situations().iter().filter(|(name, _)| !self.left_out.contains(name.as_str()))
+        {
             add(&mut document.situations, name, u64::from(*held));
+        }
+        for fault in &report.timeline.faults {
+            add(&mut document.faults, kind_of(&fault.name, &report.scenario), 1);
         }
 
         let failure = failure(&report);
@@ -194,6 +207,16 @@ impl Tally {
 /// The finding that stands for a run, if it has failed or did not repeat.
 pub(super) fn failure(report: &RunReport) -> Option<&Finding> {
     report.failure().or_else(|| report.findings.iter().find(|finding| finding.what == DIGEST))
+}
+
+/// The kind of the fault that a timeline calls by this name, which is its id if it has one.
+fn kind_of<'a>(name: &'a str, scenario: &Scenario) -> &'a str {
+    let of_steps = scenario.steps.iter().filter_map(|step| match &step.action {
+        Action::Fault(fault) => Some(fault),
+        _ => None,
+    });
+    let mut faults = of_steps.chain(scenario.nemeses.iter().flat_map(Nemesis::faults));
+    faults.find(|fault| fault.id.as_deref() == Some(name)).map_or(name, |fault| fault.name)
 }
 
 fn add(counts: &mut BTreeMap<String, u64>, name: &str, more: u64) {

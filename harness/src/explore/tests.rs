@@ -14,7 +14,7 @@ use regatta_text::exit;
 use tempfile::TempDir;
 
 use super::*;
-use crate::behaviour::Behaviours;
+use crate::behaviour::{Behaviours, Failure};
 use crate::run::{self, RunOptions, RunReport};
 
 const TWO_NODES: &str = "about = 'x'\nworlds = ['sim']\nnode = [{ name = 'n', count = 2 }]\n";
@@ -472,5 +472,109 @@ fn nodes_need_not_converge_if_the_file_keeps_them_apart() {
             matches!(checks[..], [("explore-converges", reason, 0)] if reason.ends_with(cause)),
             "{checks:?}"
         );
+    }
+}
+
+/// Runs a file with a client whose operations fail for 3 s after its node has started again.
+fn run_with_slow_recovery(keys: &str, args: &str) -> RunReport {
+    let mut behaviours = Behaviours::default();
+    behaviours.add_workload("asking", async |client, _| {
+        let first = client.setup.shared::<parking_lot::Mutex<[Option<tokio::time::Instant>; 2]>>();
+        let since = *first.lock()[client.setup.starts_before() as usize]
+            .get_or_insert_with(tokio::time::Instant::now);
+        let recovers = client.setup.starts_before() > 0 && since.elapsed() < Duration::from_secs(3);
+        if recovers { Err(Failure::NoEffect("it recovers".to_owned())) } else { Ok(()) }
+    });
+    let text = format!(
+        "{TWO_NODES}calm = '60s'\n{keys}
+        process = [{{ on = 'n1', behaviour = 'asking', args = {{ {args} }} }}]
+        step = [{{ sleep = '3s' }}, {{ restart = {{ node = 'n1' }} }}]
+        expect = [{{ id = 'again', history = 'answers-again' }}]"
+    );
+    let options = RunOptions { behaviours, ..RunOptions::default() };
+    let scenario = source::read(Path::new("f.toml"), &text, 0, &options).unwrap_or_else(|it| panic!("{it}"));
+    run::run(Arc::new(scenario), World::Sim, &options)
+}
+
+#[test]
+fn a_calm_phase_with_settled_for_ends_soon_after_the_clients_have_answers_and_not_before() {
+    for (keys, args, seconds) in [
+        ("", "every_ms = 50", 13..14),
+        ("settled_for = '1s'", "every_ms = 50", 7..9),
+        // It has not even asked when the first second is over.
+        ("settled_for = '250ms'", "every_ms = 1500", 7..12),
+    ] {
+        let report = run_with_slow_recovery(keys, args);
+        assert_eq!(report.outcome, Outcome::Pass, "{keys}: {:?}", report.findings);
+        assert!(
+            seconds.contains(&report.virtual_time.expect("a simulation").as_secs()),
+            "{keys}: {:?}",
+            report.virtual_time
+        );
+    }
+}
+
+#[test]
+fn an_end_state_that_is_lost_for_a_while_after_a_short_calm_phase_is_awaited_again() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add("wavering", async |_, setup| {
+        // The calm phase ends after 1.25 s, and the audit a second later.
+        for (is_ready, millis) in [(true, 1_500), (false, 3_000), (true, 100_000)] {
+            setup.report_state("ready", is_ready);
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+        }
+    });
+    behaviours.add_audit("audit", async |_| Ok(()));
+    let file = "calm = '60s'\nsettled_for = '250ms'\nprocess = [{ on = 'n1', behaviour = 'wavering' }]
+        step = [{ sleep = '1s' }]
+        expect = [{ id = 'ready', finally = \"'ready' in nodes[0].states\" }, { id = 'audit', history = 'audit' }]";
+
+    let exploration = Bench::new(behaviours).explore(generator(|_| file.to_owned()), 0..1);
+    assert_eq!(
+        (exploration.exit_code(), exploration.virtual_ms / 1_000),
+        (exit::PASS, 4),
+        "{exploration:#?}"
+    );
+}
+
+#[test]
+fn a_race_that_needs_faster_clients_is_found_and_its_file_has_their_pace() {
+    let mut behaviours = Behaviours::default();
+    behaviours.add_workload("asking", async |client, _| {
+        let last = client.setup.shared::<parking_lot::Mutex<Option<tokio::time::Instant>>>();
+        let before = last.lock().replace(tokio::time::Instant::now());
+        regatta::always!(before.is_none_or(|at| at.elapsed().as_millis() >= 100), "requests are far apart");
+        Ok(())
+    });
+    let bench = Bench::new(behaviours);
+    let file = "process = [{ on = 'n1', behaviour = 'asking', args = { every_ms = 400 } }]\nstep = [{ sleep = '2s' }]";
+
+    let exploration = bench.explore(bench.file(file, &[FaultFamily::Clock]), 0..12);
+    let report = bench.run_finding(&exploration);
+    let pause = report.scenario.processes[0].args.as_ref().and_then(|args| args["every_ms"].as_u64());
+    assert!(report.outcome == Outcome::Fail && pause < Some(200), "{pause:?}");
+}
+
+#[test]
+fn faults_are_counted_by_kind_and_a_kind_that_no_run_had_has_none() {
+    let bench = Bench::new(Behaviours::default());
+    let file = "step = [{ fault = { id = 'slow', latency = '1ms', hold = '1s' } }, { sleep = '1s' }]";
+
+    let as_written = bench.search(file, 8..9).faults;
+    assert_eq!(as_written, [("crash".to_owned(), 0), ("latency".to_owned(), 1)].into());
+    assert!(bench.search(file, 7..8).faults["crash"] > 0);
+}
+
+#[test]
+fn only_a_check_that_is_judged_under_faults_earns_a_file_its_full_share_of_time() {
+    let bench = Bench::new(Behaviours::default());
+    for (expectation, checks_little) in [
+        ("history = 'no-panic'", true),
+        ("always = 'nodes.all(n, n.running)'", true),
+        ("always = 'names.size() == 0', despite = 'crash'", false),
+        ("history = 'order'", false),
+    ] {
+        let source = bench.file(&format!("expect = [{{ id = 'it', {expectation} }}]"), ALL);
+        assert_eq!(source.checks_little, checks_little, "{expectation}");
     }
 }

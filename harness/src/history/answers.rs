@@ -28,11 +28,20 @@ pub(crate) struct Outcomes<'a> {
     name: &'a str,
     node: &'a str,
     is_answered: bool,
+    /// Those that it has begun since its node started.
+    operations: u64,
     failures: u64,
     /// With its time.
     last_failure: Option<(u64, String)>,
     /// When the operation began that has not ended.
     open_ns: Option<u64>,
+}
+
+impl Outcomes<'_> {
+    /// Whether the client has got an answer, or has ended the last of its `count` operations.
+    pub(crate) fn needs_no_more(&self, count: Option<u64>) -> bool {
+        self.is_answered || self.open_ns.is_none() && count.is_some_and(|count| self.operations >= count)
+    }
 }
 
 pub(super) fn check(run: &FinishedRun<'_>) -> Vec<Violation> {
@@ -76,6 +85,13 @@ pub(crate) fn is_about_answers(event: &Event) -> bool {
 
 /// The clients, by label, that have asked since this time and have got no answer.
 pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
+    let mut clients = outcomes(events, since_ns);
+    clients.retain(|_, of| !of.is_answered && (of.failures > 0 || of.open_ns.is_some()));
+    clients
+}
+
+/// What each client of a running node has got since this time, by label. One that has never asked is missing.
+pub(crate) fn outcomes(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outcomes<'_>> {
     let mut clients: BTreeMap<&str, Outcomes<'_>> = BTreeMap::new();
     let mut gone = BTreeSet::new();
     for Event { at_ns, kind } in events {
@@ -94,7 +110,10 @@ pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outc
         // A client does one operation at a time. One that began under the faults says nothing.
         let counts = of.open_ns.take().is_some_and(|open_ns| open_ns >= since_ns);
         match ClientEvent::<IgnoredAny, IgnoredAny>::deserialize(value) {
-            Ok(ClientEvent::Invoked(..)) => of.open_ns = Some(*at_ns),
+            Ok(ClientEvent::Invoked(..)) => {
+                of.operations += 1;
+                of.open_ns = Some(*at_ns);
+            }
             Ok(ClientEvent::Answered(..)) => of.is_answered |= counts,
             Ok(ClientEvent::Failed(_, reason) | ClientEvent::GivenUp(_, reason)) if counts => {
                 of.failures += 1;
@@ -105,7 +124,6 @@ pub(crate) fn unanswered(events: &[Event], since_ns: u64) -> BTreeMap<&str, Outc
     }
     // A node that leaves counts as gone while its clients can still begin an operation.
     clients.retain(|_, of| !gone.contains(of.node));
-    clients.retain(|_, of| !of.is_answered && (of.failures > 0 || of.open_ns.is_some()));
     clients
 }
 

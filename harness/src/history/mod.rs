@@ -37,7 +37,7 @@ mod spawners;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use answers::{ANSWERS_AGAIN, OPERATIONS_OF, is_about_answers, unanswered};
+pub(crate) use answers::{ANSWERS_AGAIN, OPERATIONS_OF, is_about_answers, outcomes, unanswered};
 pub(crate) use built_in::{Subject, built_in, built_in_rules};
 pub use checker::{Checker, History};
 pub(crate) use entities::{Cause, EntityEvent, EntityHistory, EventOutcome, TimedNote};

@@ -1,5 +1,8 @@
 //! The `sometimes!` of this program, whether or not their code has run.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use regatta::instrument::{Kind, Site, sites};
 
 /// A `sometimes!` in the code.
@@ -24,4 +27,34 @@ pub fn declared_situations() -> Vec<Situation> {
     all.sort_unstable();
     all.dedup_by_key(|situation| situation.name);
     all
+}
+
+/// The names of the situations that only Regatta's own crates have, if these are dependencies of the project.
+pub(crate) fn library_situations() -> BTreeSet<&'static str> {
+    let situations = sites().filter(|site| site.kind == Kind::Sometimes);
+    let (library, own): (Vec<Site>, Vec<Site>) = situations.partition(is_of_library);
+    library.iter().map(|site| site.name).filter(|name| own.iter().all(|site| site.name != *name)).collect()
+}
+
+/// Cargo names the files of a workspace's members by relative paths, and all others by absolute paths.
+fn is_of_library(site: &Site) -> bool {
+    let is_of_regatta = site.module.split("::").next().is_some_and(|name| CRATES.contains(&name));
+    is_of_regatta && Path::new(site.file).is_absolute()
+}
+
+/// Those of Regatta's crates that a service links.
+const CRATES: [&str; 2] = ["regatta", "regatta_entities"];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_situation_is_the_librarys_only_in_a_crate_of_regatta_outside_the_workspace() {
+        let site = |module, file| Site { kind: Kind::Sometimes, name: "it", module, file, line: 1 };
+
+        assert!(is_of_library(&site("regatta_entities::host", "/cargo/entities/src/host.rs")));
+        assert!(!is_of_library(&site("regatta_entities::host", "runtime/entities/src/host.rs")));
+        assert!(!is_of_library(&site("shop::cart", "/elsewhere/shop/src/cart.rs")));
+    }
 }

@@ -13,6 +13,7 @@ mod sockets;
 mod tests;
 
 pub(crate) use arguments::{Misread, Wanted};
+pub(crate) use declared::library_situations;
 pub use declared::{Situation, declared_situations};
 pub(crate) use observed::Observed;
 pub(crate) use observer::{Instruments, ThreadObserver};

@@ -3,6 +3,7 @@
 //! The progress goes to the standard error. If that is not a terminal, there is one line every 10 s. With new seeds,
 //! the first line of the output names the first seed, so that the search can be repeated with `--seeds`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -123,6 +124,11 @@ pub(crate) fn report(out: &mut Output<'_>, exploration: &Exploration, is_verbose
     for name in exploration.unreached() {
         entry(out, "unreached", yellow, name);
     }
+    let untried = exploration.faults.iter().filter(|(_, count)| **count == 0);
+    let untried: Vec<&str> = untried.map(|(kind, _)| kind.as_str()).collect();
+    if !untried.is_empty() {
+        entry(out, "not tried", yellow, &untried.join(", "));
+    }
     for (reason, runs) in &exploration.unjudged {
         entry(out, "not judged", yellow, &format!("{}: {reason}", plural(*runs, "run")));
     }
@@ -190,6 +196,7 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     let speed = format!("{} a second, {simulated} simulated", rate(exploration));
     entry(out, "seeds", Style::new().bold(), &format!("{first_seed}..{end_seed}"));
     entry(out, "runs", Style::new().bold(), &format!("{}; {speed}", runs(exploration.runs)));
+    entry(out, "faults", Style::new().bold(), &faults(&exploration.faults));
     if !situations.is_empty() {
         let reached = situations.len() - exploration.unreached().count();
         entry(out, "situations", Style::new().bold(), &format!("{reached} of {} reached", situations.len()));
@@ -215,6 +222,17 @@ fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     let verdict = out.paint(&verdict, colour.bold());
     let end = if exploration.phase == Phase::Interrupted { ", then interrupted" } else { "" };
     writeln!(out, "\n{verdict} in {}{end}", time(exploration.duration_ms));
+}
+
+/// `31; 20 crash, 11 pause`, the most frequent kind first.
+fn faults(counts: &BTreeMap<String, u64>) -> String {
+    let mut kinds: Vec<(&String, &u64)> = counts.iter().filter(|(_, count)| **count > 0).collect();
+    if kinds.is_empty() {
+        return "none".to_owned();
+    }
+    kinds.sort_by_key(|(_, count)| Reverse(**count));
+    let kinds: Vec<String> = kinds.into_iter().map(|(kind, count)| format!("{count} {kind}")).collect();
+    format!("{}; {}", counts.values().sum::<u64>(), kinds.join(", "))
 }
 
 /// `120 runs, 3 failed, 2 not judged`

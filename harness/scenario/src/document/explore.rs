@@ -9,9 +9,10 @@ use super::{Deselected, Finding, Machine, WrongFile, revision};
 use crate::words::words;
 
 /// The format and its version, which changes with the shape of the document.
-pub const SCHEMA: &str = "regatta.explore/2";
+pub const SCHEMA: &str = "regatta.explore/3";
 
-/// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty.
+/// Reads an [`Exploration`]. The sources of version 1 lack `unjudged_checks` and `notes`, which are then empty. So are
+/// the `faults` of versions 1 and 2.
 pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 
 /// The whole document.
@@ -19,7 +20,7 @@ pub const FORMAT: Format = Format::new(SCHEMA, |_| {});
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Exploration {
-    /// The format and its version: `regatta.explore/2`.
+    /// The format and its version: `regatta.explore/3`.
     pub schema: String,
     /// The commit of the working tree, followed by `-dirty` if files differ from it.
     pub revision: String,
@@ -39,8 +40,11 @@ pub struct Exploration {
     pub runs: Runs,
     /// The generators and scenarios that were explored.
     pub sources: Vec<Source>,
-    /// For each `sometimes!`, the number of runs in which it held.
+    /// For each `sometimes!` of the project, the number of runs in which it held.
     pub situations: BTreeMap<String, u64>,
+    /// For each kind of fault, how many began. A kind that seeds may add, but that no run had, has 0.
+    #[serde(default)]
+    pub faults: BTreeMap<String, u64>,
     /// What went wrong. Equal findings of several runs are one entry.
     pub findings: Vec<Discovery>,
     /// The number of runs that could not be judged, by reason.
@@ -181,6 +185,7 @@ impl Exploration {
             runs: Runs::default(),
             sources: Vec::new(),
             situations: BTreeMap::new(),
+            faults: BTreeMap::new(),
             findings: Vec::new(),
             unjudged: BTreeMap::new(),
             deselected: Vec::new(),

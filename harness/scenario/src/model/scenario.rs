@@ -46,6 +46,8 @@ pub struct Scenario {
     pub timeout: Duration,
     /// The longest time for which the run goes on without faults after its last step; no such phase if absent.
     pub calm: Option<Duration>,
+    /// How long the checks must hold, once the clients have answers, for that phase to end; its usual end if absent.
+    pub settled_for: Option<Duration>,
     /// What does not keep the run from passing.
     pub tolerate: Vec<Tolerance>,
     /// The worlds that it can run in; the first is the default. Never empty.

@@ -59,8 +59,13 @@ fn role(f: &Fields<'_>) -> Option<String> {
 pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
     let name = f.text("name", "n");
     let count = f.integer("count", 1..=GROUP_NODES_MAX).optional();
+    let count_max =
+        f.table("vary", count_range).about("The sizes that `explore` gives to the group.").optional();
+    if count.is_none() && count_max.is_some() {
+        f.report("vary", "only a group of nodes can vary in size", "add `count`, the size for `regatta run`");
+    }
     if let Some(name) = &name.value {
-        check_name(f, name, count);
+        check_name(f, name, count.max(count_max));
     }
     let words = [("first", Connect::First), ("none", Connect::To(Vec::new()))];
     let mut node = Node {
@@ -117,6 +122,23 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
         node
     };
     (0..count.unwrap_or(1)).map(one).collect()
+}
+
+/// Checks the range of a group's size, and returns its upper end.
+fn count_range(f: &Fields<'_>) -> u64 {
+    let ends = f.integers("count", 1..=GROUP_NODES_MAX).required();
+    match ends[..] {
+        [low, high] if low <= high => return high,
+        _ if f.is_right() => {
+            f.report(
+                "count",
+                "`count` of `vary` is not a range",
+                "give the lowest and the highest number, as in `[3, 5]`",
+            );
+        }
+        _ => {}
+    }
+    1
 }
 
 fn limits(f: &Fields<'_>) -> NodeLimits {

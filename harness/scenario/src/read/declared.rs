@@ -178,7 +178,7 @@ pub(super) fn around<'a>(known: &'a BTreeSet<String>, name: &str) -> Vec<&'a str
 }
 
 /// The name of one of several: `n1` … `nN`, or `n` itself where they are not counted.
-pub(super) fn numbered(name: &str, count: Option<u64>, index: u64) -> String {
+pub(crate) fn numbered(name: &str, count: Option<u64>, index: u64) -> String {
     if count.is_some() { format!("{name}{}", index + 1) } else { name.to_owned() }
 }
 

@@ -64,6 +64,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .time("calm")
             .about("The longest time to recover in, without faults, after the last step.")
             .optional(),
+        settled_for: f
+            .time("settled_for")
+            .about("How long the checks must hold for the calm phase to end, once the clients have answers.")
+            .optional(),
         tolerate: f.words("tolerate").about("What does not keep the run from passing.").or_default(),
         worlds: f
             .words("worlds")
@@ -108,6 +112,9 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
         gates: f.tables("gate", "Bounds on figures.", gate).or_default(),
         needs: BTreeSet::new(),
     };
+    if scenario.calm.is_none() {
+        f.ignores("settled_for", "the file has no `calm`");
+    }
     if scenario.network.is_shaped() {
         f.needs("key", "network");
     }

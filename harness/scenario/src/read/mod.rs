@@ -23,7 +23,7 @@ mod behaviour;
 mod choice;
 mod cluster;
 mod compat;
-mod declared;
+pub(crate) mod declared;
 mod discover;
 mod expect;
 mod fault;

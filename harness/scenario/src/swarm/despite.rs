@@ -6,8 +6,8 @@
 use super::{ANSWERS_AGAIN, CONVERGES, NO_PANIC, push};
 use crate::draft::{Draft, Part, words};
 use crate::model::{
-    Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Process, Rule,
-    Scenario,
+    self, Action, Connect, Expectation, Fault, FaultFamily, FaultKind, Nemesis, NodeFault, Point, Process,
+    Rule, Scenario,
 };
 use crate::tree::{Node, Table};
 
@@ -77,7 +77,7 @@ fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
         {
             added.push((ANSWERS_AGAIN, "history", "answers-again".to_owned()));
         }
-        added.extend(converges(scenario).map(|condition| (CONVERGES, "finally", condition)));
+        added.extend(converges(&scenario.nodes).map(|condition| (CONVERGES, "finally", condition)));
     }
 
     let is_of_end = |it: &Expectation| matches!(it.rule, Rule::Finally { .. } | Rule::Eventually { .. });
@@ -95,12 +95,12 @@ fn added(scenario: &Scenario) -> Vec<(&'static str, &'static str, String)> {
 }
 
 /// The condition that the running nodes of the cluster are each other's members, and know the same names.
-fn converges(scenario: &Scenario) -> Option<String> {
-    let apart = scenario.nodes.iter().filter(|node| !node.cluster);
+pub(super) fn converges(nodes: &[model::Node]) -> Option<String> {
+    let apart = nodes.iter().filter(|node| !node.cluster);
     let apart: Vec<String> = apart.map(|node| format!("'{}'", node.name)).collect();
     let members = match apart.len() {
         0 => "nodes".to_owned(),
-        count if count == scenario.nodes.len() => return None,
+        count if count == nodes.len() => return None,
         _ => format!("nodes.filter(k, !(k.name in [{}]))", apart.join(", ")),
     };
     Some(format!(

@@ -3,7 +3,8 @@
 //! A subset finds more than all kinds at once, because faults mask each other (Groce et al., "Swarm Testing", 2012).
 //!
 //! The file was not written for these faults. So the files of a swarm tolerate failed steps, end with a calm phase, and keep
-//! only the expectations that must hold under their faults.
+//! only the expectations that must hold under their faults. A seed also draws what the file has fixed without need, such as the
+//! length of the run and the clients' pace.
 //!
 //! Make a [`Swarm`] from a scenario; [`Swarm::text`] returns the file of a seed.
 
@@ -13,27 +14,37 @@
 // | `arguments` | the arguments of one seed |
 // | `base` | what the files of all seeds share |
 // | `despite` | which expectations must hold under which faults |
-// | `strikes` | the faults of one seed |
+// | `length` | whether the run of one seed is short or long |
+// | `pace` | how often its clients ask |
+// | `sizes` | how many nodes it has |
+// | `strikes` | its faults |
+// | `timing` | the order of its tasks, and the speed of its disk |
 
 mod aims;
 mod arguments;
 mod base;
 mod despite;
+mod length;
+mod pace;
+mod sizes;
 mod strikes;
 #[cfg(test)]
 mod tests;
+mod timing;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::Words;
 use crate::draft::{Draft, Part};
-use crate::model::{FaultFamily, Scenario, StartMode, Tolerance};
+use crate::model::{self, FaultFamily, Scenario, StartMode, Tolerance};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
 use aims::Aims;
 use despite::Claim;
+use length::Length;
+use pace::Clients;
 use strikes::Storm;
 
 /// The id of the added expectation that no process or task panics.
@@ -52,8 +63,12 @@ pub struct Swarm {
     base: Draft,
     /// One for each expectation of `base`.
     claims: Vec<Claim>,
-    /// The nodes that start before the first step.
-    first_nodes: Vec<String>,
+    nodes: Vec<model::Node>,
+    /// The behaviour of each process.
+    behaviours: Vec<String>,
+    clients: Clients,
+    /// Whether the file has a `calm` of its own, which no seed shortens.
+    has_calm: bool,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,
     aims: Aims,
@@ -65,8 +80,6 @@ impl Swarm {
     pub fn new(scenario: &Scenario) -> Self {
         let mut base = base::of(scenario);
         let claims = despite::rewrite(scenario, &mut base);
-        let first_nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
-        let first_nodes = first_nodes.map(|node| node.name.clone()).collect();
 
         let mut written = Draft::of(scenario, 0).tolerating(Tolerance::IdleFaults);
         if scenario.point(NO_PANIC).is_none() {
@@ -78,7 +91,10 @@ impl Swarm {
             written,
             base,
             claims,
-            first_nodes,
+            nodes: scenario.nodes.clone(),
+            behaviours: scenario.processes.iter().map(|process| process.behaviour.clone()).collect(),
+            clients: Clients::default(),
+            has_calm: scenario.calm.is_some(),
             moments: Vec::new(),
             aims: Aims::default(),
         };
@@ -132,6 +148,18 @@ impl Swarm {
         self.aims = Aims { states: Vec::from_iter(states), files: Vec::from_iter(files) };
     }
 
+    /// Learns from that run which behaviours are clients. The seeds then draw their pace.
+    pub fn learn_clients(&mut self, behaviours: BTreeSet<String>) {
+        let count = self.behaviours.iter().filter(|behaviour| behaviours.contains(*behaviour)).count();
+        self.clients = Clients { behaviours, count: count as u64 };
+    }
+
+    /// The kinds of faults, such as `crash`, that a seed may draw from these families.
+    #[must_use]
+    pub fn kinds_of_faults(allowed: &[FaultFamily]) -> BTreeSet<&'static str> {
+        strikes::kinds(allowed).collect()
+    }
+
     /// The ids of the expectations that are judged under some added faults.
     pub fn judged(&self) -> impl Iterator<Item = &str> {
         self.claims.iter().filter(|claim| !claim.despite.is_empty()).map(|claim| claim.id.as_str())
@@ -146,14 +174,32 @@ impl Swarm {
 
         let tree = draft.tree_mut();
         tree.set("seed", seed);
-        if random.happens(SEEDED_ORDER) {
-            tree.set("process_order", Node::text("seeded"));
+        timing::draw(tree, &families, &mut random);
+        let first_nodes = self.draw_nodes(tree, &mut random);
+        let length = Length::draw(&mut random);
+        if !self.has_calm {
+            length.end_calm(tree);
         }
-        let mut storm = Storm::draw(&families, &self.first_nodes, &self.moments, &mut random);
+
+        let mut storm = Storm::draw(&families, &first_nodes, &self.moments, length, &mut random);
         storm.faults_mut().for_each(|fault| self.aims.aim(fault, &mut random));
+        self.clients.draw_pace(tree, length, storm.span, &mut random);
         arguments::draw(tree, &mut random);
-        storm.add_to(tree, &self.first_nodes);
+        storm.add_to(tree, &first_nodes);
         draft.text()
+    }
+
+    /// Draws the sizes of the groups that vary. Returns the nodes that start before the first step.
+    fn draw_nodes(&self, tree: &mut Table, random: &mut Random) -> Vec<String> {
+        let nodes = sizes::draw(tree, &self.nodes, random);
+
+        // The added condition lists the nodes outside the cluster.
+        let conditions = despite::converges(&self.nodes).zip(despite::converges(&nodes));
+        if let Some((written, drawn)) = conditions {
+            let added = tree.tables_mut("expect").filter(|it| it.text("finally") == Some(&written));
+            added.for_each(|expectation| expectation.set("finally", Node::text(&drawn)));
+        }
+        nodes.into_iter().filter(|node| node.start == StartMode::Auto).map(|node| node.name).collect()
     }
 
     /// The file with the expectations that must hold under faults of all these families.
@@ -187,9 +233,10 @@ fn push(tree: &mut Table, key: &str, table: Table) {
     tree.set(key, tree.list(key).iter().cloned().chain([table.into()]).collect::<Node>());
 }
 
+fn pick<T: Copy>(all: &[T], random: &mut Random) -> T {
+    all[random.below(all.len() as u64) as usize]
+}
+
 fn duration(duration: Duration) -> Node {
     Node::text(written(duration))
 }
-
-/// The share of files in which the seed orders the processes of a node. The others keep the order of production.
-const SEEDED_ORDER: f64 = 0.75;

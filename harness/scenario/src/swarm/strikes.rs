@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::{duration, push, table};
+use super::length::Length;
+use super::{duration, pick, push, table};
+use crate::Words;
 use crate::model::FaultFamily;
 use crate::random::Random;
 use crate::tree::{Node, Table, Value};
@@ -14,6 +16,8 @@ pub(super) struct Storm {
     strikes: Vec<(Duration, Table)>,
     /// How long the faults go on after the last step of the file.
     tail: Duration,
+    /// When they end, counted from the first step.
+    pub(super) span: Duration,
     /// The share of fault points that fire.
     fault_points: Option<f64>,
 }
@@ -24,16 +28,20 @@ impl Storm {
         families: &[FaultFamily],
         nodes: &[String],
         moments: &[Duration],
+        length: Length,
         random: &mut Random,
     ) -> Self {
         let has = |family| families.contains(&family);
         let first_cut = (has(FaultFamily::StartCut) && nodes.len() > 1).then(|| first_cut(nodes, random));
         let fault_points = has(FaultFamily::FaultPoints).then(|| pick(&[0.01, 0.05, 0.25], random));
 
-        let tail = Duration::from_secs(pick(&[1, 4, 10, 20], random));
+        let tail = length.tail(random);
         let span = moments.last().copied().unwrap_or_default() + tail;
         let count = 1 + random.below((2 + span.as_secs()).min(STRIKES_MAX));
         let mut strikes = Vec::new();
+        if has(FaultFamily::Delay) && random.happens(DISTANT) {
+            strikes.extend(distance(random).into_iter().map(|fault| (Duration::ZERO, fault)));
+        }
         let mut last = Duration::ZERO;
         for _ in 0..count {
             // Bugs hide in the midst of a step, and in the recovery from another fault.
@@ -51,7 +59,7 @@ impl Storm {
             }
         }
         strikes.sort_by_key(|(at, _)| *at);
-        Self { first_cut, strikes, tail, fault_points }
+        Self { first_cut, strikes, tail, span, fault_points }
     }
 
     /// The tables of its strikes.
@@ -118,6 +126,22 @@ const fn faults(family: FaultFamily) -> &'static [&'static str] {
     }
 }
 
+/// The delays between nodes in other racks, zones or regions. They last as long as the faults, and widen every race.
+fn distance(random: &mut Random) -> Vec<Table> {
+    let latency = Duration::from_micros(pick(&[500, 2_000, 10_000, 40_000], random));
+    let mut delays = vec![with("latency", duration(latency))];
+    if random.happens(0.5) {
+        delays.push(with("jitter", duration(latency / 2)));
+    }
+    delays
+}
+
+/// The kinds of faults with which these families strike.
+pub(super) fn kinds(families: &[FaultFamily]) -> impl Iterator<Item = &'static str> {
+    let allowed = FaultFamily::ALL.iter().copied().filter(|family| family.is_among(families));
+    allowed.flat_map(faults).filter_map(|fault| fault.split(' ').next())
+}
+
 /// A partition of two or more nodes that do not run yet.
 fn first_cut(nodes: &[String], random: &mut Random) -> Table {
     let count = 1 + random.below(nodes.len() as u64 - 1) as usize;
@@ -153,10 +177,6 @@ fn soon(random: &mut Random) -> Duration {
     random.up_to(max)
 }
 
-fn pick<T: Copy>(all: &[T], random: &mut Random) -> T {
-    all[random.below(all.len() as u64) as usize]
-}
-
 /// A table with one key.
 fn with(key: &str, value: impl Into<Node>) -> Table {
     let mut table = Table::default();
@@ -166,3 +186,5 @@ fn with(key: &str, value: impl Into<Node>) -> Table {
 
 /// The most strikes that a seed adds.
 const STRIKES_MAX: u64 = 30;
+/// Of the runs with delays, the share in which all packets are late from the start.
+const DISTANT: f64 = 0.75;

@@ -137,3 +137,110 @@ fn any_message_of_a_panic_can_be_excused() {
         assert_eq!(read(&text).expectations[0].except, [start]);
     }
 }
+
+/// The files of many seeds, for a file whose steps took 3 s in its rehearsal, and whose `user` is a client.
+fn drawn(file: &str, allowed: &[FaultFamily]) -> Vec<Scenario> {
+    let mut vocabulary = Vocabulary::default();
+    vocabulary.behaviours.insert("user".to_owned());
+    let read = |text: &str| {
+        let cells = load_str("f.toml", text, &vocabulary);
+        cells.unwrap_or_else(|mistakes| panic!("{}\n{text}", mistakes.render(false))).swap_remove(0)
+    };
+
+    let mut swarm = Swarm::new(&read(&format!("about = 'x'\nstep = [{{ sleep = '3s' }}]\n{file}")));
+    swarm.learn(vec![Duration::ZERO, Duration::from_secs(3)], |_| false);
+    swarm.learn_clients(["user".to_owned()].into());
+    (0..200).map(|seed| read(&swarm.text(seed, allowed))).collect()
+}
+
+#[test]
+fn most_runs_are_short_but_no_seed_shortens_what_the_file_has() {
+    let runs = drawn("node = [{ name = 'n' }]", ALL);
+    let short = runs.iter().filter(|run| run.settled_for.is_some()).count();
+    assert!((140..180).contains(&short), "{short} of 200");
+    assert!(runs.iter().all(|run| run.steps[0].action == Action::Sleep(Duration::from_secs(3))));
+
+    let calm = Some(Duration::from_secs(20));
+    let runs = drawn("calm = '20s'\nnode = [{ name = 'n' }]", ALL);
+    assert!(runs.iter().all(|run| run.calm == calm && run.settled_for.is_none()));
+}
+
+#[test]
+fn the_seed_draws_the_pace_of_clients_unless_the_file_decides_it() {
+    let runs = drawn(
+        "node = [{ name = 'n' }]
+        process = [
+            { on = 'n', behaviour = 'user', label = 'free', args = { every_ms = 160 } },
+            { on = 'n', behaviour = 'user', label = 'counted', args = { every_ms = 160, count = 9 } },
+            { on = 'n', behaviour = 'user', label = 'pinned', vary = { every_ms = [160, 160] } },
+            { on = 'n', behaviour = 'ticker', args = { to = 'free', every_ms = 160 } },
+        ]",
+        ALL,
+    );
+    let pauses = |process: usize| -> BTreeSet<u64> {
+        runs.iter().filter_map(|run| run.processes[process].args.as_ref()?["every_ms"].as_u64()).collect()
+    };
+
+    let free = pauses(0);
+    assert!(free.first() < Some(&15) && free.last() > Some(&400), "{free:?}");
+    assert!(free.first() >= Some(&10) && free.last() <= Some(&640), "{free:?}");
+    assert!((1..4).all(|process| pauses(process) == [160].into()));
+}
+
+#[test]
+fn only_runs_with_delays_get_another_network_and_disk_and_a_files_own_disk_stays() {
+    let has = |runs: &[Scenario], text: &str| runs.iter().filter(|run| run.source.contains(text)).count();
+
+    let crashes = drawn("node = [{ name = 'n', count = 2 }]", &[FaultFamily::Crash]);
+    assert_eq!(has(&crashes, "latency"), 0);
+    assert!(
+        (70..130).contains(&has(&crashes, "tcp_chunks")) && (70..130).contains(&has(&crashes, "task_order"))
+    );
+
+    let delays = drawn("node = [{ name = 'n', count = 2 }]", &[FaultFamily::Delay]);
+    assert!(has(&delays, "disk_latency = \"30ms\"") > 0 && has(&delays, "latency = \"40ms\"") > 0);
+    let own = drawn("disk_latency = '7ms'\nnode = [{ name = 'n' }]", &[FaultFamily::Delay]);
+    assert_eq!(has(&own, "disk_latency = \"7ms\""), own.len());
+}
+
+#[test]
+fn many_clients_are_not_made_faster() {
+    let file = "node = [{ name = 'n' }]\nprocess = [{ on = 'n', behaviour = 'user', count = 40 }]";
+    let pause = |run: &Scenario| run.processes[0].args.as_ref()?["every_ms"].as_u64();
+    assert_eq!(drawn(file, ALL).iter().map(pause).min(), Some(Some(50)));
+}
+
+#[test]
+fn a_group_gets_each_size_of_its_range_and_what_counts_its_nodes_follows() {
+    let runs = drawn(
+        "node = [
+            { name = 'n', count = 3, expect_nodes = 4, vary = { count = [2, 5] } },
+            { name = 'store', expect_nodes = 4 },
+            { name = 'apart', count = 1, cluster = false, vary = { count = [1, 2] } },
+        ]",
+        ALL,
+    );
+    let size = |run: &Scenario, group| run.nodes.iter().filter(|node| node.group == group).count();
+    assert_eq!(runs.iter().map(|run| size(run, "n")).collect::<BTreeSet<_>>(), [2, 3, 4, 5].into());
+
+    for run in &runs {
+        let voters = size(run, "n") as u64 + 1;
+        assert!(run.nodes.iter().filter(|node| node.cluster).all(|node| node.expect_nodes == Some(voters)));
+        assert_eq!(run.source.contains("'apart2'"), size(run, "apart") == 2, "{}", run.source);
+    }
+}
+
+#[test]
+fn a_range_of_nodes_must_be_one_of_a_group() {
+    for (keys, mistake) in [
+        ("vary = { count = [2, 3] }", "only a group"),
+        ("count = 2, vary = { count = [3, 2] }", "is not a range"),
+        ("count = 2, vary = { count = [2] }", "is not a range"),
+        ("count = 2, vary = { count = [0, 2] }", "must be from 1"),
+        ("count = 2, vary = { size = [1, 2] }", "`size`"),
+    ] {
+        let text = format!("about = 'x'\nnode = [{{ name = 'n', {keys} }}]\nstep = [{{ sleep = '1s' }}]");
+        let mistakes = load_str("f.toml", &text, &Vocabulary::default()).expect_err(keys).render(false);
+        assert!(mistakes.contains(mistake), "{mistakes}");
+    }
+}

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use regatta_scenario::document::Outcome;
-use regatta_scenario::model::Rule;
+use regatta_scenario::model::{Process, Rule};
 use tokio::time::{sleep, timeout};
 
 use super::runner::ScenarioRunner;
-use crate::history::{ANSWERS_AGAIN, is_about_answers, unanswered};
+use crate::history::{ANSWERS_AGAIN, is_about_answers, outcomes, unanswered};
 use crate::run::session::finding;
 use crate::run::verdict::is_judged;
 
-/// How long the end state must hold without a break. A damaged connection may end this late, at its idle timeout.
+/// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
+/// timeout.
 const SETTLED_FOR: Duration = Duration::from_secs(10);
 /// How often the end state is evaluated.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -27,37 +28,90 @@ impl ScenarioRunner {
             return session.find(finding(Outcome::Internal, "calm", error.message));
         }
 
-        let judged = session.scenario.expectations.iter().filter(|it| is_judged(session, it));
-        let conditions = judged.filter_map(|expectation| match &expectation.rule {
-            Rule::Finally { condition, after: None } => Some(condition),
-            _ => None,
-        });
-        let conditions: Vec<_> = conditions.collect();
-
-        let wants_answers = session
-            .scenario
-            .expectations
-            .iter()
-            .any(|it| matches!(&it.rule, Rule::History(name) if name == ANSWERS_AGAIN));
         let begun_ns = session.shared.recorder.now_ns();
-        let is_answered =
-            || unanswered(&session.shared.recorder.select(is_about_answers), begun_ns).is_empty();
-
         let settles = async {
             session.cluster.repeat_missed_dials().await;
-            let mut since = session.points.now();
-            while session.points.now() - since < SETTLED_FOR {
-                sleep(LOOK_EVERY).await;
-                let observation = self.monitor.observe();
-                if !conditions.iter().all(|condition| condition.evaluate(&observation).unwrap_or(false)) {
-                    since = session.points.now();
-                }
-            }
-            while wants_answers && !is_answered() {
-                sleep(LOOK_FOR_ANSWERS_EVERY).await;
+            if let Some(time) = session.scenario.settled_for {
+                // The answers come first, so that the clients use this time to look at the recovered service.
+                let _some_are_silent = timeout(SETTLED_FOR, self.each_client_is_served(begun_ns)).await;
+                self.clients_that_ask_are_answered(begun_ns).await;
+                self.end_state_has_held(time).await;
+            } else {
+                self.end_state_has_held(SETTLED_FOR).await;
+                self.clients_that_ask_are_answered(begun_ns).await;
             }
         };
         // What does not hold then is a finding of its expectation.
         let _late = timeout(within, settles).await;
+    }
+
+    /// Waits at most `within` for the end state again. After a short `settled_for`, the cluster may still have been recovering.
+    pub(super) async fn resume_calm(&self, within: Duration) {
+        let holds = async {
+            while !self.end_state_holds() {
+                sleep(LOOK_EVERY).await;
+            }
+        };
+        let _late = timeout(within, holds).await;
+    }
+
+    async fn end_state_has_held(&self, time: Duration) {
+        let points = &self.session.points;
+        let mut since = points.now();
+        while points.now() - since < time {
+            sleep(LOOK_EVERY).await;
+            if !self.end_state_holds() {
+                since = points.now();
+            }
+        }
+    }
+
+    fn end_state_holds(&self) -> bool {
+        let observation = self.monitor.observe();
+        let mut judged = self.session.scenario.expectations.iter().filter(|it| is_judged(&self.session, it));
+        judged.all(|expectation| match &expectation.rule {
+            Rule::Finally { condition, after: None } => condition.evaluate(&observation).unwrap_or(false),
+            _ => true,
+        })
+    }
+
+    /// Waits for what the checker `answers-again` requires, if the file has that checker.
+    async fn clients_that_ask_are_answered(&self, since_ns: u64) {
+        let session = &self.session;
+        let is_wanted = |rule: &Rule| matches!(rule, Rule::History(name) if name == ANSWERS_AGAIN);
+        if !session.scenario.expectations.iter().any(|it| is_wanted(&it.rule)) {
+            return;
+        }
+        while !unanswered(&session.shared.recorder.select(is_about_answers), since_ns).is_empty() {
+            sleep(LOOK_FOR_ANSWERS_EVERY).await;
+        }
+    }
+
+    /// Also waits for the clients that have not asked yet. Their first operations may still fail.
+    async fn each_client_is_served(&self, since_ns: u64) {
+        let session = &self.session;
+        let running: Vec<String> = self.unpaused_nodes().map(|node| node.name).collect();
+        let is_client = |process: &&Process| {
+            session.options.behaviours.linearizability.contains_key(&process.behaviour)
+                && running.contains(&process.on)
+        };
+        let clients: Vec<&Process> = session.scenario.processes.iter().filter(is_client).collect();
+
+        // The pauses grow, because each look reads the whole history.
+        let mut pause = LOOK_EVERY;
+        while !clients.is_empty() {
+            sleep(pause).await;
+            pause = (pause + LOOK_EVERY).min(LOOK_FOR_ANSWERS_EVERY);
+
+            let events = session.shared.recorder.select(is_about_answers);
+            let outcomes = outcomes(&events, since_ns);
+            let is_served = |client: &&Process| {
+                let count = client.args.as_ref().and_then(|args| args["count"].as_u64());
+                outcomes.get(client.label.as_str()).is_some_and(|of| of.needs_no_more(count))
+            };
+            if clients.iter().all(is_served) {
+                return;
+            }
+        }
     }
 }

@@ -120,13 +120,7 @@ impl ScenarioRunner {
             );
             self.session.find(Finding { line, ..finding(Outcome::Fail, "timeout", message) });
         }
-        let has_failed = || self.session.has_findings() || failed_service(&self.session).is_some();
-        if let Some(within) = scenario.calm.filter(|_| !has_failed()) {
-            self.stops.during(self.calm(within)).await;
-        }
-        if !has_failed() {
-            self.stops.during(self.rest()).await;
-        }
+        self.recover().await;
         self.stops.close(&self.monitor).await;
         observing.abort();
         let until = self.session.points.now();
@@ -178,6 +172,24 @@ impl ScenarioRunner {
         let figures = scenario.loads.iter().filter_map(|load| results.loads.remove_entry(&load.id));
         report.figures = figures.collect();
         report
+    }
+
+    /// Plays the calm phase and lets the service come to rest, unless the run has failed.
+    async fn recover(&self) {
+        let Session { scenario, points, .. } = &*self.session;
+        let has_failed = || self.session.has_findings() || failed_service(&self.session).is_some();
+
+        let begun = points.now();
+        if let Some(within) = scenario.calm.filter(|_| !has_failed()) {
+            self.stops.during(self.calm(within)).await;
+        }
+        let calm_left = scenario.calm.map(|within| within.saturating_sub(points.now() - begun));
+        if !has_failed() {
+            self.stops.during(self.rest()).await;
+        }
+        if let Some(within) = calm_left.filter(|_| scenario.settled_for.is_some() && !has_failed()) {
+            self.stops.during(self.resume_calm(within)).await;
+        }
     }
 
     /// Stops all nodes. What they leave is a finding if the run has `passed` so far.

@@ -88,6 +88,7 @@ fn figures(explored: &Explored, document: &Exploration) -> Markup {
             "situations reached",
             (!situations.is_empty()).then(|| format!("{reached} of {}", situations.len())),
         ),
+        ("faults", Some(document.faults.values().sum::<u64>().to_string())),
         ("runs not judged", Some(runs.unjudged.to_string())),
         ("findings", Some(document.findings.len().to_string())),
     ];

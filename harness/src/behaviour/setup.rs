@@ -50,6 +50,9 @@ pub struct Setup {
 pub(crate) trait Workers: Debug + Send + Sync {
     /// Blocks them for the calling process, unless they are blocked. The channel closes when that ends.
     fn block(self: Arc<Self>, node: ClusterNode, time: Duration) -> Option<oneshot::Receiver<()>>;
+
+    /// Whether no process of the node can run now.
+    fn are_blocked(&self) -> bool;
 }
 
 /// What a factory gets from the node that spawns.

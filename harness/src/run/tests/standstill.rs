@@ -215,3 +215,23 @@ fn a_run_that_stands_still_is_reduced_to_the_process_that_keeps_it() {
     let text = shrunk.text("x");
     assert!(text.contains("spinner") && !text.contains("echo"), "{text}");
 }
+
+#[test]
+fn a_call_outlasts_its_timeout_without_a_finding_while_the_scenario_blocks_its_node() {
+    let mut options = RunOptions::default();
+    options.behaviours.add("hog", async |_, setup| {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        setup.block(Duration::from_secs(3_600)).await;
+    });
+    let text = "about = 'x'\nnode = [{ name = 'n', count = 2 }]\nnetwork = { default = { latency = '50ms' } }
+        process = [
+            { on = 'n2', behaviour = 'server', global = 'server' },
+            { on = 'n1', behaviour = 'asker', args = { to = 'server', every_ms = 1 } },
+            { on = 'n1', behaviour = 'hog' },
+        ]
+        step = [{ sleep = '4s' }]";
+    let mut cells = load_str("f.toml", text, &options.behaviours.vocabulary()).expect("it is valid");
+
+    let report = run(Arc::new(cells.swap_remove(0)), World::Sim, &options);
+    assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.findings);
+}

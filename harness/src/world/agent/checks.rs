@@ -53,9 +53,12 @@ impl Checks {
     }
 
     /// The name of the check and a message for each problem that lasts for [`GRACE`].
-    pub(super) async fn run(&self, node: &ClusterNode, shared: &SharedState) -> Vec<(&'static str, String)> {
+    pub(super) async fn run(&self, node: &ClusterNode, setup: &Setup) -> Vec<(&'static str, String)> {
         let look = || -> Problems {
-            [waits(node, shared), self.dials(node), memory(node, shared)].into_iter().flatten().collect()
+            // A process that the scenario keeps from running cannot notice that its wait is over.
+            let is_blocked = setup.workers.as_ref().is_some_and(|workers| workers.are_blocked());
+            let waits = if is_blocked { Problems::new() } else { waits(node, &setup.shared) };
+            [waits, self.dials(node), memory(node, &setup.shared)].into_iter().flatten().collect()
         };
         let mut lasting = look();
         for _ in 0..LOOKS {

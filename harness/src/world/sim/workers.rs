@@ -71,6 +71,10 @@ impl Workers for SimWorkers {
         self.sim.executor.spawn(self.owner, Kind::Process, Box::pin(report));
         Some(ended)
     }
+
+    fn are_blocked(&self) -> bool {
+        self.block.lock().is_some()
+    }
 }
 
 impl fmt::Debug for SimWorkers {

@@ -31,7 +31,6 @@ enum AnyVerb {
 /// The verbs of every suite, except [`Explore`].
 #[derive(Debug, Subcommand)]
 #[expect(missing_docs, reason = "the arguments of each verb document it, also for the command line")]
-#[cfg_attr(feature = "planted", expect(clippy::large_enum_variant, reason = "a program makes only one"))]
 pub enum Verb {
     Run(run::Run),
     Check(check::Check),

@@ -152,7 +152,7 @@ fn details(linked: &Linked<'_>) -> Vec<(&'static str, String)> {
             details.push(("because", reason.clone()));
         }
         EventOutcome::Found => {
-            details.push(("commit", "got no answer, but the next owner found it".to_owned()))
+            details.push(("commit", "got no answer, but the next owner found it".to_owned()));
         }
         _ => {}
     }

@@ -10,17 +10,19 @@ use super::Target;
 /// The name of that profile. A project's own profile of this name is used as it is.
 pub const EXPLORE_PROFILE: &str = "explore";
 
-/// For all crates, except build scripts and procedural macros.
-const SETTINGS: [&str; 6] = [
+/// For all crates, except build scripts and procedural macros. A first finding comes sooner with level 1 than with level 2, whose
+/// longer build only pays after about eight minutes of searching.
+const SETTINGS: [&str; 7] = [
     "inherits='test'",
-    "opt-level=2",
+    "opt-level=1",
+    "lto='off'",
     "debug-assertions=true",
     "overflow-checks=true",
     "debug=false",
     "incremental=false",
 ];
 /// For the crates of the workspace. They are edited, so they must build again quickly, and backtraces must have their lines.
-const OF_MEMBERS: [&str; 3] = ["opt-level=1", "incremental=true", "debug='line-tables-only'"];
+const OF_MEMBERS: [&str; 2] = ["incremental=true", "debug='line-tables-only'"];
 
 impl Target {
     /// The values of Cargo's `--config` that define the profile, unless the workspace does.

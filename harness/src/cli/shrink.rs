@@ -47,6 +47,10 @@ pub struct Shrink {
 }
 
 impl Shrink {
+    pub(super) fn profile_to_build(&self) -> Option<String> {
+        kept::manifest(&self.what)?.profile
+    }
+
     pub(super) fn run(&self, terminal: &mut Terminal<'_>) -> Result<u8, Failure> {
         let (scenario, seed, planted) = self.case(&terminal.behaviours.vocabulary())?;
         let out = self.out.clone().unwrap_or_else(|| {

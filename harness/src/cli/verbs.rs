@@ -53,12 +53,13 @@ impl Verb {
         }
     }
 
-    /// The Cargo profile that the command must build the suite with, unless its user names one: that of the run to replay.
+    /// The Cargo profile that the command must build the suite with, unless its user names one: that of the stored run.
     #[must_use]
     pub fn profile_to_build(&self) -> Option<String> {
         match self {
             Self::Replay(replay) => replay.profile_to_build(),
-            Self::Run(_) | Self::Check(_) | Self::Shrink(_) | Self::Describe => None,
+            Self::Shrink(shrink) => shrink.profile_to_build(),
+            Self::Run(_) | Self::Check(_) | Self::Describe => None,
         }
     }
 

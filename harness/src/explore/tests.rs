@@ -503,6 +503,8 @@ fn a_calm_phase_with_settled_for_ends_soon_after_the_clients_have_answers_and_no
         ("settled_for = '1s'", "every_ms = 50", 7..9),
         // It has not even asked when the first second is over.
         ("settled_for = '250ms'", "every_ms = 1500", 7..12),
+        // It is silent for more than 10 s, and then asks for the first time.
+        ("settled_for = '25s'", "every_ms = 21000", 38..70),
     ] {
         let report = run_with_slow_recovery(keys, args);
         assert_eq!(report.outcome, Outcome::Pass, "{keys}: {:?}", report.findings);

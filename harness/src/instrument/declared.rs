@@ -32,18 +32,17 @@ pub fn declared_situations() -> Vec<Situation> {
 /// The names of the situations that only Regatta's own crates have, if these are dependencies of the project.
 pub(crate) fn library_situations() -> BTreeSet<&'static str> {
     let situations = sites().filter(|site| site.kind == Kind::Sometimes);
-    let (library, own): (Vec<Site>, Vec<Site>) = situations.partition(is_of_library);
+    let (library, own): (Vec<Site>, Vec<Site>) = situations.partition(|site| is_of_library(site.file));
     library.iter().map(|site| site.name).filter(|name| own.iter().all(|site| site.name != *name)).collect()
 }
 
 /// Cargo names the files of a workspace's members by relative paths, and all others by absolute paths.
-fn is_of_library(site: &Site) -> bool {
-    let is_of_regatta = site.module.split("::").next().is_some_and(|name| CRATES.contains(&name));
-    is_of_regatta && Path::new(site.file).is_absolute()
+fn is_of_library(file: &str) -> bool {
+    Path::new(file).is_absolute() && LIBRARY_FOLDERS.iter().any(|folder| file.contains(folder))
 }
 
-/// Those of Regatta's crates that a service links.
-const CRATES: [&str; 2] = ["regatta", "regatta_entities"];
+/// The only crate of Regatta that has situations and that a service links: in a checkout, and from a registry.
+const LIBRARY_FOLDERS: [&str; 2] = ["/runtime/entities/src/", "/regatta-entities"];
 
 #[cfg(test)]
 mod tests {
@@ -51,10 +50,9 @@ mod tests {
 
     #[test]
     fn a_situation_is_the_librarys_only_in_a_crate_of_regatta_outside_the_workspace() {
-        let site = |module, file| Site { kind: Kind::Sometimes, name: "it", module, file, line: 1 };
-
-        assert!(is_of_library(&site("regatta_entities::host", "/cargo/entities/src/host.rs")));
-        assert!(!is_of_library(&site("regatta_entities::host", "runtime/entities/src/host.rs")));
-        assert!(!is_of_library(&site("shop::cart", "/elsewhere/shop/src/cart.rs")));
+        assert!(is_of_library("/cargo/git/checkouts/regatta-1/2/runtime/entities/src/host.rs"));
+        assert!(is_of_library("/cargo/registry/src/regatta-entities-0.1.5/src/host.rs"));
+        assert!(!is_of_library("runtime/entities/src/host.rs"));
+        assert!(!is_of_library("/elsewhere/shop/src/cart.rs"));
     }
 }

@@ -143,7 +143,6 @@ mod on {
             const __SITE: $crate::instrument::Site = $crate::instrument::Site {
                 kind: $crate::instrument::Kind::$kind,
                 name: $name,
-                module: ::core::module_path!(),
                 file: ::core::file!(),
                 line: ::core::line!(),
             };
@@ -160,8 +159,6 @@ mod on {
         pub kind: Kind,
         /// The name that it was given.
         pub name: &'static str,
-        /// The path of the module, which begins with its crate.
-        pub module: &'static str,
         /// The file, as the compiler names it.
         pub file: &'static str,
         /// The line, from 1.

@@ -245,7 +245,8 @@ fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_th
 
     has(regatta(explore), &["level 1, assertions true, overflows true", "with regatta --profile explore"]);
     has(regatta("replay"), &["`explore` profile", "the same run"]);
-    assert!(!project.path("repo/service/target/debug").exists(), "one build serves both");
+    has(regatta("shrink --out small.toml"), &["`explore` profile"]);
+    assert!(!project.path("repo/service/target/debug").exists(), "one build serves all three");
 
     has(regatta(&format!("{explore} --profile dev")), &["level 0"]);
     project.write("repo/service/Cargo.toml", &format!("{MANIFEST}[profile.explore]\ninherits = 'release'"));

@@ -60,13 +60,7 @@ pub(super) fn note(facts: &Facts<'_>) {
 /// Like `sometimes!`, which would also list each situation as unreached when a file without the model is explored.
 fn sometimes(holds: bool, name: &'static str) {
     if let Some(observer) = instrument::observer() {
-        let site = Site {
-            kind: instrument::Kind::Sometimes,
-            name,
-            module: module_path!(),
-            file: file!(),
-            line: line!(),
-        };
+        let site = Site { kind: instrument::Kind::Sometimes, name, file: file!(), line: line!() };
         observer.evaluated(site, holds);
     }
 }

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `limits`, `schema`, `compat` | the limits of a file, pieces of the JSON schema, words of earlier releases |
 //! | `declared`, `matrix`, `size` | the names that a file declares; its cells; how large they are, written out |
+//! | `group_sizes` | the smallest and the largest groups that `vary` allows |
 //! | `fields` | reads one table |
 //! | `values`, `choice`, `names` | plain values, alternatives, references to declared names |
 //! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `requests`, `step` | one kind of table each |
@@ -30,6 +31,7 @@ mod fault;
 mod fields;
 mod file;
 mod format;
+pub(crate) mod group_sizes;
 mod limits;
 mod load;
 pub(crate) mod matrix;

@@ -13,7 +13,7 @@ use super::file::{self, FORMAT, Source};
 use super::limits::FILE_BYTES_MAX;
 use super::{fault, matrix, size};
 use crate::diagnostic::{Diagnostic, Diagnostics, Lines, Problem};
-use crate::model::{Fault, Scenario};
+use crate::model::{Cell, Fault, Scenario};
 use crate::name_text;
 use crate::tree::{Problems, Table, parse};
 use crate::vocabulary::Vocabulary;
@@ -126,6 +126,9 @@ fn read(
         let f = Fields::new(&context, &tree, 0..0, "a scenario file");
         scenarios
             .push(file::scenario(&f, Source { file: file.to_owned(), text: text.clone(), cell, cell_index }));
+        if mistakes.count() == 0 {
+            check_group_sizes(&tree, &lines, vocabulary, mistakes);
+        }
         if mistakes.count() > 0 || origin == Origin::Written && findings.flaws.count() > 0 {
             break;
         }
@@ -170,6 +173,24 @@ fn document(decoded: &Decoded) -> Result<Table, Problems> {
         return Err(only);
     }
     if problems.count() == 0 { Ok(document) } else { Err(problems) }
+}
+
+/// Reports the mistakes that a cell has only with the sizes that `explore` gives to its groups.
+fn check_group_sizes(tree: &Table, lines: &Lines<'_>, vocabulary: &Vocabulary, mistakes: &Problems) {
+    for (end, tree) in super::group_sizes::extremes(tree) {
+        let found = Findings::default();
+        if let Err(problem) = size::check(&tree, &[Cell::default()], 1) {
+            found.mistakes.report(problem);
+        } else {
+            let context = Context::new(lines, vocabulary, &found, Names::declared(&tree, &found.mistakes));
+            file::scenario(&Fields::new(&context, &tree, 0..0, "a scenario file"), Source::default());
+        }
+
+        for mut problem in found.mistakes.into_vec() {
+            problem.message = format!("with the {end} `count` of `vary`, {}", problem.message);
+            mistakes.report(problem);
+        }
+    }
 }
 
 /// Reports snapshots that would have the same file, also on a system that ignores the case of letters.

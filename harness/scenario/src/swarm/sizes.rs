@@ -3,7 +3,8 @@
 use crate::model::Node;
 use crate::random::Random;
 use crate::read::declared::numbered;
-use crate::tree::{self, Table, Value};
+use crate::read::group_sizes::range;
+use crate::tree::Table;
 
 /// Replaces each `vary` of the file's nodes with a drawn `count`. Returns the nodes that the file then has.
 pub(super) fn draw(tree: &mut Table, written: &[Node], random: &mut Random) -> Vec<Node> {
@@ -34,13 +35,4 @@ pub(super) fn draw(tree: &mut Table, written: &[Node], random: &mut Random) -> V
         }
     }
     nodes
-}
-
-fn range(node: &Table) -> Option<(u64, u64)> {
-    match node.table("vary")?.list("count") {
-        [tree::Node { value: Value::Integer(low), .. }, tree::Node { value: Value::Integer(high), .. }] => {
-            Some((*low as u64, *high as u64))
-        }
-        _ => None,
-    }
 }

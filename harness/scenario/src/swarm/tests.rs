@@ -237,6 +237,8 @@ fn a_range_of_nodes_must_be_one_of_a_group() {
         ("count = 2, vary = { count = [3, 2] }", "is not a range"),
         ("count = 2, vary = { count = [2] }", "is not a range"),
         ("count = 2, vary = { count = [0, 2] }", "must be from 1"),
+        ("count = 3, vary = { count = [2, 3] }, connect = ['n3']", "with the lowest `count` of `vary`"),
+        ("count = 2, vary = { count = [2, 3] } }, { name = 'n3'", "with the highest `count` of `vary`"),
         ("count = 2, vary = { size = [1, 2] }", "`size`"),
     ] {
         let text = format!("about = 'x'\nnode = [{{ name = 'n', {keys} }}]\nstep = [{{ sleep = '1s' }}]");

@@ -39,6 +39,10 @@ impl Problems {
         self.is_full.set(self.is_full() || other.is_full());
     }
 
+    pub(crate) fn into_vec(self) -> Vec<Problem> {
+        self.kept.into_inner()
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.kept.borrow().len()
     }

@@ -31,15 +31,13 @@ impl ScenarioRunner {
         let begun_ns = session.shared.recorder.now_ns();
         let settles = async {
             session.cluster.repeat_missed_dials().await;
-            if let Some(time) = session.scenario.settled_for {
+            if session.scenario.settled_for.is_some() {
                 // The answers come first, so that the clients use this time to look at the recovered service.
                 let _some_are_silent = timeout(SETTLED_FOR, self.each_client_is_served(begun_ns)).await;
                 self.clients_that_ask_are_answered(begun_ns).await;
-                self.end_state_has_held(time).await;
-            } else {
-                self.end_state_has_held(SETTLED_FOR).await;
-                self.clients_that_ask_are_answered(begun_ns).await;
             }
+            self.end_state_has_held(session.scenario.settled_for.unwrap_or(SETTLED_FOR)).await;
+            self.clients_that_ask_are_answered(begun_ns).await;
         };
         // What does not hold then is a finding of its expectation.
         let _late = timeout(within, settles).await;

@@ -112,6 +112,7 @@ fn main() -> ExitCode {
         a_fault_is_aimed_at_a_state_and_at_a_write,
         seeded_chunks_find_code_that_takes_a_stream_for_messages,
         correct_services_pass_and_repeat_with_seeded_chunks_and_tasks,
+        a_process_that_polls_for_a_task_does_not_wait_for_ever_for_a_late_node,
         a_large_transfer_stays_whole_and_fast_with_seeded_chunks,
         seeded_tasks_find_races_that_first_in_first_out_never_does,
         shrink_keeps_only_the_seeded_choice_that_a_failure_needs,

@@ -196,17 +196,16 @@ impl EntityHistory {
         let Note { entity, epoch, job, what } = note;
         match what {
             What::Began { id, input, before } => {
+                if before.is_none() && !matches!(input, Input::Attempt { .. }) {
+                    self.abandon_running(&entity, &node);
+                }
                 let event = EntityEvent::new(at_ns, node, entity, Cause::Input { id, input }, before);
                 let (event, entity) = self.insert(event);
                 entity.epoch = entity.epoch.max(epoch);
                 entity.open.push(Open { event, epoch, job, is_superseded: false });
             }
             What::Loaded(contents) => self.load(at_ns, node, entity, epoch, contents),
-            What::Erased => {
-                let before = self.entities.get(&entity).and_then(|entity| entity.stored.clone());
-                let event = EntityEvent::new(at_ns, node, entity, Cause::Erasure, before);
-                self.insert_stored(event, Contents::default());
-            }
+            What::Erased => self.erase(at_ns, node, entity),
             What::Commit(commit) => {
                 for number in self.of_job(&entity, &node, epoch, job) {
                     self.advance(number, at_ns, epoch, &commit);
@@ -232,6 +231,34 @@ impl EntityHistory {
         let open = self.entities.get(entity).into_iter().flat_map(|entity| &entity.open);
         let numbers = open.filter(|open| open.epoch == epoch && open.job == job).map(|open| open.event);
         numbers.filter(|number| self.events[number].node == node).collect()
+    }
+
+    /// Without a store, no load shows that a node has started again, and its jobs get their numbers anew. But an entity runs one
+    /// handler at a time, so one that still runs when the next begins has ended with its node.
+    fn abandon_running(&mut self, entity: &str, node: &str) {
+        let Some(entity) = self.entities.get_mut(entity) else { return };
+        entity.open.retain(|open| {
+            let event = &self.events[&open.event];
+            event.node != node || event.outcome != EventOutcome::Running || event.is_attempt()
+        });
+    }
+
+    fn erase(&mut self, at_ns: u64, node: String, name: String) {
+        let mut before = None;
+        if let Some(entity) = self.entities.get_mut(&name) {
+            // No later load can show whether their commits took effect.
+            entity.open.iter_mut().for_each(|open| open.is_superseded = true);
+            before.clone_from(&entity.stored);
+        }
+
+        let has_store = before.is_some();
+        let mut event = EntityEvent::new(at_ns, node, name, Cause::Erasure, before);
+        if has_store {
+            self.insert_stored(event, Contents::default());
+        } else {
+            event.outcome = EventOutcome::Done;
+            self.insert(event);
+        }
     }
 
     /// Takes in what a handler has come to.
@@ -516,3 +543,45 @@ const BYTES_MAX: usize = 16 << 20;
 const READS_MAX: usize = 8;
 /// Far more than are in a handler at one time.
 const HANDLERS_MAX: usize = 100_000;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The outcomes of the events of one entity on one node, after these notes, each with its epoch.
+    fn outcomes(notes: impl IntoIterator<Item = (u64, What)>) -> Vec<EventOutcome> {
+        let mut history = EntityHistory::default();
+        for (epoch, what) in notes {
+            let note = Note { entity: "cart/ann".to_owned(), epoch, job: 1, what };
+            history.add(TimedNote { at_ns: 0, node: "n1".to_owned(), note });
+        }
+        history.events.into_values().map(|event| event.outcome).collect()
+    }
+
+    fn began(before: Option<Contents>) -> What {
+        What::Began { id: 1, input: Input::Timer("tick".to_owned()), before }
+    }
+
+    #[test]
+    fn a_commit_without_an_answer_stays_unknown_after_an_erasure() {
+        let after = Some(Contents { state: Some(Payload::Cbor(vec![1])), timers: Vec::new() });
+        let outcomes = outcomes([
+            (1, began(Some(Contents::default()))),
+            (1, What::Returned(Returned { after, ..Returned::default() })),
+            (1, What::Commit(Commit::Sent)),
+            (0, What::Erased),
+            (2, What::Loaded(Contents::default())),
+        ]);
+        assert_eq!(outcomes[0], EventOutcome::Unknown(None));
+    }
+
+    #[test]
+    fn without_a_store_a_handler_that_has_crashed_is_not_done_with_the_next_one() {
+        let returned = What::Returned(Returned::default());
+        let notes = [began(None), began(None), returned, What::Commit(Commit::Accepted), What::Erased];
+        assert_eq!(
+            outcomes(notes.map(|what| (0, what))),
+            [EventOutcome::Running, EventOutcome::Done, EventOutcome::Done]
+        );
+    }
+}

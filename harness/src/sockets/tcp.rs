@@ -137,6 +137,11 @@ impl Connection {
         self
     }
 
+    /// Makes no further read or write short.
+    pub(super) const fn end_chunks(&mut self) {
+        self.chunks = Chunks::whole();
+    }
+
     /// As `tcp_poll` of Linux reports it.
     pub(super) fn readiness(&self) -> Readiness {
         let is_closed = self.state == State::Closed;
@@ -510,7 +515,7 @@ impl Connection {
         self.state = State::Closed;
         self.error = error;
         self.sender.buffer = VecDeque::new();
-        self.chunks = Chunks::whole();
+        self.end_chunks();
     }
 }
 

@@ -85,6 +85,7 @@ pub(crate) fn a_stop_at_a_moment_leaves_the_digest_as_it_is() {
             ("0.9s", "held 0.900 s into the run;"),
             ("strike:2", "held before strike 2, `crash`, 0.200 s into the run"),
             (IS_DOWN, "held where the condition holds, 0.20"),
+            ("!nodes.all(n, n.running)", "held where the condition holds, 0.20"),
         ],
     );
 }

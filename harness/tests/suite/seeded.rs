@@ -31,6 +31,7 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
         let task = tokio::spawn(async move {
             match &*what {
                 "http" => http(&setup).await,
+                "blocking" => blocking(&setup).await,
                 "bulk" => bulk(&setup).await,
                 "counter" => counter(&setup).await,
                 "timers" => timers().await,
@@ -41,6 +42,16 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
             io::Result::Ok(())
         });
         timeout(Duration::from_secs(9), task).await??
+    });
+
+    behaviours.add("poller", async |inbox, _| {
+        for _ in 0..MESSAGES {
+            let task = tokio::spawn(async {});
+            while !task.is_finished() {
+                inbox.context.yield_now().await;
+            }
+            sleep(Duration::from_millis(3)).await;
+        }
     });
 }
 
@@ -87,6 +98,16 @@ async fn messages(setup: &Setup, mistake: &str) -> io::Result<()> {
         Ok(())
     };
     tokio::try_join!(write, read).map(drop)
+}
+
+/// Writes to a socket that blocks, which takes all bytes or none.
+async fn blocking(setup: &Setup) -> io::Result<()> {
+    let (writer, mut reader) = pair(setup).await?;
+    let mut writer = writer.into_std()?;
+    writer.set_nonblocking(false)?;
+    let write = move || (0..MESSAGES).try_for_each(|_| io::Write::write_all(&mut writer, MESSAGE));
+    tokio::task::spawn_blocking(write).await??;
+    reader.read_exact(&mut [0; MESSAGES * MESSAGE.len()]).await.map(drop)
 }
 
 /// hyper is on both sides, below axum and below the harness's client.
@@ -217,12 +238,19 @@ pub(crate) fn seeded_chunks_find_code_that_takes_a_stream_for_messages() {
 }
 
 pub(crate) fn correct_services_pass_and_repeat_with_seeded_chunks_and_tasks() {
-    for what in ["none", "http"] {
+    for what in ["none", "http", "blocking"] {
         let project = with(&format!("{CHUNKS}\n{TASKS}"), what);
         project.suite("regatta run --seeds 2..6 --twice", 0);
         project.suite("regatta run --explain --report out", 0);
         assert_eq!(recorded(&project, "sim", "done"), [what]);
     }
+}
+
+pub(crate) fn a_process_that_polls_for_a_task_does_not_wait_for_ever_for_a_late_node() {
+    let file =
+        "node = [{ name = 'n' }]\nprocess = [{ on = 'n', behaviour = 'poller' }]\nstep = [{ sleep = '1s' }]";
+    project(&format!("worlds = ['sim']\ntimeout = '5s'\n{TASKS}\n{file}"))
+        .suite("regatta run --seeds 1..9", 0);
 }
 
 pub(crate) fn a_large_transfer_stays_whole_and_fast_with_seeded_chunks() {

@@ -191,7 +191,7 @@ An event has its time in seconds, its node, its number, its outcome, and what wa
   unchanged   a call that changed and sent nothing
   repeated    a call that was handled before: it got the stored reply, and no handler ran
   done        an attempt of an effect that succeeded, or a handler of an entity without a store
-  failed      a handler that failed and was undone, or an attempt of an effect that failed
+  failed      an attempt of an effect or a handler that failed; if the entity has a store, the handler was undone
   refused     the store or the node refused it, so it had no effect
   lost        its commit never took effect, as after a crash
   unknown     its commit got no answer, and may have taken effect

@@ -159,7 +159,9 @@ impl Stops {
     fn after_observation(self: &Arc<Self>, observation: &Observation) {
         // As in an `await`, a condition that has no value does not hold.
         let holds = |condition: &Condition| condition.evaluate(observation).unwrap_or(false);
-        if self.is_ahead.load(Relaxed) && self.condition.as_ref().is_some_and(holds) {
+        // As for expectations, the time in which the nodes start does not count.
+        let has_begun = self.session.points.first_step().is_some();
+        if has_begun && self.is_ahead.load(Relaxed) && self.condition.as_ref().is_some_and(holds) {
             self.stop("where the condition holds, ");
         }
     }

@@ -312,6 +312,13 @@ impl Stack {
         Ok(())
     }
 
+    /// The socket has left its event loop, as by `into_std`. Its owner may now expect calls that block until they are complete.
+    pub(crate) fn end_chunks(&mut self, id: SocketId) {
+        if let Some(Socket { role: Role::Stream(stream), .. }) = self.sockets.get_mut(&id) {
+            stream.connection.end_chunks();
+        }
+    }
+
     /// What `FIONREAD` returns: the unread bytes of a stream, or the length of the next datagram.
     pub(crate) fn unread(&mut self, id: SocketId) -> Result<usize, Errno> {
         match &self.socket(id)?.role {

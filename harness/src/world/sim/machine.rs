@@ -204,6 +204,15 @@ impl Machine {
         self.system.tick_ns() < self.late_until_ns.load(Relaxed)
     }
 
+    /// Lets it run in this tick after all, if it is late.
+    pub(super) fn end_lateness(&self) {
+        if self.is_late() {
+            // As if it had waited for this tick. 0 would mean that it was never late.
+            self.late_until_ns.store(self.system.tick_ns().max(1), Relaxed);
+            self.wake();
+        }
+    }
+
     /// The tick for which its next step has to wait, if the seed makes it late.
     pub(super) fn late_until_ns(&self, tick_ns: u64) -> Option<u64> {
         let order = self.event_loop.task_order.as_ref()?;

@@ -117,6 +117,11 @@ impl Machines {
         }
     }
 
+    /// Wakes the machines that are late, without waiting for the next tick.
+    pub(super) fn end_lateness(&self) {
+        self.state.lock().all.values().for_each(|(machine, _)| machine.end_lateness());
+    }
+
     /// Whether a machine has work now.
     pub(super) fn are_woken(&self) -> bool {
         let state = self.state.lock();

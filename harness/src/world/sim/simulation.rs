@@ -191,6 +191,10 @@ impl Sim {
                 may_have_yielded = false;
             }
 
+            // No tick begins while a process is ready, and that process may be polling for a task of a late machine.
+            if self.now_ns() >= driver.tick_ns + TICK_NS {
+                self.machines.end_lateness();
+            }
             if !self.machines.are_woken() {
                 if self.executor.is_ready() {
                     continue;

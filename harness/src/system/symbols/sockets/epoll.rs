@@ -47,7 +47,10 @@ impl Call<'_> {
                 let registration = Registration { poller, descriptor: number, events, token };
                 self.sockets.pollers.register(socket, registration);
             }
-            None => self.sockets.pollers.deregister(socket, number),
+            None => {
+                self.sockets.pollers.deregister(socket, number);
+                self.sockets.stack.end_chunks(socket);
+            }
         }))
     }
 

@@ -21,6 +21,7 @@ pub(crate) async fn erase<'a>(editor: &Editor<'a>, key: &'a str) -> Edited<Done>
     let host = editor.host;
     let held = editor.hold(key, IfBusy::Kill).await?;
     if host.store().is_none() {
+        recording::erased(host, key);
         return Ok(Done::default());
     }
 

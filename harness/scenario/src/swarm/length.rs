@@ -9,7 +9,7 @@ use super::{duration, pick};
 use crate::random::Random;
 use crate::tree::Table;
 
-/// The share of long runs. One lasts about four times as long as a short run, so both kinds get about half of the time.
+/// The share of long runs. One lasts about three times as long as a short run, so they get over a third of the time.
 const LONG: f64 = 0.2;
 /// Long enough for clients to read what a recovery has lost.
 const SETTLED_FOR: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ impl Length {
         if random.happens(LONG) { Self::Long } else { Self::Short }
     }
 
-    /// How long the faults go on after the last step of the file.
+    /// For how long after the last step of the file further faults begin.
     pub(super) fn tail(self, random: &mut Random) -> Duration {
         let choices_ms: &[u64] = match self {
             Self::Short => &[250, 1_000, 2_000, 4_000],

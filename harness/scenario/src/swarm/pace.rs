@@ -27,7 +27,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Sets `every_ms` in each table of clients, for a run whose faults end after `span`.
+    /// Sets `every_ms` in each table of clients, for a run whose faults begin within `span`.
     pub(super) fn draw_pace(&self, tree: &mut Table, length: Length, span: Duration, random: &mut Random) {
         let (fastest, slowest): (f64, f64) = match length {
             Length::Short => (1.0 / 16.0, 2.0),

@@ -16,7 +16,7 @@ pub(super) struct Storm {
     strikes: Vec<(Duration, Table)>,
     /// How long the faults go on after the last step of the file.
     tail: Duration,
-    /// When they end, counted from the first step.
+    /// The latest start of a strike, counted from the first step.
     pub(super) span: Duration,
     /// The share of fault points that fire.
     fault_points: Option<f64>,
@@ -37,12 +37,15 @@ impl Storm {
 
         let tail = length.tail(random);
         let span = moments.last().copied().unwrap_or_default() + tail;
-        let count = 1 + random.below((2 + span.as_secs()).min(STRIKES_MAX));
+        // Each doubling is equally likely. Dense faults meet each other, and sparse ones let the service work in between.
+        let density = STRIKES_A_SECOND_MAX.powf(random.share());
+        let count = 1 + random.below((2 + (span.as_secs_f64() * density) as u64).min(STRIKES_MAX));
         let mut strikes = Vec::new();
         if has(FaultFamily::Delay) && random.happens(DISTANT) {
             strikes.extend(distance(random).into_iter().map(|fault| (Duration::ZERO, fault)));
         }
         let mut last = Duration::ZERO;
+        let mut overtime = Duration::ZERO;
         for _ in 0..count {
             // Bugs hide in the midst of a step, and in the recovery from another fault.
             let at = match random.below(4) {
@@ -51,6 +54,7 @@ impl Storm {
                 _ => random.up_to(span),
             };
             let hold = hold(random);
+            overtime = overtime.max((at + hold).saturating_sub(span).min(OVERTIME_MAX));
             if let Some(fault) = fault(families, random) {
                 let mut fault = table(&fault);
                 fault.set("hold", duration(hold));
@@ -59,6 +63,7 @@ impl Storm {
             }
         }
         strikes.sort_by_key(|(at, _)| *at);
+        let tail = tail + Duration::from_millis(overtime.as_millis() as u64);
         Self { first_cut, strikes, tail, span, fault_points }
     }
 
@@ -186,5 +191,9 @@ fn with(key: &str, value: impl Into<Node>) -> Table {
 
 /// The most strikes that a seed adds.
 const STRIKES_MAX: u64 = 30;
+/// Each run has a fixed cost, so a short run with few strikes would try less for its time than a long one.
+const STRIKES_A_SECOND_MAX: f64 = 8.0;
+/// How long a run waits for its last strikes to end. That outlasts the usual timeouts of clients and failure detectors.
+const OVERTIME_MAX: Duration = Duration::from_secs(5);
 /// Of the runs with delays, the share in which all packets are late from the start.
 const DISTANT: f64 = 0.75;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
-use crate::model::{Action, Heal};
+use crate::model::{Action, Fault, Heal, Strikes};
 use crate::{Vocabulary, discover, load, load_str};
 
 const ALL: &[FaultFamily] = &[FaultFamily::All];
@@ -163,6 +163,20 @@ fn most_runs_are_short_but_no_seed_shortens_what_the_file_has() {
     let calm = Some(Duration::from_secs(20));
     let runs = drawn("calm = '20s'\nnode = [{ name = 'n' }]", ALL);
     assert!(runs.iter().all(|run| run.calm == calm && run.settled_for.is_none()));
+}
+
+#[test]
+fn a_run_gives_each_strike_its_time_up_to_five_seconds() {
+    for run in drawn("node = [{ name = 'n' }]", &[FaultFamily::Pause]) {
+        let Action::Sleep(tail) = run.steps[1].action else { panic!("{}", run.source) };
+        let Strikes::Listed(strikes) = &run.nemeses[0].strikes else { panic!("{}", run.source) };
+        // A strike that is aimed at the end of the steps comes up to half a second late.
+        let end = Duration::from_millis(3_500) + tail;
+        let is_whole = |(at, fault): &(Duration, Fault)| {
+            *at + fault.hold.unwrap_or_default().min(Duration::from_secs(5)) <= end
+        };
+        assert!(strikes.iter().all(is_whole), "{}", run.source);
+    }
 }
 
 #[test]

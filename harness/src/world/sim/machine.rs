@@ -48,7 +48,7 @@ pub(super) struct Machine {
     /// Whether its code has run since its last step.
     is_touched: AtomicBool,
     busy_steps: AtomicU32,
-    /// It gets no step before this tick. 0 if it was never late.
+    /// It gets no step before this tick. At first it is 0, so no machine is late in the first tick.
     late_until_ns: AtomicU64,
 }
 
@@ -207,8 +207,8 @@ impl Machine {
     /// Lets it run in this tick after all, if it is late.
     pub(super) fn end_lateness(&self) {
         if self.is_late() {
-            // As if it had waited for this tick. 0 would mean that it was never late.
-            self.late_until_ns.store(self.system.tick_ns().max(1), Relaxed);
+            // As if it had waited for this tick.
+            self.late_until_ns.store(self.system.tick_ns(), Relaxed);
             self.wake();
         }
     }
@@ -218,7 +218,7 @@ impl Machine {
         let order = self.event_loop.task_order.as_ref()?;
         let until_ns = self.late_until_ns.load(Relaxed);
         // In the tick for which it has waited it is not late again, so no work waits for more than one tick.
-        let has_waited = until_ns > 0 && tick_ns / TICK_NS == until_ns / TICK_NS;
+        let has_waited = tick_ns / TICK_NS == until_ns / TICK_NS;
         if !self.is_late() && !has_waited && order.lock().is_late() {
             self.late_until_ns.store((tick_ns / TICK_NS + 1) * TICK_NS, Relaxed);
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -22,6 +22,8 @@ pub(super) struct Machines {
     pending: Arc<Pending>,
     /// The first of the deadlines, readable without the lock.
     next_ns: AtomicU64,
+    /// Whether one may be late, readable without the lock.
+    may_be_late: AtomicBool,
     /// The node whose tasks run now, for the thread that explains a standstill.
     running: Mutex<Option<Arc<str>>>,
     /// Set while the simulation runs, if the nodes have runtimes of their own.
@@ -55,6 +57,7 @@ impl Machines {
             state: Mutex::new(state),
             pending: Arc::default(),
             next_ns: u64::MAX.into(),
+            may_be_late: false.into(),
             running: Mutex::default(),
             new_builder: Mutex::default(),
         }
@@ -119,7 +122,9 @@ impl Machines {
 
     /// Wakes the machines that are late, without waiting for the next tick.
     pub(super) fn end_lateness(&self) {
-        self.state.lock().all.values().for_each(|(machine, _)| machine.end_lateness());
+        if self.may_be_late.swap(false, Relaxed) {
+            self.state.lock().all.values().for_each(|(machine, _)| machine.end_lateness());
+        }
     }
 
     /// Whether a machine has work now.
@@ -156,6 +161,7 @@ impl Machines {
                 continue;
             }
             if let Some(until_ns) = machine.late_until_ns(tick_ns) {
+                self.may_be_late.store(true, Relaxed);
                 self.set_deadline(machine.id, Some(until_ns));
                 continue;
             }

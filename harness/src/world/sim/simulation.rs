@@ -192,7 +192,7 @@ impl Sim {
             }
 
             // No tick begins while a process is ready, and that process may be polling for a task of a late machine.
-            if self.now_ns() >= driver.tick_ns + TICK_NS {
+            if self.executor.is_ready() {
                 self.machines.end_lateness();
             }
             if !self.machines.are_woken() {

@@ -67,7 +67,7 @@ pub struct Swarm {
     /// The behaviour of each process.
     behaviours: Vec<String>,
     clients: Clients,
-    /// Whether the file has a `calm` of its own, which no seed shortens.
+    /// Whether the file sets `calm`, which no seed shortens.
     has_calm: bool,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,

@@ -28,7 +28,7 @@ pub(crate) struct FaultInjector {
     pub(crate) before_strike: OnceLock<BeforeStrike>,
 }
 
-/// Is told of each strike. The strike waits for the task that this returns.
+/// Is called before each strike. The strike waits for the task that this returns.
 type BeforeStrike = Box<dyn Fn(&Fault) -> Option<Task<()>> + Send + Sync>;
 
 impl FaultInjector {

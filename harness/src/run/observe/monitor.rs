@@ -52,7 +52,7 @@ pub(crate) struct Monitor {
     pub(crate) after_observation: OnceLock<AfterObservation>,
 }
 
-/// Is told of each observation once that is judged. It may observe again.
+/// Is called after each observation has been judged. It may observe again.
 type AfterObservation = Box<dyn Fn(&Observation) + Send + Sync>;
 
 /// Why a wait for a condition has failed.

@@ -127,13 +127,7 @@ pub mod report;
 pub mod run;
 pub mod shrink;
 #[cfg_attr(
-    not(all(
-        target_os = "linux",
-        target_env = "gnu",
-        any(target_arch = "x86_64", target_arch = "aarch64"),
-        not(target_feature = "crt-static"),
-        not(regatta_portable)
-    )),
+    not(all(shared_glibc, not(regatta_portable))),
     expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
 )]
 mod sockets;

@@ -13,13 +13,7 @@
 
 mod content;
 #[cfg_attr(
-    not(all(
-        target_os = "linux",
-        target_env = "gnu",
-        any(target_arch = "x86_64", target_arch = "aarch64"),
-        not(target_feature = "crt-static"),
-        not(regatta_portable)
-    )),
+    not(all(shared_glibc, not(regatta_portable))),
     expect(dead_code, unused_imports, reason = "only the functions of glibc call all of it")
 )]
 pub(crate) mod files;

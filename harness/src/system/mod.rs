@@ -14,13 +14,7 @@
 //! | `escape` | what a simulation does not control |
 
 #![cfg_attr(
-    not(all(
-        target_os = "linux",
-        target_env = "gnu",
-        any(target_arch = "x86_64", target_arch = "aarch64"),
-        not(target_feature = "crt-static"),
-        not(regatta_portable)
-    )),
+    not(all(shared_glibc, not(regatta_portable))),
     expect(dead_code, reason = "only the functions of glibc call all of it")
 )]
 
@@ -46,13 +40,7 @@ pub(crate) use self::escape::{Escape, Escapes};
 use crate::sockets::Sockets;
 
 /// Whether `epoll` and sockets are defined again. Only then does each simulated node have a tokio runtime and sockets of its own.
-pub(crate) const HAS_SOCKETS: bool = cfg!(all(
-    target_os = "linux",
-    target_env = "gnu",
-    any(target_arch = "x86_64", target_arch = "aarch64"),
-    not(target_feature = "crt-static"),
-    not(regatta_portable)
-));
+pub(crate) const HAS_SOCKETS: bool = cfg!(all(shared_glibc, not(regatta_portable)));
 
 /// What stands in for the operating system. It may use the real one.
 pub(crate) trait Simulated: Send + Sync {
@@ -153,13 +141,7 @@ impl Drop for Entered {
 
 /// Lets the models of real files see the system calls that this thread and its later threads make without the C library.
 pub(crate) fn follow_raw_calls() {
-    #[cfg(all(
-        target_os = "linux",
-        target_env = "gnu",
-        any(target_arch = "x86_64", target_arch = "aarch64"),
-        not(target_feature = "crt-static"),
-        not(regatta_portable)
-    ))]
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
     symbols::files::follow_raw_calls();
 }
 

@@ -80,7 +80,7 @@ unsafe extern "C" fn syscall(
             let wakes_all = simulated(|system| system.wakes(a as usize)) == Some(true);
             wakes_all.then(|| call(c_int::MAX.into(), d).min(c))
         }
-        #[cfg(all(any(target_arch = "x86_64", target_arch = "aarch64"), not(regatta_portable)))]
+        #[cfg(all(shared_glibc, not(regatta_portable)))]
         // SAFETY: the caller answers for the arguments.
         _ if number != libc::SYS_futex => unsafe { super::files::answer(number, [a, b, c, d, e, f]) }
             .map(|result| result.map_or_else(|error| super::redefine::fail(error).into(), |it| it as c_long)),

@@ -77,11 +77,7 @@ unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_
     }
 }
 
-#[cfg(not(all(
-    target_os = "linux",
-    any(target_arch = "x86_64", target_arch = "aarch64"),
-    not(regatta_portable)
-)))]
+#[cfg(not(all(shared_glibc, not(regatta_portable))))]
 #[unsafe(no_mangle)]
 extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     simulated(|system| system.escapes(crate::system::Escape::Socket));
@@ -102,11 +98,7 @@ pub(super) fn real_socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
     if simulated(|system| system.starts_thread()) == Some(true) {
-        #[cfg(all(
-            target_os = "linux",
-            any(target_arch = "x86_64", target_arch = "aarch64"),
-            not(regatta_portable)
-        ))]
+        #[cfg(all(shared_glibc, not(regatta_portable)))]
         super::sockets::before_new_thread();
     }
     // SAFETY: the type is that of the function, and the caller answers for the argument.

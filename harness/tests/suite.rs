@@ -146,6 +146,7 @@ fn main() -> ExitCode {
         power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen,
         a_failed_run_says_what_each_file_has_lost_and_keeps_the_files,
         explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewhere,
+        explore_lets_the_disk_fail_and_finds_a_store_that_ignores_the_error,
         runs_with_faults_of_the_disk_repeat,
     ];
     let has_machines = cfg!(all(target_os = "linux", not(regatta_portable)));
@@ -155,7 +156,8 @@ fn main() -> ExitCode {
     let with_tools = trials![
         a_node_in_a_container_keeps_its_data_and_reports_its_macros,
         a_service_in_a_container_gets_sigterm_and_is_waited_for,
-        memcheck_finds_no_error_in_the_redefined_functions
+        memcheck_finds_no_error_in_the_redefined_functions,
+        memcheck_leaves_no_filter_so_power_cuts_lose_nothing_and_say_so,
     ];
     trials.extend(with_tools.into_iter().map(|trial| trial.with_ignored_flag(true)));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()

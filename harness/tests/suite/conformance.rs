@@ -65,18 +65,20 @@ pub(crate) fn the_sockets_of_a_simulation_give_the_results_and_error_numbers_of_
     }
 }
 
-pub(crate) fn memcheck_finds_no_error_in_the_redefined_functions() {
-    /// No command ends with this code by itself.
-    const HAS_ERRORS: i32 = 99;
+/// No command ends with this code by itself.
+const HAS_ERRORS: i32 = 99;
 
-    let check = |project: Project, code| {
-        let suite = run(&project, "sim");
-        let mut valgrind = Command::new("valgrind");
-        valgrind.args(["--quiet", "--trace-children=yes", &format!("--error-exitcode={HAS_ERRORS}")]);
-        valgrind.arg(suite.get_program()).args(suite.get_args()).args(["--time-factor", "20"]);
-        valgrind.envs(suite.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        ended(valgrind.current_dir(project.0.path()), code)
-    };
+pub(crate) fn under_valgrind(suite: &Command) -> Command {
+    let mut valgrind = Command::new("valgrind");
+    valgrind.args(["--quiet", "--trace-children=yes", &format!("--error-exitcode={HAS_ERRORS}")]);
+    valgrind.arg(suite.get_program()).args(suite.get_args()).args(["--time-factor", "20"]);
+    valgrind.envs(suite.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    valgrind.current_dir(suite.get_current_dir().expect("a suite runs in its project"));
+    valgrind
+}
+
+pub(crate) fn memcheck_finds_no_error_in_the_redefined_functions() {
+    let check = |project: Project, code| ended(&mut under_valgrind(&run(&project, "sim")), code);
 
     // Only a simulated `read` makes this error, so Valgrind watches the OS process that simulates.
     let text = check(with_calls("overrun", ""), HAS_ERRORS);

@@ -9,6 +9,7 @@ use std::fs;
 use regatta_harness::behaviour::Behaviours;
 pub(crate) use scripts::RAW_SYNC;
 
+use super::conformance::under_valgrind;
 use crate::Project;
 
 const NODE: &str = "worlds = ['sim', 'inproc']\nnode = [{ name = 'n', cluster = false }]";
@@ -173,6 +174,8 @@ pub(crate) fn a_fault_strikes_within_the_sync_that_it_is_aimed_at() {
         assert!(project.suite("regatta run", 69).contains("let it panic or return the error"), "{name}");
     }
 
+    assert!(script("aborts late", "", RESTART).suite("regatta run", 69).contains("let it panic or return"));
+
     let found = found_with_any_seed(&aimed("power-cut = 'n', during_write = '*', skip_writes = 2"));
     assert!(["1|2|has 12", "1|2|has 123"].iter().all(|it| found.contains(&(*it).to_owned())), "{found:?}");
     assert!(found.iter().all(|found| found.starts_with("1|2|has 12")), "{found:?}");
@@ -191,6 +194,9 @@ pub(crate) fn a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages()
         assert_eq!(found(&script("retries", "", &format!("{fails}, {end}")), 1), "false true new|has old");
     }
 
+    let simulated = script("simulated sync", "", &format!("{fails}, {POWER_CUT}"));
+    assert_eq!(found(&simulated, 1), "false|true|has x");
+
     let idle = Project::with_text(&format!(
         "{NODE}\nstep = [{{ fault = {{ disk-full = 'n' }} }}, {{ sleep = '1s' }}]"
     ));
@@ -206,6 +212,13 @@ pub(crate) fn power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen() {
         "{output}"
     );
 
+    for (name, why) in [("ring", "cannot see what io_uring"), ("outgrows", "it holds more than 512 MiB")] {
+        assert_loses_nothing(
+            &script(name, "", POWER_CUT).suite(&format!("regatta run --seed {}", losing_seed()), 1),
+            why,
+        );
+    }
+
     let without_files = Project::with_text(&format!("{NODE}\nstep = [{POWER_CUT}, {{ sleep = '1s' }}]"));
     assert!(without_files.suite("regatta run", 0).contains("so a power cut was only a crash"));
     assert!(
@@ -213,9 +226,28 @@ pub(crate) fn power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen() {
     );
 }
 
+pub(crate) fn memcheck_leaves_no_filter_so_power_cuts_lose_nothing_and_say_so() {
+    let project = script("unsynced", "", POWER_CUT);
+    let suite = project.command(&format!("regatta run --seed {}", losing_seed()));
+    assert_loses_nothing(&crate::ended(&mut under_valgrind(&suite), 1), "it has no seccomp filter here");
+}
+
+/// A seed whose power cut loses the `u` of the script `unsynced`.
+fn losing_seed() -> u64 {
+    let project = script("unsynced", "", POWER_CUT);
+    (0..16).find(|seed| found(&project, *seed) == "s").expect("a seed loses the `u`")
+}
+
+#[track_caller]
+fn assert_loses_nothing(output: &str, why: &str) {
+    assert!(output.contains("<su>") && output.contains("lose nothing in real files"), "{output}");
+    assert!(output.contains(why), "{output}");
+}
+
 pub(crate) fn a_failed_run_says_what_each_file_has_lost_and_keeps_the_files() {
     let project = script("unsynced", "", POWER_CUT);
-    let seed = (0..16).find(|seed| found(&project, *seed) == "s").expect("a seed loses the `u`");
+    let seed = losing_seed();
+    assert_eq!(found(&project, seed), "s");
 
     let folder = project.0.path().join(format!("out/a-it@sim-{seed}"));
     let report = fs::read_to_string(folder.join("report.txt")).expect("it is written");
@@ -248,6 +280,25 @@ pub(crate) fn explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewh
 
     let output = file("NORMAL", allowed).suite(explore, 1);
     assert!(output.contains("a start has found its files lost") && output.contains("shrunk to"), "{output}");
+}
+
+pub(crate) fn explore_lets_the_disk_fail_and_finds_a_store_that_ignores_the_error() {
+    for fault in ["disk-full", "sync-error"] {
+        let file = |way: &str| {
+            Project::with_text(&format!(
+                "{NODE}\ndisk_faults = ['{fault}']\n\
+                 process = [{{ on = 'n', behaviour = 'counter', args = {{ way = '{way}', syncs = 1 }} }}]\n\
+                 step = [{{ sleep = '100ms' }}]\nexpect = [{{ id = 'whole', history = 'whole' }}]"
+            ))
+        };
+        let explore =
+            format!("regatta explore --seeds 1..8 --faults {fault} --fail-fast --no-shrink --report out");
+
+        let output = file("rename").suite(&explore, 0);
+        assert!(output.contains(&format!(" {fault}\n")), "{output}");
+        let output = file("rename whatever happens").suite(&explore, 1);
+        assert!(output.contains("a start has found its files"), "{output}");
+    }
 }
 
 pub(crate) fn runs_with_faults_of_the_disk_repeat() {

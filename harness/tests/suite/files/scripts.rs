@@ -30,6 +30,10 @@ pub(super) fn add(behaviours: &mut Behaviours) {
             "exits" => gives_up(&setup, || std::process::exit(1)).await?,
             "returns" => returns_the_error(&setup, is_first).await?,
             "child" => child(&setup, is_first)?,
+            "ring" => ring(&setup, is_first)?,
+            "outgrows" => outgrows(&setup, is_first)?,
+            "aborts late" => aborts_late(&setup, is_first),
+            "simulated sync" => simulated_sync(&setup, is_first).await?,
             other => panic!("there is no script `{other}`"),
         }
         std::future::pending::<io::Result<()>>().await
@@ -221,5 +225,57 @@ fn child(setup: &Setup, is_first: bool) -> io::Result<()> {
     fs::write(&path, "written")?;
     let status = Command::new(std::env::current_exe()?).arg(RAW_SYNC).stdout(File::open(path)?).status()?;
     found(setup, status);
+    Ok(())
+}
+
+/// Sets up io_uring. Docker forbids that, and allows the older asynchronous I/O.
+fn ring(setup: &Setup, is_first: bool) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if is_first {
+        // It has room for `io_uring_params`, and for the id of a context.
+        let mut zeros = [0_u64; 16];
+        // SAFETY: each call writes only there.
+        let is_set_up = |call| unsafe { libc::syscall(call, 1, zeros.as_mut_ptr()) } >= 0;
+        assert!([libc::SYS_io_uring_setup, libc::SYS_io_setup].into_iter().any(is_set_up));
+    }
+    unsynced(setup, is_first)
+}
+
+/// Writes more than the model holds.
+fn outgrows(setup: &Setup, is_first: bool) -> io::Result<()> {
+    if is_first {
+        let path = setup.data_path().join("large");
+        let mut file = File::create(&path)?;
+        let mebibyte = vec![1; 1 << 20];
+        (0..530).try_for_each(|_| file.write_all(&mebibyte))?;
+        // The crash would copy it.
+        fs::remove_file(path)?;
+    }
+    unsynced(setup, is_first)
+}
+
+/// A blocking task of the first start is woken by the second, and aborts when it cannot write.
+fn aborts_late(setup: &Setup, is_first: bool) {
+    let (wakes, woken) = mpsc::channel::<()>();
+    *setup.shared::<Late>().0.lock().expect("no panic") = is_first.then_some(wakes);
+    let path = setup.data_path().join("log");
+    spawn_blocking(move || {
+        let _closed = woken.recv();
+        fs::write(path, "x").unwrap_or_else(|_| std::process::abort());
+    });
+}
+
+/// Syncs a `DataFolder` while its syncs fail, and again afterwards.
+async fn simulated_sync(setup: &Setup, is_first: bool) -> io::Result<()> {
+    let file = setup.data_folder().file("log").await?;
+    if !is_first {
+        found(setup, format_args!("has {}", file.read_at(0, 9).await?.escape_ascii()));
+        return Ok(());
+    }
+    sleep(Duration::from_millis(500)).await;
+    file.append("x").await?;
+    found(setup, file.sync().await.is_ok());
+    sleep(Duration::from_millis(500)).await;
+    found(setup, file.sync().await.is_ok());
     Ok(())
 }

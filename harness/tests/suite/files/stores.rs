@@ -122,6 +122,7 @@ impl Store {
                     .database()?
                     .execute("INSERT INTO t VALUES (?, randomblob(3000))", [number as u32])?;
             }
+            "rename" if self.way.ends_with("whatever happens") => _ = self.replace(number),
             "rename" => self.replace(number)?,
             "new" => self.create(number)?,
             // That is how `tokio::fs` makes its calls.

@@ -102,6 +102,7 @@
 //! | To | See |
 //! |---|---|
 //! | write what processes do | [`behaviour`] |
+//! | run a service that is a plain function, with threads of its own | [`add_program`](behaviour::Behaviours::add_program) |
 //! | run a service with sockets of its own | [`add_service`](behaviour::Behaviours::add_service), [`http`] |
 //! | check what happened in a run | [`history`] |
 //! | check that a service is linearizable | [`add_client`](behaviour::Behaviours::add_client), [`linear`] |
@@ -133,6 +134,11 @@ pub mod shrink;
 mod sockets;
 mod suite;
 mod system;
+#[cfg_attr(
+    not(all(shared_glibc, not(regatta_portable))),
+    expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
+)]
+mod threads;
 pub mod world;
 
 #[doc(hidden)]

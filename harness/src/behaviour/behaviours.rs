@@ -48,6 +48,8 @@ pub struct Behaviours {
     pub(crate) all: BTreeMap<String, Start>,
     /// Those of the behaviours that have sockets of their own.
     pub(crate) services: BTreeSet<String>,
+    /// Those among the services that are plain functions.
+    pub(crate) programs: BTreeSet<String>,
     /// The functions that make the requests of loads.
     pub(crate) requests: BTreeMap<String, Connect>,
     checkers: BTreeMap<String, Checker>,
@@ -70,6 +72,7 @@ impl Default for Behaviours {
         let mut all = Self {
             all: BTreeMap::new(),
             services: BTreeSet::new(),
+            programs: BTreeSet::new(),
             requests: BTreeMap::new(),
             checkers: history::built_in(),
             linearizability: BTreeMap::new(),
@@ -162,6 +165,7 @@ impl Behaviours {
     fn insert(&mut self, name: String, start: impl Fn(&Runtime, Setup) -> Pid + Send + Sync + 'static) {
         self.added.behaviours.insert(name.clone());
         self.services.remove(&name);
+        self.programs.remove(&name);
         self.all.insert(name, Arc::new(start));
     }
 

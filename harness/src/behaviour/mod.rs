@@ -16,6 +16,7 @@ mod exit_recorder;
 mod exits;
 mod finder;
 mod inbox;
+mod main_thread;
 pub mod message;
 mod mixer;
 mod names;

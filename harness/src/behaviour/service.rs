@@ -4,15 +4,18 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use futures_util::FutureExt;
+use futures_util::future::Either;
 use parking_lot::Mutex;
 
 use super::behaviours::Behaviours;
 use super::inbox::Inbox;
+use super::main_thread::{on_own_runtime, on_own_thread};
 use super::setup::Setup;
 use crate::history::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
-use crate::system::SocketUse;
+use crate::system::{SocketUse, threads};
 
 /// How many states a node may have at once. Every observation copies them.
 const STATES_MAX: usize = 64;
@@ -91,6 +94,8 @@ impl Behaviours {
     /// });
     /// ```
     ///
+    /// On a simulated node with `threads = true`, it gets a runtime with two workers, as from `#[tokio::main]`.
+    ///
     /// In `sim`, such a service needs Linux with a dynamically linked glibc. Elsewhere, its simulated tests are ignored.
     pub fn add_service<F, E>(
         &mut self,
@@ -100,27 +105,16 @@ impl Behaviours {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: Display,
     {
-        let name = name.into();
-        self.add(&name, move |inbox: Inbox, setup: Setup| {
-            setup.shared.instruments.note_socket(&setup.node, SocketUse::Listen);
-            setup.shutdown.services.lock().insert(setup.label.clone());
-            let service = run(setup.clone());
-            async move {
-                // A service that is being killed in `inproc` may still see its tasks cancelled.
-                if let Err(error) = service.await
-                    && setup.shared.registry.runs_here(&setup.node, inbox.context.pid())
-                {
-                    // With this flag, anyhow and eyre write the causes too.
-                    let error = format!("{error:#}");
-                    if setup.shared.folders.writes.is_failing(&setup.node) {
-                        tracing::warn!(error, "the service has ended while its disk fails");
-                    } else {
-                        setup.record(SERVICE_FAILED, &error);
-                    }
-                }
+        let run = Arc::new(run);
+        // With this flag, anyhow and eyre write the causes too.
+        let describe = |result: Result<(), E>| result.map_err(|error| format!("{error:#}"));
+        self.add_entry_function(name.into(), move |setup| {
+            if !threads::is_on_node() {
+                return Either::Left(run(setup).map(describe));
             }
+            let run = run.clone();
+            Either::Right(on_own_runtime(move || run(setup).map(describe)))
         });
-        self.services.insert(name);
     }
 
     /// Like [`add_service`](Self::add_service), for a function that was the body of `main`, and may return no `Result`.
@@ -141,6 +135,66 @@ impl Behaviours {
         F: Future<Output: MainOutput> + Send + 'static,
     {
         self.add_service(name, move |setup| run(setup).map(MainOutput::into_result));
+    }
+
+    /// Like [`add_main`](Self::add_main), for a plain function that blocks, starts threads or builds its own runtime. That may
+    /// be a function with `#[tokio::main]` or `#[actix_web::main]`.
+    ///
+    /// ```
+    /// use std::io::Write;
+    /// use std::net::TcpListener;
+    ///
+    /// use regatta_harness::behaviour::Behaviours;
+    ///
+    /// fn run() -> std::io::Result<()> {
+    ///     for stream in TcpListener::bind("0.0.0.0:3000")?.incoming() {
+    ///         let mut stream = stream?;
+    ///         std::thread::spawn(move || stream.write_all(b"hello"));
+    ///     }
+    ///     Ok(())
+    /// }
+    ///
+    /// Behaviours::default().add_program("greeter", |_setup| run());
+    /// ```
+    ///
+    /// The function gets a thread of its own, which only the end of its node stops. In `sim`, that node needs `threads = true`.
+    /// The world `inproc` cannot end a thread, so it does not support such a service.
+    pub fn add_program<R: MainOutput>(
+        &mut self,
+        name: impl Into<String>,
+        run: impl Fn(Setup) -> R + Send + Sync + 'static,
+    ) {
+        let name = name.into();
+        let run = Arc::new(run);
+        self.add_entry_function(name.clone(), move |setup| {
+            let run = run.clone();
+            on_own_thread(move || run(setup).into_result())
+        });
+        self.programs.insert(name);
+    }
+
+    fn add_entry_function<F>(&mut self, name: String, run: impl Fn(Setup) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        self.add(&name, move |inbox: Inbox, setup: Setup| {
+            setup.shared.instruments.note_socket(&setup.node, SocketUse::Listen);
+            setup.shutdown.services.lock().insert(setup.label.clone());
+            let service = run(setup.clone());
+            async move {
+                // A service that is being killed in `inproc` may still see its tasks cancelled.
+                if let Err(error) = service.await
+                    && setup.shared.registry.runs_here(&setup.node, inbox.context.pid())
+                {
+                    if setup.shared.folders.writes.is_failing(&setup.node) {
+                        tracing::warn!(error, "the service has ended while its disk fails");
+                    } else {
+                        setup.record(SERVICE_FAILED, &error);
+                    }
+                }
+            }
+        });
+        self.services.insert(name);
     }
 }
 

@@ -24,4 +24,5 @@ mod tests;
 mod writes;
 
 pub(crate) use folders::{DataFolders, temporary_folder, without_temporary_names};
+pub(crate) use simulated::sync_times;
 pub(crate) use writes::{Waiting, Write, Writes};

@@ -34,7 +34,7 @@ struct State {
     crashes: u64,
     random: Random,
     /// The longest time of most syncs.
-    sync_ms_max: u64,
+    latency: Duration,
     /// The name of its node, and who is told of its writes.
     watcher: Option<(String, Arc<Writes>)>,
 }
@@ -46,13 +46,13 @@ impl SimDisk {
             used_bytes: 0,
             crashes: 0,
             random,
-            sync_ms_max: whole_ms(DISK_LATENCY_DEFAULT),
+            latency: DISK_LATENCY_DEFAULT,
             watcher: None,
         })))
     }
 
     pub(super) fn with_latency(self, latency: Duration) -> Self {
-        self.0.lock().sync_ms_max = whole_ms(latency);
+        self.0.lock().latency = latency;
         self
     }
 
@@ -129,17 +129,10 @@ impl Mount {
 
     /// Does something that becomes durable at some moment within the time of a sync.
     async fn durably<T>(&self, work: impl FnOnce(&mut State) -> io::Result<T>) -> io::Result<T> {
-        let (before_ms, after_ms) = self.now(|State { random, sync_ms_max, .. }| {
-            let max_ms =
-                if random.happens(SLOW_SYNCS) { *sync_ms_max * SLOW_SYNC_FACTOR } else { *sync_ms_max };
-            let takes_ms = 1 + random.below(max_ms);
-            let after_ms = random.below(takes_ms);
-            Ok((takes_ms - after_ms, after_ms))
-        })?;
-
-        sleep(Duration::from_millis(before_ms)).await;
+        let [before, after] = self.now(|state| Ok(sync_times(state.latency, &mut state.random)))?;
+        sleep(before).await;
         let done = self.now(work)?;
-        sleep(Duration::from_millis(after_ms)).await;
+        sleep(after).await;
         self.now(|_| Ok(done))
     }
 
@@ -245,9 +238,14 @@ fn at_once<'a, T: Send + 'a>(result: io::Result<T>) -> Operation<'a, T> {
     Box::pin(ready(result))
 }
 
-/// At least 1, because tokio's timers count whole milliseconds.
-fn whole_ms(time: Duration) -> u64 {
-    u32::try_from(time.as_millis()).unwrap_or(u32::MAX).max(1).into()
+/// Draws how long a sync takes before and after the moment at which its data is durable. Most take up to `latency`.
+pub(crate) fn sync_times(latency: Duration, random: &mut Random) -> [Duration; 2] {
+    // At least 1, because tokio's timers count whole milliseconds.
+    let usual_ms_max = u64::from(u32::try_from(latency.as_millis()).unwrap_or(u32::MAX).max(1));
+    let max_ms = if random.happens(SLOW_SYNCS) { usual_ms_max * SLOW_SYNC_FACTOR } else { usual_ms_max };
+    let takes_ms = 1 + random.below(max_ms);
+    let after_ms = random.below(takes_ms);
+    [takes_ms - after_ms, after_ms].map(Duration::from_millis)
 }
 
 fn index(offset: u64) -> usize {

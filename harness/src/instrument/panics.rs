@@ -1,6 +1,6 @@
 //! Notices the panics of tokio's tasks, which no process reports: tokio keeps them for a `JoinHandle` that no one may await.
 //!
-//! It also keeps the place of the last panic, which code that catches a panic cannot learn.
+//! The same goes for simulated threads. It also keeps the place of the last panic, which code that catches a panic cannot learn.
 
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
@@ -90,7 +90,9 @@ fn record(recorder: &Recorder, info: &PanicHookInfo<'_>) {
     };
     let _thread_ends = LAST.try_with(|last| last.replace(Some(panic.clone())));
 
-    if regatta::actor::current().is_none() && tokio::task::try_id().is_some() {
+    if regatta::actor::current().is_none()
+        && (tokio::task::try_id().is_some() || system::threads::is_member())
+    {
         let Panic { place, message } = panic;
         let node = current_node().map(|node| node.to_string());
         recorder.record(EventKind::TaskPanicked { node, place, message });

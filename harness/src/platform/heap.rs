@@ -1,10 +1,19 @@
-//! Spares a new process most of its page faults, which are its largest cost.
+//! Prepares glibc's allocator in the process of a simulation.
 
 /// Most runs need less.
 const RESERVED_BYTES: usize = 30 << 20;
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// Grows the heap of this thread in one step, and asks for huge pages. Memory is still taken only when it is used.
+/// Each thread gets an arena of its own up to this number. glibc would allow eight for each processor.
+const ARENAS_MAX: i32 = 256;
+
+pub(super) fn fix_arenas() {
+    // SAFETY: it only changes a setting.
+    unsafe { libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX) };
+}
+
+/// Grows the heap of this thread in one step, and asks for huge pages. That spares a new process most of its page faults, which
+/// are its largest cost. Memory is still taken only when it is used.
 pub(super) fn reserve() {
     // SAFETY: the advice is for a part of the block and changes no content, and the block is never accessed.
     unsafe {

@@ -57,6 +57,12 @@ pub(crate) fn reserve_heap() {
     super::heap::reserve();
 }
 
+/// Keeps the addresses of further threads from depending on the number of processors.
+pub(crate) fn fix_arenas() {
+    #[cfg(target_env = "gnu")]
+    super::heap::fix_arenas();
+}
+
 /// The resident memory of this OS process.
 pub(crate) fn resident_kib() -> u64 {
     status_kib("VmRSS:")

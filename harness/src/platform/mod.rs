@@ -18,8 +18,8 @@ use linux as chosen;
 use portable as chosen;
 
 pub(crate) use self::chosen::{
-    IS_LINUX, OsThread, die_with_parent, fix_addresses, loopback, pin_to_core, reserve_heap, resident_kib,
-    resident_peak_kib, spawning, this_program, wake_early,
+    IS_LINUX, OsThread, die_with_parent, fix_addresses, fix_arenas, loopback, pin_to_core, reserve_heap,
+    resident_kib, resident_peak_kib, spawning, this_program, wake_early,
 };
 pub(crate) use self::files::allow_many_files;
 #[cfg(all(target_os = "linux", target_env = "gnu", not(regatta_portable)))]

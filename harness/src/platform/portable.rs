@@ -40,6 +40,9 @@ pub(crate) fn fix_addresses() {}
 /// The heap grows as it is used.
 pub(crate) fn reserve_heap() {}
 
+/// No thread is simulated here.
+pub(crate) fn fix_arenas() {}
+
 #[cfg(target_os = "macos")]
 pub(crate) fn resident_kib() -> u64 {
     let pid = std::process::id().cast_signed();

@@ -311,6 +311,10 @@ impl<'a, 'o> Reporter<'a, 'o> {
         }
 
         let Some(artifacts) = &report.artifacts else { return };
+        if !artifacts.threads.is_empty() {
+            self.labelled("threads at the end", "");
+            self.quote(&artifacts.threads);
+        }
         let named = entities::named(&artifacts.entities, &report.findings);
         let lines = log::of_service(artifacts, moment::of_failure(&report.findings), &named);
         if !lines.is_empty() {

@@ -57,6 +57,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     if world::lacks_sockets(&scenario, world, &options.behaviours) {
         missing.push(world::NO_SOCKETS.to_owned());
     }
+    missing.extend(world::cannot_run_programs(&scenario, world, &options.behaviours));
     if missing.is_empty() {
         let previous = report.previous.as_ref().map(PreviousBuild::program);
         let programs = Programs::new(options.node_program.as_deref(), previous);
@@ -184,7 +185,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         #[cfg(feature = "planted")]
         let planted = options.planted;
         move || {
-            apart::prepare_thread();
+            apart::prepare_thread(&context.scenario);
             if context.shared.folders.files().is_some_and(|files| files.are_followed) {
                 system::follow_raw_calls();
             }
@@ -232,7 +233,7 @@ fn in_virtual_time(options: &RunOptions, report: &mut RunReport) -> io::Result<(
         Watched::Stuck(thread) => {
             // How far it came depends on the machine, so it has no digest.
             let explained = runner.give_up(report);
-            report.notes = sim.escapes();
+            report.notes = [sim.escapes(), sim.notes_of_threads()].concat();
             sim.halt();
             thread.leave();
             explained?;

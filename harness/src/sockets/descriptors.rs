@@ -2,7 +2,8 @@
 //!
 //! Every socket has a real descriptor. It becomes simulated when the tokio runtime of a node registers it, and the real socket then
 //! only holds its number and its options. Whether that will happen is not known before: hyper and `from_std` begin with a blocking
-//! socket. So a socket is [`Undecided`] at first, and one that is used in any other way stays real.
+//! socket. So a socket is [`Undecided`] at first, and one that is used in any other way stays real. Only on a node whose threads
+//! take turns is every socket simulated from its start.
 //!
 //! So a blocking `bind` to a port that is in use on the real machine appears to succeed. The socket works if it is then
 //! handed to tokio. Otherwise its next use fails.
@@ -17,6 +18,7 @@ use super::options::{Options, SocketKind};
 use super::owners::Owner;
 use super::pollers::PollerId;
 use super::stack::{Binding, SocketId};
+use crate::threads::Key;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Descriptor {
@@ -25,6 +27,18 @@ pub(crate) enum Descriptor {
     Simulated(SocketId),
     /// The `epoll` of a node's runtime.
     Poller(PollerId),
+    /// A pipe, a pair of sockets or an `eventfd`, on a node whose threads take turns. The kernel has its bytes.
+    Pipe(PipeId),
+}
+
+/// Both ends have the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct PipeId(u64);
+
+impl PipeId {
+    pub(crate) const fn key(self) -> Key {
+        Key::Pipe(self.0)
+    }
 }
 
 /// What a socket has been asked to do so far.
@@ -78,6 +92,8 @@ pub(crate) struct Descriptors {
     pub(crate) undecided: BTreeMap<u64, Undecided>,
     /// The options of each simulated listener, which the sockets that it accepts get too.
     pub(crate) inherited: BTreeMap<SocketId, Vec<OptionCall>>,
+    /// The last pipes that no call has used yet.
+    unused_pipes: Vec<PipeId>,
     opened: u64,
     /// Until there is a duplicate, no call has to look for one.
     has_duplicates: bool,
@@ -110,8 +126,36 @@ impl Descriptors {
         self.insert(number, Descriptor::Undecided(self.opened));
     }
 
+    pub(crate) fn insert_pipe(&mut self, ends: &[RawFd]) {
+        self.opened += 1;
+        let id = PipeId(self.opened);
+        ends.iter().for_each(|end| self.insert(*end, Descriptor::Pipe(id)));
+        if ends.len() > 1 {
+            self.unused_pipes.drain(..self.unused_pipes.len().saturating_sub(PIPES_OF_PROGRAM - 1));
+            self.unused_pipes.push(id);
+        }
+    }
+
+    pub(crate) fn use_pipe(&mut self, id: PipeId) {
+        self.unused_pipes.retain(|other| *other != id);
+    }
+
+    /// Leaves the last pipes to the kernel, as far as no call has used them.
+    pub(crate) fn remove_unused_pipes(&mut self) {
+        let unused = std::mem::take(&mut self.unused_pipes);
+        let is_unused =
+            |descriptor: &Descriptor| matches!(descriptor, Descriptor::Pipe(id) if unused.contains(id));
+        let numbers: Vec<RawFd> =
+            self.all.iter().filter(|(_, it)| is_unused(it)).map(|(number, _)| *number).collect();
+        numbers.into_iter().for_each(|number| self.remove(number));
+    }
+
+    pub(super) fn has(&self, descriptor: Descriptor) -> bool {
+        self.all.values().any(|other| *other == descriptor)
+    }
+
     pub(crate) fn insert_duplicate(&mut self, number: RawFd, descriptor: Descriptor) {
-        self.has_duplicates |= !matches!(descriptor, Descriptor::Poller(_));
+        self.has_duplicates |= !matches!(descriptor, Descriptor::Poller(_) | Descriptor::Pipe(_));
         self.insert(number, descriptor);
     }
 
@@ -153,3 +197,6 @@ impl Descriptors {
         undecided.map(|(number, _)| *number).collect()
     }
 }
+
+/// The standard library gives a child program up to three pipes, and one more for the error of `exec`.
+const PIPES_OF_PROGRAM: usize = 4;

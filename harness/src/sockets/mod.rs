@@ -29,16 +29,19 @@ mod tcp;
 mod udp;
 
 use std::os::fd::RawFd;
+use std::sync::Arc;
 
-pub(crate) use descriptors::{Descriptor, OptionCall, Step, Undecided};
+pub(crate) use descriptors::{Descriptor, OptionCall, PipeId, Step, Undecided};
 pub(crate) use hosts::address_of;
 pub(crate) use options::{Options, Protocol, SocketKind};
 pub(crate) use owners::{disown, losses};
 pub(crate) use packet::{Body, Packet, TcpHeader};
-pub(crate) use pollers::{EventLoop, PollerId, Readiness, Registration};
+pub(crate) use pollers::{EventLoop, LOOK_EVERY, PollerId, Readiness, Registration};
 pub(crate) use remarks::Remark;
 pub(crate) use stack::{Output, ReceiveMode, SocketId};
 pub(crate) use tcp::{BUFFER_BYTES, LinuxState, SEGMENT_BYTES};
+
+use crate::threads::Threads;
 
 /// The sockets of all nodes of a simulation.
 #[derive(Default)]
@@ -46,6 +49,8 @@ pub(crate) struct Sockets {
     pub(crate) descriptors: descriptors::Descriptors,
     pub(crate) pollers: pollers::Pollers,
     pub(crate) stack: stack::Stack,
+    /// Set if a node has threads that may block on a descriptor.
+    pub(crate) threads: Option<Arc<Threads>>,
 }
 
 impl Sockets {
@@ -64,7 +69,18 @@ impl Sockets {
                 None
             }
             Descriptor::Undecided(key) if is_last => self.descriptors.undecided.remove(&key),
-            Descriptor::Undecided(_) | Descriptor::Poller(_) => None,
+            Descriptor::Undecided(_) => None,
+            Descriptor::Poller(id) => {
+                if self.pollers.is_for_threads(id) && !self.descriptors.has(descriptor) {
+                    self.pollers.remove(id);
+                }
+                None
+            }
+            Descriptor::Pipe(id) => {
+                self.pollers.deregister_pipe(id, number);
+                self.notify_pipe(id);
+                None
+            }
         }
     }
 
@@ -82,10 +98,17 @@ impl Sockets {
         }
     }
 
-    /// Tells the event loops which of their sockets have changed.
+    /// Tells the event loops and the blocked threads which of their sockets have changed.
     pub(crate) fn notify(&mut self) {
         for socket in self.stack.changed.drain(..) {
             self.pollers.notify(socket);
+            self.threads.iter().for_each(|threads| _ = threads.wake(socket.key(), usize::MAX));
         }
+    }
+
+    /// The same for a pipe that the kernel is about to change.
+    pub(crate) fn notify_pipe(&mut self, pipe: PipeId) {
+        self.pollers.notify_pipe(pipe);
+        self.threads.iter().for_each(|threads| _ = threads.wake(pipe.key(), usize::MAX));
     }
 }

@@ -1,7 +1,8 @@
 //! What a socket is, and the options that change what it does.
 //!
 //! `SO_REUSEADDR`, `SO_REUSEPORT`, `TCP_USER_TIMEOUT`, `IPV6_V6ONLY`, and `SO_KEEPALIVE` with its timing options take
-//! effect. So do `SO_LINGER` if it is zero, and `SO_RCVBUF` for UDP. Tuning options such as `TCP_NODELAY`, `SO_SNDBUF` and
+//! effect. So do `SO_LINGER` if it is zero, `SO_RCVBUF` for UDP, and the timeouts of blocking calls.
+//! Tuning options such as `TCP_NODELAY`, `SO_SNDBUF` and
 //! `IP_TTL` are ignored. The report names any other option.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -48,6 +49,9 @@ pub(crate) struct Options {
     pub(crate) keepalive_probes: u32,
     /// How long sent data may stay unacknowledged.
     pub(crate) user_timeout: Option<Duration>,
+    /// How long a call may block.
+    pub(crate) receive_timeout: Option<Duration>,
+    pub(crate) send_timeout: Option<Duration>,
 }
 
 impl Default for Options {
@@ -65,6 +69,8 @@ impl Default for Options {
             keepalive_interval: Duration::from_secs(75),
             keepalive_probes: 9,
             user_timeout: None,
+            receive_timeout: None,
+            send_timeout: None,
         }
     }
 }

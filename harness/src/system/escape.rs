@@ -56,7 +56,7 @@ impl Escape {
         match self {
             Self::Thread => Some(
                 "virtual time does not wait for a thread, and simulated sockets do not reach it; \
-                 use `spawn_blocking` or the world `process`",
+                 set `threads = true` for such nodes",
             ),
             Self::BlockingTask | Self::ClosedElsewhere => Some("the run may not repeat"),
             Self::NoDescriptor(_) => {

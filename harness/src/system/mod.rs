@@ -1,7 +1,7 @@
 //! The clocks, the randomness and the sockets of the operating system, which a simulation replaces on its own threads.
 //!
 //! A program that contains the harness defines functions of the C library itself, so the standard library and every crate get
-//! those. With glibc they are about ninety, among them `read`, `write`, `close`, `ioctl` and `syscall`. On a thread that has
+//! those. With glibc they are about 130, among them `read`, `write`, `close`, `ioctl` and `syscall`. On a thread that has
 //! not [entered](enter) a simulation, they pass the call on. A call that closes a simulated socket also tells its simulation,
 //! and a call that changes a file tells [the model of its disk](crate::disk::files).
 //!
@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `symbols` | those functions |
 //! | `start` | the start of a node to which a thread belongs |
+//! | `threads` | what a thread that takes turns does instead of blocking |
 //! | `escape` | what a simulation does not control |
 
 #![cfg_attr(
@@ -26,6 +27,7 @@ pub(crate) mod start;
     all(target_os = "linux", target_env = "gnu", not(target_feature = "crt-static"))
 ))]
 mod symbols;
+pub(crate) mod threads;
 
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -46,6 +48,9 @@ pub(crate) const HAS_SOCKETS: bool = cfg!(all(shared_glibc, not(regatta_portable
 pub(crate) trait Simulated: Send + Sync {
     /// What `Instant` reads. An allocator may ask, so this must not allocate.
     fn monotonic(&self) -> Duration;
+
+    /// The time since the start of the run, in nanoseconds. The clocks read it in whole ticks.
+    fn now_ns(&self) -> u64;
 
     /// What `SystemTime` reads, since 1970.
     fn wall(&self) -> Duration;
@@ -143,6 +148,21 @@ impl Drop for Entered {
 pub(crate) fn follow_raw_calls() {
     #[cfg(all(shared_glibc, not(regatta_portable)))]
     symbols::files::follow_raw_calls();
+}
+
+/// Releases the locks that the threads of a node have taken on files. They will never close those files.
+pub(crate) fn release_file_locks(_start: &start::Start) {
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    symbols::threads::file_locks::release_all(_start);
+}
+
+/// Sets `errno` to what it was.
+fn restore_error(_error: &std::io::Error) {
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    // SAFETY: each thread has this variable.
+    unsafe {
+        *libc::__errno_location() = _error.raw_os_error().unwrap_or(0);
+    }
 }
 
 /// Does something with the real clocks and real randomness. It must not drop the [`Entered`] of this thread.

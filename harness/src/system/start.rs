@@ -1,14 +1,17 @@
 //! The start of a node whose code a thread runs.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::os::fd::RawFd;
 use std::ptr::NonNull;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
+use super::threads::NodeThreads;
 use crate::disk::files::Life;
 
 /// What all threads of one start of a node share.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Start {
     /// What its clocks read at least, in nanoseconds since the start of the run.
     ///
@@ -16,6 +19,10 @@ pub(crate) struct Start {
     /// of its node ahead, and they then stand still until the simulation has caught up. No other node notices.
     pub(crate) ahead_ns: AtomicU64,
     pub(crate) life: Life,
+    /// Set if its threads take turns.
+    pub(crate) threads: Option<NodeThreads>,
+    /// The descriptors that those threads have given to `flock`, each with its inode.
+    pub(super) file_locks: Mutex<BTreeMap<RawFd, u64>>,
 }
 
 thread_local! {
@@ -30,8 +37,24 @@ pub(crate) struct Following {
     before: Option<NonNull<Start>>,
 }
 
+impl Start {
+    pub(crate) fn new(threads: Option<NodeThreads>) -> Self {
+        Self { threads, ..Self::default() }
+    }
+}
+
 pub(crate) fn follow(start: &Arc<Start>) -> Following {
-    Following { before: CURRENT.replace(Some(NonNull::from(&**start))), _alive: start.clone() }
+    Following { before: CURRENT.replace(NonNull::new(Arc::as_ptr(start).cast_mut())), _alive: start.clone() }
+}
+
+/// This thread's start, for a thread that it starts.
+pub(super) fn current() -> Option<Arc<Start>> {
+    let start = CURRENT.get()?.as_ptr();
+    // SAFETY: the pointer is that of the `Arc` which the latest `Following` of this thread holds.
+    unsafe {
+        Arc::increment_strong_count(start);
+        Some(Arc::from_raw(start))
+    }
 }
 
 /// Acts on this thread's start, if the thread has one.

@@ -82,6 +82,14 @@ pub(crate) trait Backend: Send + Sync {
         Vec::new()
     }
 
+    /// Lets the simulated threads run on until they wait, so that they can be stopped.
+    fn settle_threads(&self) {}
+
+    /// Says what the simulated threads do, and where.
+    fn list_threads(&self) -> String {
+        String::new()
+    }
+
     /// Applies these rules if the backend has one network for all nodes. Otherwise returns `false`, and each
     /// node has to be told.
     fn set_network(&self, _network: &Network) -> bool {

@@ -27,6 +27,9 @@ pub(crate) struct Busy {
     /// Its label; without one, a name or the type of its body. Processes that share this count as one. It is empty for
     /// the tasks of tokio.
     pub(crate) process: String,
+    /// What a report calls the simulated thread that ran, if it was one.
+    #[serde(skip)]
+    pub(crate) thread: Option<String>,
     /// The samples in which it ran.
     pub(crate) hits: u32,
     /// All samples.
@@ -45,18 +48,19 @@ impl Busy {
     }
 }
 
-/// Samples on which node tasks of tokio are `running`, and blocks the thread for that long.
-pub(super) fn sample_tasks(running: impl Fn() -> Option<Arc<str>>) -> Vec<Busy> {
-    let mut hits: BTreeMap<Arc<str>, u32> = BTreeMap::new();
+/// Samples on which node a task of tokio or a named thread is `running`, and blocks the thread for that long.
+pub(super) fn sample_tasks(running: impl Fn() -> Option<(Arc<str>, Option<String>)>) -> Vec<Busy> {
+    let mut hits = BTreeMap::<_, u32>::new();
     for _ in 0..HITS_WANTED {
-        if let Some(node) = running() {
-            *hits.entry(node).or_default() += 1;
+        if let Some(running) = running() {
+            *hits.entry(running).or_default() += 1;
         }
         thread::sleep(SAMPLE_EVERY);
     }
-    let busy = |(node, hits): (Arc<str>, u32)| Busy {
+    let busy = |((node, thread), hits): ((Arc<str>, _), u32)| Busy {
         node: node.to_string(),
         process: String::new(),
+        thread,
         hits,
         samples: HITS_WANTED,
     };
@@ -86,6 +90,7 @@ pub(super) fn sample(nodes: &[(String, Runtime)]) -> Vec<Busy> {
     let busy = hits.into_iter().map(|((node, process), hits)| Busy {
         node: node.to_owned(),
         process,
+        thread: None,
         hits,
         samples,
     });

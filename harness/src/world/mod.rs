@@ -59,7 +59,7 @@ pub(crate) use process::{LocalLauncher, ProcessBackend, Programs, run_node_if_as
 pub(crate) use pulse::Pulse;
 pub(crate) use sim::{Sim, SimBackend, SimClock};
 pub use support::unsupported;
-pub(crate) use support::{NO_SOCKETS, lacks_sockets, needs_linux, runs_programs};
+pub(crate) use support::{NO_SOCKETS, cannot_run_programs, lacks_sockets, needs_linux, runs_programs};
 pub(crate) use tasks::Task;
 pub(crate) use udp::CAPTURE_BYTES;
 pub(crate) use view::{LongCall, NodeView, ProcessView};

@@ -1,6 +1,6 @@
 //! What each world supports.
 
-use regatta_scenario::model::{DiskFault, Load, LoadModel, RequestClient, Tcp};
+use regatta_scenario::model::{DiskFault, Load, LoadModel, Process, RequestClient, Tcp};
 use regatta_scenario::{Capability, Scenario, Words, World};
 
 use crate::behaviour::Behaviours;
@@ -31,7 +31,28 @@ pub(crate) fn lacks_sockets(scenario: &Scenario, world: World, behaviours: &Beha
         scenario.processes.iter().any(|process| behaviours.services.contains(&process.behaviour));
     let mut requests = scenario.loads.iter().filter_map(|load| load.round.requests());
     let has_http = requests.any(|requests| matches!(requests.client, RequestClient::Http(_)));
-    (has_service || has_http) && world == World::Sim && !system::HAS_SOCKETS
+    let has_threads = scenario.nodes.iter().any(|node| node.threads);
+    (has_service || has_http || has_threads) && world == World::Sim && !system::HAS_SOCKETS
+}
+
+/// Why a service that is a plain function cannot run, if it cannot.
+pub(crate) fn cannot_run_programs(
+    scenario: &Scenario,
+    world: World,
+    behaviours: &Behaviours,
+) -> Option<String> {
+    let has_threads = |name: &str| scenario.nodes.iter().any(|node| node.name == name && node.threads);
+    let mut programs =
+        scenario.processes.iter().filter(|process| behaviours.programs.contains(&process.behaviour));
+    programs.find_map(|Process { behaviour, on, .. }| match world {
+        World::Sim if !has_threads(on) => {
+            Some(format!("`{behaviour}` runs on threads of its own; set `threads = true` for the node `{on}`"))
+        }
+        World::Inproc => Some(format!(
+            "`{behaviour}` runs on threads of its own, which the `inproc` world cannot end; use `sim` or `process`"
+        )),
+        _ => None,
+    })
 }
 
 /// Why a run needs Linux, if it does and this is another system.

@@ -44,6 +44,8 @@ pub struct Node {
     pub build: Build,
     /// Whether it belongs to the cluster. If not, it dials no node and no node dials it.
     pub cluster: bool,
+    /// Whether the threads that its code starts take turns in `sim`. Otherwise they run beside the simulation.
+    pub threads: bool,
     /// The nodes that it dials when it starts.
     pub connect: Connect,
     /// Whether its threads stay on one core, where time is real. The core is chosen by its place among the nodes.

@@ -326,7 +326,7 @@ words! {
     pub enum TaskOrder {
         /// A task runs as soon as those that were woken before it wait.
         Fifo = "fifo",
-        /// The seed delays tasks, and makes them yield early.
+        /// The seed delays tasks, and makes them yield early. It also preempts and starves simulated threads.
         Seeded = "seeded",
     }
 }

@@ -82,6 +82,10 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
             .flag("cluster")
             .about("`false` for a machine whose service has only sockets of its own.")
             .or(true),
+        threads: f
+            .flag("threads")
+            .about("Whether the threads and runtimes of its service are simulated in `sim`.")
+            .or(false),
         connect: f.nodes_or("connect", "nodes", &words, Connect::To).or(Connect::First),
         pin: f.flag("pin").or(false),
         spin: f.duration("spin").optional(),

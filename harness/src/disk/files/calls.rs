@@ -5,7 +5,7 @@ use std::io::Seek;
 use std::ops::Range;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use regatta_scenario::model::{DiskFault, WriteMoment};
 use rustix::io::Errno;
@@ -61,6 +61,15 @@ pub(crate) struct Caller<'a> {
     pub(crate) now: SystemTime,
     /// Lets the kernel make the call. A write of one part can be given a shorter length.
     pub(crate) perform: &'a dyn Fn(Option<usize>) -> Result<isize, Errno>,
+    pub(crate) slow_syncs: SlowSyncs,
+}
+
+/// Lets a sync take virtual time, on a thread that can wait.
+#[derive(Clone, Copy)]
+pub(crate) struct SlowSyncs {
+    /// Draws how long it takes before and after the moment at which its data is durable. `None` on any other thread.
+    pub(crate) times: fn() -> Option<[Duration; 2]>,
+    pub(crate) sleep: fn(Duration),
 }
 
 /// The result of a call, or `None` if the kernel has yet to make it.
@@ -203,19 +212,40 @@ impl Caller<'_> {
         let name =
             |disk: &Disk, id| if disk.is_folder(id) { disk.name_of(id).join("") } else { disk.name_of(id) };
         let name = found.with(|disk, id| Ok(name(disk, id))).unwrap_or_default();
-        self.announce(found, &name, WriteMoment::During)?;
 
-        let has_failed = found.with(|disk, id| {
-            let has_failed = found.has(DiskFault::SyncError) && disk.fail_sync(id, bytes)?;
-            if !has_failed {
-                disk.sync(id, bytes, found.files.file_system)?;
-            }
-            Ok(has_failed)
-        });
-        if has_failed == Some(true) {
-            return found.refuse(DiskFault::SyncError).map(drop);
-        }
-        self.announce(found, &name, WriteMoment::After)
+        self.make_durable(found, &name, || {
+            let has_failed = found.with(|disk, id| {
+                let has_failed = found.has(DiskFault::SyncError) && disk.fail_sync(id, bytes)?;
+                if !has_failed {
+                    disk.sync(id, bytes, found.files.file_system)?;
+                }
+                Ok(has_failed)
+            });
+            if has_failed == Some(true) { found.refuse(DiskFault::SyncError).map(drop) } else { Ok(()) }
+        })
+    }
+
+    /// Does the work of a sync within its time. What other threads write after that work is not covered.
+    fn make_durable(
+        &self,
+        found: &Found,
+        name: &Path,
+        work: impl FnOnce() -> Result<(), Errno>,
+    ) -> Result<(), Errno> {
+        let times = (self.slow_syncs.times)();
+        let sleep = |part: usize| {
+            times.inspect(|times| (self.slow_syncs.sleep)(times[part]));
+            // A crashed thread goes on only if a destructor waits for it.
+            let has_crashed = times.is_some() && self.life.is_some_and(Life::is_over);
+            if has_crashed { Err(Errno::IO) } else { Ok(()) }
+        };
+
+        // A fault can strike a sleeping thread as it strikes any other.
+        self.announce(found, name, WriteMoment::During, times.is_none())?;
+        sleep(0)?;
+        work()?;
+        sleep(1)?;
+        self.announce(found, name, WriteMoment::After, false)
     }
 
     fn sync_all(&self) -> Result<(), Errno> {
@@ -225,9 +255,10 @@ impl Caller<'_> {
             return Ok(());
         };
         let Some(root) = Found::by(|name, disk| disk.root().filter(|_| name == node)) else { return Ok(()) };
-        self.announce(&root, Path::new(""), WriteMoment::During)?;
-        root.with(|disk, _| disk.sync_all());
-        self.announce(&root, Path::new(""), WriteMoment::After)
+        self.make_durable(&root, Path::new(""), || {
+            root.with(|disk, _| disk.sync_all());
+            Ok(())
+        })
     }
 
     fn sync_memory(&self, addresses: &Range<u64>) -> Answer {
@@ -300,7 +331,9 @@ impl Caller<'_> {
 
         // The removal of a file that is not there is no write.
         let is_write = naming == Naming::Replace && (exists || paths.len() > 1);
-        let announce = |moment| if is_write { self.announce(last, &name, moment) } else { Ok(()) };
+        let announce = |moment| {
+            if is_write { self.announce(last, &name, moment, moment == WriteMoment::During) } else { Ok(()) }
+        };
         Some(announce(WriteMoment::During).and_then(|()| {
             let result = (self.perform)(None)?;
             observe(if naming == Naming::Create { Origin::Created } else { Origin::Outside });
@@ -309,13 +342,18 @@ impl Caller<'_> {
     }
 
     /// Tells the faults that wait for a write. Fails if one of them has ended the node.
-    fn announce(&self, found: &Found, name: &Path, moment: WriteMoment) -> Result<(), Errno> {
+    fn announce(
+        &self,
+        found: &Found,
+        name: &Path,
+        moment: WriteMoment,
+        is_within_call: bool,
+    ) -> Result<(), Errno> {
         // The write of any other thread would start a fault at a moment that does not repeat.
         let Some(life) = self.life.filter(|life| self.node == Some(&found.node) && !life.is_over()) else {
             return Ok(());
         };
         let file = if name.as_os_str().is_empty() { "./".into() } else { name.to_string_lossy() };
-        let is_within_call = moment == WriteMoment::During;
         found.files.writes.note(&Write { node: &found.node, file: &file, moment, is_within_call });
         if life.is_over() && life.fails_change() { Err(Errno::IO) } else { Ok(()) }
     }

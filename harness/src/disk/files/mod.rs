@@ -34,7 +34,7 @@ mod survival;
 mod tests;
 mod tree;
 
-pub(crate) use calls::{At, Call, Caller};
+pub(crate) use calls::{At, Call, Caller, SlowSyncs};
 pub(crate) use life::{Life, has_failed_call};
 pub(crate) use lookup::{are_followed, cannot_see};
 pub(crate) use mappings::Mapping;

@@ -29,9 +29,12 @@ use crate::run::verdict::RunReport;
 type Play = fn(Arc<Scenario>, &RunOptions) -> RunReport;
 
 /// Prepares the thread of a simulation, if that has the process to itself.
-pub(in crate::run) fn prepare_thread() {
+pub(in crate::run) fn prepare_thread(scenario: &Scenario) {
     if command::is_parent() {
         platform::reserve_heap();
+        if scenario.nodes.iter().any(|node| node.threads) {
+            platform::fix_arenas();
+        }
     }
 }
 

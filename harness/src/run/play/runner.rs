@@ -126,6 +126,7 @@ impl ScenarioRunner {
         let until = self.session.points.now();
         let blocked = self.collect_reports().await;
 
+        cluster.settle_threads();
         *self.stage.lock() = Stage::Verdict;
         judge_exits(&self.session);
         // A checker may limit its own time.

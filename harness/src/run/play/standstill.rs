@@ -140,6 +140,7 @@ impl ScenarioRunner {
         (report.exits, report.exits_left_out) = session.exits();
 
         let mut artifacts = tokio.block_on(Artifacts::recorded(session));
+        artifacts.threads = session.cluster.list_threads();
         let session = self.session.clone();
         artifacts.registries = unless_deadlocked(move || registries(&session)).unwrap_or_default();
         report.artifacts = Some(Box::new(artifacts));

@@ -10,8 +10,11 @@ use crate::disk::files::CrashedDisks;
 use crate::fault::capture::Captured;
 use crate::fault::emulator::Counts;
 use crate::fault::network::Key;
-use crate::history::{EntityHistory, Event};
-use crate::run::session::{FaultRecord, Session, step_at};
+use crate::history::{EntityHistory, Event, unanswered};
+use crate::run::session::{FaultRecord, Session, StepOutcome, step_at};
+
+/// A node that gives a client no answer for so long may be stuck.
+const LATELY: Duration = Duration::from_secs(1);
 
 /// What explains a run. Times are counted from the run's start.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -52,6 +55,8 @@ pub(crate) struct Artifacts {
     pub(crate) written: BTreeSet<String>,
     /// What crashes have left of real files.
     pub(crate) disks: CrashedDisks,
+    /// Where the simulated threads are, if the run may have failed because a node has stopped answering.
+    pub(crate) threads: String,
     /// When the run ended.
     pub(crate) ended: Duration,
 }
@@ -65,7 +70,18 @@ impl Artifacts {
     /// Collects everything but keys and logs. Nodes that have ended show no global names.
     pub(crate) async fn collect(session: &Session) -> Self {
         let recorded = Self::recorded(session).await;
-        Self { registries: registries(session), ..recorded }
+        // A listing takes a moment, and says nothing about a wrong answer.
+        let is_stuck = session.has_findings() && recorded.may_be_stuck(session);
+        let threads = if is_stuck { session.cluster.list_threads() } else { String::new() };
+        Self { registries: registries(session), threads, ..recorded }
+    }
+
+    /// Whether a step has failed or not ended, or a client has lately had no answer.
+    fn may_be_stuck(&self, session: &Session) -> bool {
+        let is_open = |outcome| matches!(outcome, StepOutcome::Running | StepOutcome::Failed);
+        let lately_ns = self.ended.saturating_sub(LATELY).as_nanos() as u64;
+        session.results.lock().steps.iter().any(|step| is_open(step.outcome))
+            || !unanswered(&self.events, lately_ns).is_empty()
     }
 
     /// The same without global names. It takes no lock of a node's runtime.

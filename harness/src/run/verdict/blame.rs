@@ -17,7 +17,7 @@ pub(crate) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding
     };
 
     let named = |busy: &Busy| match busy.process.as_str() {
-        "" => format!("a task of tokio on {}", busy.node),
+        "" => format!("{} on {}", busy.thread.as_deref().unwrap_or("a task of tokio"), busy.node),
         process => format!("`{}` on {}", name_text(process), busy.node),
     };
     let Some(busiest) = busy.first() else {
@@ -25,7 +25,11 @@ pub(crate) fn blame(what: &str, message: &str, busy: Option<&[Busy]>) -> Finding
         return finding(Outcome::Fail, what, format!("{message}\n{cause}"));
     };
 
-    let cause = if busiest.is_blocking() { ", which does not yield" } else { "" };
+    let cause = match busiest.thread {
+        _ if !busiest.is_blocking() => "",
+        Some(_) => ", which spins, or blocks in a call that is not simulated",
+        None => ", which does not yield",
+    };
     let subject = if busiest.process.is_empty() { "code" } else { "process" };
     let message = format!("{message}\nthe busiest {subject} is {}{cause}", named(busiest));
     let rows = busy.iter().take(BUSY_SHOWN_MAX);

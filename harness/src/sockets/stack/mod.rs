@@ -21,6 +21,7 @@ use super::remarks::{Remark, Remarks};
 use super::tcp::{Connection, LinuxState, State};
 use super::udp::{Datagrams, datagram_bytes_max, is_broadcast};
 use crate::fault::network::NodeIndex;
+use crate::threads::Key;
 
 /// The sockets of all hosts. An IPv4 address never has the form of IPv6 here.
 #[derive(Default)]
@@ -45,6 +46,12 @@ pub(crate) struct Stack {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SocketId(u64);
+
+impl SocketId {
+    pub(crate) const fn key(self) -> Key {
+        Key::Socket(self.0)
+    }
+}
 
 pub(crate) enum Output {
     Send(Packet),
@@ -117,6 +124,10 @@ impl Stack {
 
     pub(crate) fn kind(&mut self, id: SocketId) -> Result<SocketKind, Errno> {
         Ok(self.socket(id)?.kind)
+    }
+
+    pub(crate) fn options(&mut self, id: SocketId) -> Result<Options, Errno> {
+        Ok(self.socket(id)?.options)
     }
 
     pub(crate) fn change_options<T>(

@@ -7,7 +7,8 @@ use std::time::Duration;
 use libc::{clockid_t, timespec};
 
 use super::posix::{clock_gettime, fill, original, simulated, to_duration, to_timespec};
-use crate::system::Simulated;
+use crate::system::{Simulated, threads};
+use crate::threads::{Reason, is_scheduling};
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_nanosleep(
@@ -21,12 +22,12 @@ unsafe extern "C" fn clock_nanosleep(
     // SAFETY: the caller gives a time, and the type is that of the function.
     unsafe {
         let sleep = original!(c"clock_nanosleep" as Sleep);
-        let span = simulated(|system| {
-            let span =
-                span_of(system, *time, flags & libc::TIMER_ABSTIME != 0, clock == libc::CLOCK_REALTIME);
-            system.has_slept(span);
-            to_timespec(span)
-        });
+        let is_deadline = flags & libc::TIMER_ABSTIME != 0;
+        let span = simulated(|system| span_of(system, *time, is_deadline, clock == libc::CLOCK_REALTIME));
+        if span.is_some_and(|span| threads::sleep(span, Reason::Sleep)) {
+            return 0;
+        }
+        let span = span.inspect(|span| _ = simulated(|system| system.has_slept(*span))).map(to_timespec);
         match span {
             Some(span) => sleep(clock, flags & !libc::TIMER_ABSTIME, &raw const span, left),
             None => sleep(clock, flags, time, left),
@@ -62,23 +63,32 @@ unsafe extern "C" fn syscall(
     let answer = match (number, b as c_int & libc::FUTEX_CMD_MASK) {
         // SAFETY: the caller gives room for so many bytes.
         (libc::SYS_getrandom, _) if b > 0 => unsafe { fill(a as *mut u8, b as usize) }.then_some(b),
-        (libc::SYS_futex, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) => simulated(|system| {
-            // SAFETY: a wait has a timeout there, or none, and a futex has 32 bits that are changed atomically.
-            let (timeout, futex) =
-                unsafe { ((d as *const timespec).as_ref(), AtomicU32::from_ptr(a as *mut u32)) };
-            match timeout {
-                Some(timeout) => wait(system, b as c_int, timeout, |timeout| call(c, timeout)),
-                // A caller looks at the futex again after any wake-up, so it may always be told of one.
-                None if futex.load(Relaxed) != c as u32 => 0,
-                None => {
-                    system.waits_on(a as usize, &mut || _ = call(c, 0));
-                    0
-                }
+        (libc::SYS_futex, _) if is_scheduling() => None,
+        (libc::SYS_futex, libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET) => {
+            #[cfg(all(shared_glibc, not(regatta_portable)))]
+            // SAFETY: the caller answers for the arguments.
+            if let Some(result) = unsafe { super::threads::futex::wait(a as _, b as _, c as _, d as _) } {
+                return result.map_or_else(|error| super::redefine::fail(error).into(), |_| 0);
             }
-        }),
+            simulated(|system| {
+                // SAFETY: a wait has a timeout there, or none, and a futex has 32 bits that are changed atomically.
+                let (timeout, futex) =
+                    unsafe { ((d as *const timespec).as_ref(), AtomicU32::from_ptr(a as *mut u32)) };
+                match timeout {
+                    Some(timeout) => wait(system, b as c_int, timeout, |timeout| call(c, timeout)),
+                    // A caller looks at the futex again after any wake-up, so it may always be told of one.
+                    None if futex.load(Relaxed) != c as u32 => 0,
+                    None => {
+                        system.waits_on(a as usize, &mut || _ = call(c, 0));
+                        0
+                    }
+                }
+            })
+        }
         (libc::SYS_futex, libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET) => {
             let wakes_all = simulated(|system| system.wakes(a as usize)) == Some(true);
-            wakes_all.then(|| call(c_int::MAX.into(), d).min(c))
+            let in_kernel = || if wakes_all { call(c_int::MAX.into(), d).min(c) } else { call(c, d) };
+            Some(threads::wake_futex(a as usize, c as c_int, in_kernel))
         }
         #[cfg(all(shared_glibc, not(regatta_portable)))]
         // SAFETY: the caller answers for the arguments.

@@ -11,3 +11,5 @@ mod posix;
 mod redefine;
 #[cfg(all(shared_glibc, not(regatta_portable)))]
 mod sockets;
+#[cfg(all(shared_glibc, not(regatta_portable)))]
+pub(super) mod threads;

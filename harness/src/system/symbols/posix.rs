@@ -7,7 +7,8 @@ use std::{ptr, slice};
 
 use libc::{clockid_t, pthread_attr_t, timespec};
 
-use crate::system::{CURRENT, Simulated, SocketUse, WATCHER, real};
+use crate::system::{CURRENT, Simulated, SocketUse, WATCHER, real, threads};
+use crate::threads::Reason;
 
 /// Asks the simulated system of this thread, if it has one.
 #[inline]
@@ -33,11 +34,23 @@ pub(super) use original;
 pub(super) fn look_up(name: &CStr, address: &AtomicPtr<c_void>) -> *mut c_void {
     if address.load(Relaxed).is_null() {
         // SAFETY: the name ends with a zero.
-        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+        let found =
+            unsafe { newer_version(name).unwrap_or_else(|| libc::dlsym(libc::RTLD_NEXT, name.as_ptr())) };
         assert!(!found.is_null(), "the C library has no {name:?}");
         address.store(found, Relaxed);
     }
     address.load(Relaxed)
+}
+
+/// Before glibc 2.36, `dlsym` finds the functions of an older layout of condition variables on x86-64.
+fn newer_version(_name: &CStr) -> Option<*mut c_void> {
+    #[cfg(all(shared_glibc, target_arch = "x86_64"))]
+    if _name.to_bytes().starts_with(b"pthread_cond_") {
+        // SAFETY: both names end with a zero.
+        let found = unsafe { libc::dlvsym(libc::RTLD_NEXT, _name.as_ptr(), c"GLIBC_2.3.2".as_ptr()) };
+        return (!found.is_null()).then_some(found);
+    }
+    None
 }
 
 #[unsafe(no_mangle)]
@@ -56,6 +69,7 @@ pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut times
         _ => None,
     };
 
+    threads::polls();
     // SAFETY: the caller gives room for a time, and the type is that of the function.
     unsafe {
         let Some(now) = simulated(read).flatten() else {
@@ -72,6 +86,9 @@ pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut times
 unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_int {
     // SAFETY: the caller gives a time, and the type is that of the function.
     unsafe {
+        if threads::sleep(to_duration(*time), Reason::Sleep) {
+            return 0;
+        }
         simulated(|system| system.has_slept(to_duration(*time)));
         original!(c"nanosleep" as unsafe extern "C" fn(*const timespec, *mut timespec) -> c_int)(time, left)
     }
@@ -94,10 +111,10 @@ pub(super) fn real_socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int 
     }
 }
 
-/// The standard library calls this for each new thread. `pthread_create` itself is left to sanitizers.
+/// The standard library calls this for each new thread. `pthread_create` may be that of a sanitizer.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_attr_init(attributes: *mut pthread_attr_t) -> c_int {
-    if simulated(|system| system.starts_thread()) == Some(true) {
+    if !threads::is_on_node() && simulated(|system| system.starts_thread()) == Some(true) {
         #[cfg(all(shared_glibc, not(regatta_portable)))]
         super::sockets::before_new_thread();
     }

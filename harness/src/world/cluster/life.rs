@@ -231,6 +231,7 @@ impl Cluster {
         let _lock = self.locks[name].lock().await;
         let node = self.remove(name)?;
         self.keep_counts(&node).await;
+        self.settle_threads();
         if crash == Crash::PowerCut {
             node.control.take_disks(crash);
         }

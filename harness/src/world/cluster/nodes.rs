@@ -154,6 +154,16 @@ impl Cluster {
         Some(all)
     }
 
+    /// Lets the simulated threads run on until they wait, so that none holds a lock of the harness.
+    pub(crate) fn settle_threads(&self) {
+        self.backend.settle_threads();
+    }
+
+    /// Says what the simulated threads do, and where.
+    pub(crate) fn list_threads(&self) -> String {
+        self.backend.list_threads()
+    }
+
     /// Lets a node carry out the start of a fault.
     ///
     /// # Errors

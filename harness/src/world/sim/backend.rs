@@ -34,6 +34,7 @@ use crate::history::enter;
 use crate::instrument::end_on_node;
 use crate::load::SocketCounts;
 use crate::sockets::address_of;
+use crate::system::start::Start;
 use crate::system::{Escape, HAS_SOCKETS};
 use crate::world::agent::{Agent, NodePlatform};
 use crate::world::backend::{Alarm, Backend, Boxed, Capture, Hook, NodeControl, NodeHandle, NodeLaunch};
@@ -60,6 +61,9 @@ impl SimBackend {
         if HAS_SOCKETS {
             context.shared.folders.simulate_real_files(&context.scenario, context.settings.seed);
         }
+        if HAS_SOCKETS && context.scenario.nodes.iter().any(|node| node.threads) {
+            sim.allow_threads(context.settings.seed);
+        }
         context.shared.set_hosts(&context.scenario, |node| address_of(node).into());
         sim.system.with_sockets(|sockets| {
             context.scenario.nodes.iter().for_each(|node| sockets.stack.hosts.add(&node.name));
@@ -82,7 +86,10 @@ impl SimBackend {
         let purpose = format!("node {name} {}", launch.before);
         let task_order = (context.scenario.task_order == TaskOrder::Seeded)
             .then(|| Random::apart(context.settings.seed, &format!("tasks of {purpose}")));
-        let machine = sim.machines.start(&name, &sim.system, task_order)?;
+        let has_threads = context.scenario.nodes[launch.index].threads;
+        let threads =
+            has_threads.then(|| sim.node_threads(&name, &context.scenario, context.settings.seed, &purpose));
+        let machine = sim.machines.start(&name, &sim.system, task_order, Start::new(threads.flatten()))?;
         let _inside = machine.as_deref().map(Machine::enter);
         sim.system.with_sockets(|sockets| sockets.stack.hosts.set_power(launch.index, true));
         let owner = sim.executor.add_owner(&name, machine.clone());
@@ -154,7 +161,20 @@ impl Backend for SimBackend {
     }
 
     fn busy_tasks(&self) -> Vec<Busy> {
-        busy::sample_tasks(|| self.sim.machines.running().or_else(|| self.sim.system.blocking.holder()))
+        let Sim { threads, machines, system, .. } = &*self.sim;
+        busy::sample_tasks(|| {
+            let thread = threads.get().and_then(|threads| threads.all.running());
+            let task = || machines.running().or_else(|| system.blocking.holder());
+            thread.map(|(node, name)| (node, Some(name))).or_else(|| Some((task()?, None)))
+        })
+    }
+
+    fn settle_threads(&self) {
+        self.sim.settle_threads();
+    }
+
+    fn list_threads(&self) -> String {
+        self.sim.list_threads()
     }
 
     fn set_network(&self, network: &Network) -> bool {
@@ -256,6 +276,8 @@ impl SimControl {
 
     /// Drops the tasks that the simulation runs for the node.
     fn end_tasks(&self) {
+        self.platform.sim.settle_threads();
+        self.machine.iter().for_each(|machine| machine.pause_threads(true));
         self.machine.iter().for_each(|machine| machine.start.life.allow_changes());
         self.platform.sim.executor.end_owner(self.platform.owner);
     }
@@ -321,6 +343,8 @@ impl NodeControl for SimControl {
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {
         self.platform.sim.executor.pause(self.platform.owner, paused);
         if let Some(machine) = self.machine.as_ref().filter(|_| !self.is_interrupted()) {
+            self.platform.sim.settle_threads();
+            machine.pause_threads(paused);
             machine.is_paused.store(paused, Relaxed);
             machine.wake();
         }

@@ -21,15 +21,14 @@ use super::system::{SimSystem, TICK_NS};
 use super::task_order::{self, EVENT_INTERVAL, TaskOrder};
 use crate::history::{Entered, enter};
 use crate::instrument::end_on_node;
-use crate::sockets::{EventLoop, PollerId};
+use crate::sockets::{EventLoop, LOOK_EVERY, PollerId};
+use crate::system;
 use crate::system::start::{self, Following, Start};
 
 /// How often a runtime asks for events in one step, before others get their turn. It polls up to 61 tasks in between.
 const POLLS_IN_STEP: u32 = 8;
 /// A runtime that has not been idle for so many steps has a task that never waits.
 const BUSY_STEPS_MAX: u32 = 1_000;
-/// How often real descriptors are looked at, in virtual time.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// Numbers the machines of a simulation, from 0.
 pub(super) type MachineId = usize;
@@ -113,8 +112,9 @@ impl Machine {
         system: &Arc<SimSystem>,
         pending: &Arc<Pending>,
         task_order: Option<Random>,
+        start: Start,
     ) -> io::Result<Self> {
-        let start = Arc::<Start>::default();
+        let start = Arc::new(start);
         let mut builder = new_builder(start.clone());
         let task_order = task_order.map(|random| TaskOrder::new(random, &mut builder));
         let event_interval = task_order.as_ref().map_or(EVENT_INTERVAL, |order| order.event_interval);
@@ -264,12 +264,22 @@ impl Machine {
         }
     }
 
-    /// Drops its tasks. Blocking tasks that have begun run to their end.
+    /// Stops the threads of its node, or lets them go on.
+    pub(super) fn pause_threads(&self, is_paused: bool) {
+        self.start.threads.iter().for_each(|node| node.threads.pause(node.group, is_paused));
+    }
+
+    /// Drops its tasks. Blocking tasks that have begun run to their end, unless they are among the threads that take turns.
     pub(super) fn end(&self) {
         let Some(runtime) = self.runtime.lock().take() else { return };
         let _inside = self.enter();
         end_on_node(&self.node, || runtime.shutdown_background());
         self.system.with_sockets(|sockets| sockets.pollers.remove(self.poller));
+
+        if let Some(node) = &self.start.threads {
+            node.threads.end_group(node.group);
+            system::release_file_locks(&self.start);
+        }
     }
 }
 

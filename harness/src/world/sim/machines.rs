@@ -69,6 +69,7 @@ impl Machines {
         node: &str,
         system: &Arc<SimSystem>,
         task_order: Option<Random>,
+        start: Start,
     ) -> io::Result<Option<Arc<Machine>>> {
         let Some(new_builder) = &*self.new_builder.lock() else { return Ok(None) };
         let mut state = self.state.lock();
@@ -79,6 +80,7 @@ impl Machines {
             system,
             &self.pending,
             task_order,
+            start,
         )?);
         state.started += 1;
         state.all.insert(machine.id, (machine.clone(), None));

@@ -13,6 +13,7 @@
 //!   With `task_order = "seeded"`, the seed varies the [order of a machine's tasks](task_order).
 //! - Certificates, keys and random numbers follow from the seed, so every byte of every datagram repeats.
 //! - The clocks and the randomness of the operating system are [simulated](system) too, and [blocking] tasks take turns.
+//! - So do all [threads] of a node with `threads = true`.
 //!
 //! Tokio's own choices, as in `select!`, and statics depend on what the program has done before. So a suite starts itself
 //! anew for each run. A run repeats within one build: another may send other bytes, or draw in another order.
@@ -31,6 +32,7 @@ mod simulation;
 mod socket;
 mod system;
 mod task_order;
+mod threads;
 mod timer;
 mod workers;
 

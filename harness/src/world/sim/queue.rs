@@ -19,6 +19,8 @@ pub(super) enum SimEvent {
     Socket(SocketId),
     /// A timer is due for which this task waits.
     Timer(Waker),
+    /// The wait of a node's thread times out.
+    Threads,
 }
 
 /// Identifies an event. Events of the same time happen in the order in which they were added.

@@ -2,7 +2,7 @@
 
 use std::future::pending;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -20,11 +20,12 @@ use super::machines::Machines;
 use super::network::{Network, Timeline};
 use super::queue::{EventQueue, SimEvent};
 use super::system::{SimSystem, TICK_NS};
+use super::threads::SimThreads;
 use crate::fault::capture::Capture;
 use crate::fault::emulator::NetworkEmulator;
 use crate::history::Spawners;
 use crate::sockets::{Output, Remark};
-use crate::system;
+use crate::system::{self, start::Start};
 use crate::world::backend::Alarm;
 use crate::world::pulse::Pulse;
 
@@ -45,6 +46,8 @@ pub(crate) struct Sim {
     pub(super) queue: Mutex<EventQueue>,
     pub(super) network: Mutex<Network>,
     pub(super) system: Arc<SimSystem>,
+    /// Set if a node has the key `threads`.
+    pub(super) threads: OnceLock<SimThreads>,
     /// With its tick. It is neither a task nor an event, so it changes nothing in the run.
     alarm: Mutex<Option<(u64, Alarm)>>,
 }
@@ -67,6 +70,7 @@ impl Sim {
             queue: Mutex::default(),
             network: Mutex::new(Network::new(NetworkEmulator::new(Random::apart(seed, "wire")), capture)),
             system,
+            threads: OnceLock::new(),
             alarm: Mutex::default(),
         })
     }
@@ -85,7 +89,12 @@ impl Sim {
     pub(crate) fn notes(&self) -> Vec<String> {
         let remarks = self.system.with_sockets(|sockets| sockets.stack.remarks.notes(&sockets.stack.hosts));
         let escapes = self.system.escaped().notes();
-        [escapes, remarks, self.machines.notes()].concat()
+        [escapes, remarks, self.machines.notes(), self.notes_of_threads()].concat()
+    }
+
+    /// Those that any thread may ask for, also while the simulation stands still.
+    pub(crate) fn notes_of_threads(&self) -> Vec<String> {
+        self.threads.get().map(|threads| threads.all.notes()).unwrap_or_default()
     }
 
     /// Calls `alarm` before time passes beyond the tick that holds `time`.
@@ -100,7 +109,7 @@ impl Sim {
     }
 
     /// Runs the simulation until `root`, a task of the harness, has ended; `None` if it was halted before. `pulse` beats
-    /// with each event and each tick of the clock. Each thread for blocking tasks calls `adopt` first.
+    /// with each event and each tick of the clock. Each other thread of a node calls `adopt` first.
     ///
     /// # Errors
     /// The error of the operating system if it provides no tokio runtime.
@@ -118,17 +127,21 @@ impl Sim {
         let spawners = Spawners::new()?;
         spawners.adopt_thread();
 
-        let adopt = Arc::new(adopt);
-        let system = self.system.clone();
         let adopted = spawners.clone();
-        let new_builder = move |start| {
+        let adopt = Arc::new(move || {
+            adopted.adopt_thread();
+            adopt();
+        });
+        let _role = self.threads.get().map(|threads| threads.run_here(adopt.clone()));
+
+        let system = self.system.clone();
+        let new_builder = move |start: Option<Arc<Start>>| {
             let mut builder = Builder::new_current_thread();
-            let adopt = adopt.clone();
-            let spawners = adopted.clone();
-            blocking::configure(&mut builder, &system, start, move || {
-                spawners.adopt_thread();
-                adopt();
-            });
+            // Blocking tasks take turns like any other thread of such a node.
+            if start.as_ref().is_none_or(|start| start.threads.is_none()) {
+                let adopt = adopt.clone();
+                blocking::configure(&mut builder, &system, start, move || adopt());
+            }
             builder
         };
 
@@ -163,9 +176,12 @@ impl Sim {
         };
 
         let _inside = tokio.enter();
+        self.settle_threads();
         self.executor.clear();
         self.machines.end_all();
         spawners.set_outside(None);
+        // It keeps the whole run alive.
+        self.threads.get().map(|threads| threads.adopt.lock().take());
         Ok(result)
     }
 
@@ -252,12 +268,13 @@ impl Sim {
         self.machines.wake_due(tick_ns);
     }
 
-    /// Runs the blocking tasks that a task has spawned, and sends what it has written to its sockets.
+    /// Runs the blocking tasks and the threads that a task has woken, and sends what all have written to their sockets.
     fn after_task(&self) {
         blocking::run(&self.system);
         if self.system.blocking.take_has_run() {
             self.machines.touch_all();
         }
+        self.run_threads();
         for output in self.system.take_output().into_iter().flatten() {
             match output {
                 Output::Send(packet) => {
@@ -315,6 +332,10 @@ impl Sim {
             }
             Some(SimEvent::Socket(id)) => {
                 self.system.with_sockets(|sockets| sockets.stack.handle_timeout(id));
+                return self.after_task();
+            }
+            Some(SimEvent::Threads) => {
+                self.threads.get().inspect(|threads| threads.ring());
                 return self.after_task();
             }
             Some(SimEvent::Timer(waker)) => Some(waker),

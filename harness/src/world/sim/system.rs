@@ -157,6 +157,10 @@ impl Simulated for SimSystem {
         self.origin + Duration::from_nanos(tick_ns) + self.read(tick_ns)
     }
 
+    fn now_ns(&self) -> u64 {
+        self.now_ns()
+    }
+
     fn wall(&self) -> Duration {
         let clock = current_node().and_then(|node| self.clocks.lock().get(&node)?.upgrade());
         let true_us = || START_UNIX_US + self.tick_ns.load(Relaxed) / 1_000;

@@ -3,7 +3,7 @@
 use std::ffi::{CStr, OsStr, c_int, c_long, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use std::{io, slice};
 
 use libc::{AT_FDCWD, iovec};
@@ -11,9 +11,10 @@ use rustix::io::Errno;
 
 use super::super::posix::{self, original};
 use super::super::redefine::Answer;
-use crate::disk::files::{At, Call, Caller, Life, are_followed, cannot_see};
+use crate::disk::files::{At, Call, Caller, Life, SlowSyncs, are_followed, cannot_see};
 use crate::history::current_node;
-use crate::system::{real, start};
+use crate::system::{real, start, threads};
+use crate::threads::Reason;
 
 /// The calls that [`answer`] may answer, apart from `mmap`.
 pub(super) const FOLLOWED: &[c_long] = &[
@@ -62,14 +63,25 @@ pub(in crate::system::symbols) unsafe fn answer<const N: usize>(
     let is_ring = number == libc::SYS_io_uring_setup || number == libc::SYS_io_setup;
     let is_followed =
         start::with(|start| are_followed(Some(&start.life))).unwrap_or_else(|| are_followed(None));
-    if !is_followed && !is_ring {
-        return None;
-    }
 
     let mut arguments = [0; 6];
     arguments[..N].copy_from_slice(&given);
     // SAFETY: as the caller says.
-    unsafe { if is_ring { Some(set_up_ring(number, arguments)) } else { follow(number, arguments) } }
+    let answer = unsafe {
+        if is_ring {
+            Some(set_up_ring(number, arguments))
+        } else {
+            is_followed.then(|| follow(number, arguments)).flatten()
+        }
+    };
+
+    // A sync is slow without the model too. So a run keeps its timing when `shrink` removes its power cuts, and the threads of
+    // a node that has just crashed come to rest.
+    if [libc::SYS_fsync, libc::SYS_fdatasync].contains(&number) && (answer.is_none() || start::has_crashed())
+    {
+        threads::sync_times().into_iter().flatten().for_each(sleep_in_sync);
+    }
+    answer
 }
 
 /// # Safety
@@ -157,8 +169,14 @@ fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>
     let now = if changes_content { SystemTime::now() } else { SystemTime::UNIX_EPOCH };
     let node = posix::simulated(|_| current_node()).flatten();
 
-    let make = |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform });
+    let slow_syncs = SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync };
+    let make =
+        |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, slow_syncs });
     real(|| start::with(|start| make(Some(&start.life))).unwrap_or_else(|| make(None)))
+}
+
+fn sleep_in_sync(time: Duration) {
+    threads::sleep(time, Reason::Sync);
 }
 
 /// Makes a system call from the code of glibc, where it is not trapped.

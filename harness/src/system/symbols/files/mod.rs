@@ -169,6 +169,7 @@ redefine! {
     // The standard library calls this for each program that it starts without `fork`.
     fn posix_spawnattr_init(attributes: *mut c_void) -> c_int {
         trap::starts_program();
+        super::sockets::starts_program();
         None
     }
 }

@@ -9,11 +9,11 @@ use super::addresses::{AddressIn, AddressOut};
 use super::undecided::{add_step, is_blocking, placeholder, set_options, undo_steps};
 use super::{Answer, Call, in_simulation};
 use crate::sockets::{Descriptor, Protocol, SocketId, SocketKind, Step, disown};
-use crate::system::Escape;
+use crate::system::{Escape, threads};
 
 impl Call<'_> {
-    /// Takes note of a new socket.
-    pub(super) fn opened(&mut self, number: c_int, domain: c_int, style: c_int) -> Option<()> {
+    /// Takes note of a new socket. It is closed if that fails.
+    pub(super) fn opened(&mut self, number: c_int, domain: c_int, style: c_int) -> Result<(), Errno> {
         let protocol = match style & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
             _ if ![libc::AF_INET, libc::AF_INET6].contains(&domain) => None,
             libc::SOCK_STREAM => Some(Protocol::Tcp),
@@ -23,11 +23,19 @@ impl Call<'_> {
         let host = self.system.node().and_then(|node| self.sockets.stack.hosts.named(&node));
         let Some((host, protocol)) = host.zip(protocol) else {
             self.system.escapes(Escape::Socket);
-            return None;
+            return Ok(());
         };
         let kind = SocketKind { host, protocol, is_v6: domain == libc::AF_INET6 };
         self.sockets.descriptors.insert_undecided(number, kind);
-        Some(())
+        if !threads::is_on_node() {
+            return Ok(());
+        }
+
+        // SAFETY: nothing else knows this number.
+        let id = self.make_simulated(number).inspect_err(|_| _ = unsafe { libc::close(number) })?;
+        // It may become a listener.
+        self.sockets.descriptors.inherited.insert(id, Vec::new());
+        Ok(())
     }
 
     pub(super) fn bind(&mut self, number: c_int, address: AddressIn) -> Answer {
@@ -196,7 +204,8 @@ impl Call<'_> {
         Some(self.simulated_socket(number)?.and_then(|id| {
             let kind = self.sockets.stack.kind(id)?;
             let result = act(self, id, kind);
-            if result == Err(Errno::AGAIN) && !self.sockets.pollers.is_registered(id) && is_blocking(number) {
+            let would_block = result == Err(Errno::AGAIN) && !threads::is_member();
+            if would_block && !self.sockets.pollers.is_registered(id) && is_blocking(number) {
                 self.system.escapes(Escape::BlockingCall);
             }
             result

@@ -1,17 +1,60 @@
-//! The `epoll` of a node's tokio runtime. It never waits: it tells the simulation how long the runtime would.
+//! `epoll`. That of a node's own runtime never waits: it tells the simulation how long the runtime would. That of a runtime which
+//! the service has built lets its thread wait.
 
 use std::ffi::c_int;
+use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
-use libc::{epoll_event, pollfd};
+use libc::epoll_event;
+use rustix::net::{SocketAddrAny, SocketAddrUnix, getpeername, getsockname};
 
-use super::{Answer, Call, checked, done};
+use super::blocking::{Attempt, Blocked, retry};
+use super::{Answer, Call, checked, done, in_simulation};
 use crate::sockets::{Descriptor, PollerId, Readiness, Registration};
-use crate::system::Escape;
+use crate::system::{Escape, threads};
+use crate::threads::Reason;
+
+/// Answers `epoll_wait`.
+///
+/// # Safety
+/// There is room for `count_max` events.
+#[inline]
+pub(super) unsafe fn wait(
+    number: c_int,
+    events: *mut epoll_event,
+    count_max: c_int,
+    timeout_ms: c_int,
+) -> Answer {
+    let timeout = timeout_ms.try_into().ok().map(Duration::from_millis);
+    // SAFETY: as the caller says.
+    let take = |call: &mut Call<'_>| unsafe { call.take_events(number, events, count_max, timeout) };
+    if !threads::is_on_node() {
+        return in_simulation(take);
+    }
+
+    retry(|call| {
+        let answer = take(call);
+        let waits = call
+            .poller(number)
+            .filter(|id| answer == Some(Ok(0)) && call.sockets.pollers.is_for_threads(*id));
+        let Some(id) = waits else { return Attempt::Done(answer) };
+        let has_real_descriptors = call.sockets.pollers.get_mut(id).is_some_and(|it| it.has_real_descriptors);
+        let keys = vec![id.key()];
+        Attempt::Blocked(Blocked {
+            keys,
+            reason: Reason::Events,
+            timeout,
+            timed_out: Ok(0),
+            has_real_descriptors,
+        })
+    })
+}
 
 impl Call<'_> {
     pub(super) fn create_poller(&mut self, flags: c_int) -> Answer {
-        let poller = self.sockets.pollers.building?;
+        let threads = self.sockets.threads.clone().filter(|_| threads::is_on_node());
+        let pollers = &mut self.sockets.pollers;
+        let poller = pollers.building.or_else(|| Some(pollers.add_for_threads(threads?)))?;
         // SAFETY: it takes no pointer.
         let number = self.new_number(checked(unsafe { libc::epoll_create1(flags) }));
         Some(number.map(|number| {
@@ -28,11 +71,22 @@ impl Call<'_> {
         event: Option<epoll_event>,
     ) -> Answer {
         let Some(poller) = self.poller(poller) else { return self.polls_elsewhere(number) };
-        let socket = match self.sockets.descriptors.get(number) {
+        let descriptor = self.sockets.descriptors.get(number);
+        if let Some(Descriptor::Pipe(pipe)) = descriptor {
+            self.sockets.descriptors.use_pipe(pipe);
+            self.sockets.pollers.register_pipe(pipe, poller, number);
+            self.sockets.notify_pipe(pipe);
+        }
+
+        let is_for_threads = self.sockets.pollers.is_for_threads(poller);
+        let socket = match descriptor {
             Some(Descriptor::Simulated(id)) => Ok(id),
             Some(Descriptor::Undecided(_)) => self.make_simulated(number),
             // While it is built, a runtime registers its waker and its pipe for signals.
             _ if operation != libc::EPOLL_CTL_ADD || self.sockets.pollers.building.is_some() => return None,
+            Some(Descriptor::Pipe(_)) if is_for_threads => return None,
+            // tokio's pipe for signals is older than the node, and no signal is simulated.
+            None if is_for_threads && is_pair_of_sockets(number) => return None,
             _ => {
                 self.system.escapes(Escape::RealDescriptor);
                 let poller = self.sockets.pollers.get_mut(poller)?;
@@ -48,7 +102,7 @@ impl Call<'_> {
                 self.sockets.pollers.register(socket, registration);
             }
             None => {
-                self.sockets.pollers.deregister(socket, number);
+                self.sockets.pollers.deregister_from(socket, poller, number);
                 self.sockets.stack.end_chunks(socket);
             }
         }))
@@ -56,12 +110,12 @@ impl Call<'_> {
 
     /// # Safety
     /// There is room for `count_max` events.
-    pub(super) unsafe fn take_events(
+    unsafe fn take_events(
         &mut self,
         number: c_int,
         events: *mut epoll_event,
         count_max: c_int,
-        timeout_ms: c_int,
+        timeout: Option<Duration>,
     ) -> Answer {
         let id = self.poller(number)?;
         let mut changed = self.sockets.pollers.take_changed(id, usize::try_from(count_max).ok()?);
@@ -81,26 +135,27 @@ impl Call<'_> {
                         .write(epoll_event { events: ready, u64: registration.token });
                 };
                 count += 1;
+                if registration.events & libc::EPOLLONESHOT as u32 != 0 {
+                    self.sockets.pollers.deregister_from(socket, id, registration.descriptor);
+                } else if registration.events & libc::EPOLLET as u32 == 0 {
+                    self.sockets.pollers.keep_changed(id, socket);
+                }
             }
         }
 
+        let has_pipes = self.sockets.pollers.is_for_threads(id);
         let poller = self.sockets.pollers.get_mut(id)?;
-        if poller.has_real_descriptors && count < count_max {
+        if (poller.has_real_descriptors || has_pipes) && count < count_max {
             // SAFETY: it gets the room that is left.
             count += unsafe { libc::epoll_wait(number, events.offset(count as isize), count_max - count, 0) }
                 .max(0);
         }
-        poller.event_loop.has_polled(count > 0, timeout_ms.try_into().ok().map(Duration::from_millis));
+        poller.event_loop.has_polled(count > 0, timeout);
         Some(Ok(count as isize))
     }
 
-    /// Prepares the sockets of a real `poll`.
-    pub(super) fn polls(&mut self, polled: &[pollfd]) -> Answer {
-        polled.iter().find_map(|polled| self.polls_elsewhere(polled.fd))
-    }
-
     /// Something other than a node's runtime waits for a descriptor.
-    fn polls_elsewhere(&mut self, number: c_int) -> Answer {
+    pub(super) fn polls_elsewhere(&mut self, number: c_int) -> Answer {
         match self.simulated_socket(number)? {
             Ok(_) => self.system.escapes(Escape::BlockingCall),
             Err(error) => return Some(Err(error)),
@@ -113,7 +168,18 @@ impl Call<'_> {
     }
 }
 
-fn bits(readiness: Readiness) -> u32 {
+/// Whether neither end has an address.
+fn is_pair_of_sockets(number: c_int) -> bool {
+    let is_unnamed =
+        |address: SocketAddrAny| SocketAddrUnix::try_from(address).is_ok_and(|it| it.is_unnamed());
+    // SAFETY: it is not closed here. If it is not open, each use of it fails.
+    let socket = (number >= 0).then(|| unsafe { BorrowedFd::borrow_raw(number) });
+    socket.is_some_and(|it| {
+        getsockname(it).is_ok_and(is_unnamed) && getpeername(it).ok().flatten().is_some_and(is_unnamed)
+    })
+}
+
+pub(super) fn bits(readiness: Readiness) -> u32 {
     let all = [
         (readiness.is_readable, libc::EPOLLIN),
         (readiness.is_writable, libc::EPOLLOUT),
@@ -125,4 +191,4 @@ fn bits(readiness: Readiness) -> u32 {
 }
 
 /// See epoll_ctl(2).
-const ALWAYS_REPORTED: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;
+pub(super) const ALWAYS_REPORTED: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;

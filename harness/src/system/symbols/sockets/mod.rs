@@ -1,4 +1,4 @@
-//! The functions of glibc through which tokio uses sockets. They give the calls of a simulated node to [`Sockets`].
+//! The functions of glibc through which a service uses sockets. They give the calls of a simulated node to [`Sockets`].
 //!
 //! | File | Its one job |
 //! |---|---|
@@ -6,34 +6,43 @@
 //! | `duplicates` | gives a socket another number |
 //! | `transfer` | sends and receives |
 //! | `options` | `setsockopt`, `getsockopt` and `ioctl` |
-//! | `epoll` | the event loop of a node |
+//! | `epoll`, `poll` | wait for several descriptors |
+//! | `blocking` | lets a thread wait for one descriptor |
+//! | `pipes` | the descriptors whose bytes stay in the kernel |
 //! | `host` | the processors, and the wall clock of C code |
 //! | `names` | host names |
 //! | `undecided` | makes a new socket simulated, or real for good |
 //! | `addresses` | the C form of an address |
 
 mod addresses;
+mod blocking;
 mod connections;
 mod duplicates;
 mod epoll;
 mod host;
 mod names;
 mod options;
+mod pipes;
+mod poll;
 mod transfer;
 mod undecided;
 
 use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_ulong, c_void};
+use std::time::Duration;
 
 use libc::{
-    addrinfo, epoll_event, iovec, mmsghdr, msghdr, nfds_t, off_t, pollfd, sockaddr, socklen_t, timespec,
+    addrinfo, epoll_event, fd_set, iovec, mmsghdr, msghdr, nfds_t, off_t, pollfd, sigset_t, sockaddr,
+    socklen_t, timespec, timeval,
 };
 use parking_lot::MutexGuard;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
 use self::addresses::{AddressIn, AddressOut};
+use self::blocking::Direction;
+pub(super) use self::pipes::starts_program;
 use super::files;
-use super::posix::{real_socket, simulated};
+use super::posix::{real_socket, simulated, to_duration};
 use super::redefine::{Answer, checked, fail, redefine};
 use crate::sockets::Sockets;
 use crate::system::{Escape, Simulated, SocketUse, WATCHER, start};
@@ -92,11 +101,10 @@ pub(super) fn before_new_thread() {
 #[unsafe(no_mangle)]
 extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     let answer = checked(real_socket(domain, kind, protocol));
-    in_simulation(|call| {
-        let number = call.new_number(answer).ok()?;
-        call.opened(number, domain, kind)
+    let simulated = in_simulation(|call| {
+        Some(call.new_number(answer).and_then(|number| call.opened(number, domain, kind).map(|()| number)))
     });
-    answer.unwrap_or_else(fail)
+    simulated.unwrap_or(answer).unwrap_or_else(fail)
 }
 
 redefine! {
@@ -108,13 +116,13 @@ redefine! {
         in_simulation(|call| call.listen(number, backlog))
     }
     fn connect(number: c_int, address: *const sockaddr, length: socklen_t) -> c_int {
-        in_simulation(|call| call.connect(number, AddressIn::new(address, length)))
+        blocking::connect(number, AddressIn::new(address, length))
     }
     fn accept(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
-        in_simulation(|call| call.accept(number, AddressOut::new(address, length), 0))
+        blocking::transfer(number, Direction::In, 0, |call| call.accept(number, AddressOut::new(address, length), 0))
     }
     fn accept4(number: c_int, address: *mut sockaddr, length: *mut socklen_t, flags: c_int) -> c_int {
-        in_simulation(|call| call.accept(number, AddressOut::new(address, length), flags))
+        blocking::transfer(number, Direction::In, 0, |call| call.accept(number, AddressOut::new(address, length), flags))
     }
     fn getsockname(number: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
         in_simulation(|call| call.local_address(number, AddressOut::new(address, length)))
@@ -123,10 +131,11 @@ redefine! {
         in_simulation(|call| call.peer_address(number, AddressOut::new(address, length)))
     }
     fn shutdown(number: c_int, how: c_int) -> c_int {
-        in_simulation(|call| call.shut_down(number, how))
+        blocking::transfer(number, Direction::Out, libc::MSG_DONTWAIT, |call| call.shut_down(number, how))
     }
     fn close(number: c_int) -> c_int {
         connections::forget(number);
+        super::threads::file_locks::closes(number);
         None
     }
 
@@ -158,55 +167,64 @@ redefine! {
     }
 
     fn write(number: c_int, data: *const c_void, length: usize) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], 0, AddressIn::NONE))
+        blocking::send(number, &[transfer::part(data, length)], 0, AddressIn::NONE)
             .or_else(|| print(number, || transfer::bytes(data, length)))
             .or_else(|| files::answer(libc::SYS_write, [number.into(), data as c_long, length as c_long]))
     }
     fn writev(number: c_int, parts: *const iovec, count: c_int) -> isize {
-        in_simulation(|call| call.send(number, transfer::list(parts, count as usize), 0, AddressIn::NONE))
+        blocking::send(number, transfer::list(parts, count as usize), 0, AddressIn::NONE)
             .or_else(|| files::answer(libc::SYS_writev, [number.into(), parts as c_long, count.into()]))
     }
     fn send(number: c_int, data: *const c_void, length: usize, flags: c_int) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], flags, AddressIn::NONE))
+        blocking::send(number, &[transfer::part(data, length)], flags, AddressIn::NONE)
     }
     fn sendto(number: c_int, data: *const c_void, length: usize, flags: c_int, to: *const sockaddr, to_length: socklen_t) -> isize {
-        in_simulation(|call| call.send(number, &[transfer::part(data, length)], flags, AddressIn::new(to, to_length)))
+        blocking::send(number, &[transfer::part(data, length)], flags, AddressIn::new(to, to_length))
     }
     fn sendmsg(number: c_int, message: *const msghdr, flags: c_int) -> isize {
-        in_simulation(|call| call.send_message(number, message.as_ref()?, flags))
+        let first = blocking::transfer(number, Direction::Out, flags, |call| call.send_message(number, message.as_ref()?, flags));
+        let parts = message.as_ref().map_or(&[][..], |message| transfer::list(message.msg_iov, message.msg_iovlen));
+        blocking::complete(number, parts, flags, first, |rest| blocking::send(number, rest, flags, AddressIn::NONE))
     }
     fn sendmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int {
-        in_simulation(|call| transfer::each(messages, count, |message| call.send_message(number, message, flags)))
+        blocking::transfer(number, Direction::Out, flags, |call| {
+            transfer::each(messages, count, |message| call.send_message(number, message, flags))
+        })
     }
     fn sendfile(number: c_int, file: c_int, offset: *mut off_t, length: usize) -> isize {
-        in_simulation(|call| call.send_file(number, file, offset.as_mut(), length))
+        blocking::transfer(number, Direction::Out, 0, |call| call.send_file(number, file, offset.as_mut(), length))
     }
     fn sendfile64(number: c_int, file: c_int, offset: *mut off_t, length: usize) -> isize {
-        in_simulation(|call| call.send_file(number, file, offset.as_mut(), length))
+        blocking::transfer(number, Direction::Out, 0, |call| call.send_file(number, file, offset.as_mut(), length))
     }
     fn splice(from: c_int, from_offset: *mut off_t, to: c_int, to_offset: *mut off_t, length: usize, flags: c_uint) -> isize {
         in_simulation(|call| call.splice(from).or_else(|| call.splice(to)))
     }
 
     fn read(number: c_int, data: *mut c_void, length: usize) -> isize {
-        in_simulation(|call| call.read(number, &[transfer::part(data, length)]))
+        blocking::transfer(number, Direction::In, 0, |call| call.read(number, &[transfer::part(data, length)]))
     }
     fn readv(number: c_int, parts: *const iovec, count: c_int) -> isize {
-        in_simulation(|call| call.read(number, transfer::list(parts, count as usize)))
+        blocking::transfer(number, Direction::In, 0, |call| call.read(number, transfer::list(parts, count as usize)))
     }
     fn recv(number: c_int, data: *mut c_void, length: usize, flags: c_int) -> isize {
-        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], flags, AddressOut::NONE))
+        blocking::receive(number, &[transfer::part(data, length)], flags, AddressOut::NONE)
     }
     fn recvfrom(number: c_int, data: *mut c_void, length: usize, flags: c_int, from: *mut sockaddr, from_length: *mut socklen_t) -> isize {
-        in_simulation(|call| call.receive(number, &[transfer::part(data, length)], flags, AddressOut::new(from, from_length)))
+        blocking::receive(number, &[transfer::part(data, length)], flags, AddressOut::new(from, from_length))
     }
     fn recvmsg(number: c_int, message: *mut msghdr, flags: c_int) -> isize {
-        in_simulation(|call| call.receive_message(number, message.as_mut()?, flags))
+        blocking::transfer(number, Direction::In, flags, |call| call.receive_message(number, message.as_mut()?, flags))
     }
     fn recvmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int, timeout: *mut timespec) -> c_int {
-        in_simulation(|call| transfer::each(messages, count, |message| call.receive_message(number, message, flags)))
+        blocking::transfer(number, Direction::In, flags, |call| {
+            transfer::each(messages, count, |message| call.receive_message(number, message, flags))
+        })
     }
 
+    fn epoll_create(size: c_int) -> c_int {
+        in_simulation(|call| call.create_poller(0))
+    }
     fn epoll_create1(flags: c_int) -> c_int {
         in_simulation(|call| call.create_poller(flags))
     }
@@ -214,10 +232,37 @@ redefine! {
         in_simulation(|call| call.control_poller(poller, operation, number, event.as_ref().copied()))
     }
     fn epoll_wait(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout_ms: c_int) -> c_int {
-        in_simulation(|call| call.take_events(poller, events, count_max, timeout_ms))
+        epoll::wait(poller, events, count_max, timeout_ms)
+    }
+    // No signal is simulated, so a mask of signals changes nothing.
+    fn epoll_pwait(poller: c_int, events: *mut epoll_event, count_max: c_int, timeout_ms: c_int, mask: *const sigset_t) -> c_int {
+        epoll::wait(poller, events, count_max, timeout_ms)
     }
     fn poll(polled: *mut pollfd, count: nfds_t, timeout_ms: c_int) -> c_int {
-        in_simulation(|call| call.polls(transfer::list(polled, count as usize)))
+        poll::poll(poll::list(polled, count), timeout_ms.try_into().ok().map(Duration::from_millis))
+    }
+    fn ppoll(polled: *mut pollfd, count: nfds_t, timeout: *const timespec, mask: *const sigset_t) -> c_int {
+        poll::poll(poll::list(polled, count), timeout.as_ref().copied().map(to_duration))
+    }
+    fn select(count: c_int, read: *mut fd_set, write: *mut fd_set, except: *mut fd_set, timeout: *mut timeval) -> c_int {
+        poll::select(count, [read, write, except].map(|set| set.as_mut()), timeout.as_ref())
+    }
+
+    fn pipe(ends: *mut [c_int; 2]) -> c_int {
+        pipes::open(|| checked(libc::pipe(ends.cast())).map(|result| (result, *ends)))
+    }
+    fn pipe2(ends: *mut [c_int; 2], flags: c_int) -> c_int {
+        pipes::open(|| checked(libc::pipe2(ends.cast(), flags)).map(|result| (result, *ends)))
+    }
+    fn socketpair(domain: c_int, kind: c_int, protocol: c_int, ends: *mut [c_int; 2]) -> c_int {
+        pipes::open(|| checked(libc::socketpair(domain, kind, protocol, ends.cast())).map(|result| (result, *ends)))
+    }
+    fn eventfd(count: c_uint, flags: c_int) -> c_int {
+        pipes::open(|| checked(libc::eventfd(count, flags)).map(|number| (number, [number])))
+    }
+    fn fork() -> libc::pid_t {
+        starts_program();
+        None
     }
 
     fn getaddrinfo(name: *const c_char, service: *const c_char, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int {

@@ -143,6 +143,8 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
         (IPPROTO_TCP, libc::TCP_USER_TIMEOUT) => {
             options.user_timeout = is_on.then(|| Duration::from_millis(first.into()));
         }
+        (SOL_SOCKET, libc::SO_RCVTIMEO) => options.receive_timeout = timeout(value),
+        (SOL_SOCKET, libc::SO_SNDTIMEO) => options.send_timeout = timeout(value),
         _ if TUNING.contains(&option) => {}
         (level, number) => {
             let name = NAMES.iter().find(|(known, _)| *known == option).map(|(_, name)| (*name).to_owned());
@@ -150,6 +152,12 @@ fn apply(options: &mut Options, option: (c_int, c_int), value: &[u8]) -> Option<
         }
     }
     None
+}
+
+/// Reads a `timeval`, in which zero means no timeout.
+fn timeout(value: &[u8]) -> Option<Duration> {
+    let [seconds, microseconds] = value.as_chunks().0.first_chunk()?.map(u64::from_ne_bytes);
+    Some(Duration::from_secs(seconds) + Duration::from_micros(microseconds)).filter(|time| !time.is_zero())
 }
 
 /// The smallest receive buffer of Linux on x86-64.
@@ -175,7 +183,7 @@ macro_rules! named {
 
 /// The other options that libraries for tokio set.
 const NAMES: &[((c_int, c_int), &str)] = named! {
-    SOL_SOCKET: SO_BINDTODEVICE SO_MARK SO_RCVTIMEO SO_SNDTIMEO SO_TIMESTAMP;
+    SOL_SOCKET: SO_BINDTODEVICE SO_MARK SO_TIMESTAMP;
     IPPROTO_TCP: TCP_CONGESTION TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_MAXSEG;
     SOL_UDP: UDP_SEGMENT;
     IPPROTO_IP: IP_ADD_MEMBERSHIP IP_MULTICAST_IF IP_MULTICAST_LOOP IP_MULTICAST_TTL IP_MTU_DISCOVER IP_PKTINFO IP_RECVTOS;

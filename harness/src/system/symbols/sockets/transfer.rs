@@ -235,7 +235,7 @@ pub(super) unsafe fn bytes<'a>(data: *const c_void, length: usize) -> &'a [u8] {
     unsafe { list(data.cast(), length.min(c_int::MAX as usize)) }
 }
 
-fn room(parts: &[iovec]) -> usize {
+pub(super) fn room(parts: &[iovec]) -> usize {
     parts.iter().fold(0, |sum, part| sum.saturating_add(part.iov_len))
 }
 

@@ -16,7 +16,7 @@ impl Call<'_> {
         match self.sockets.descriptors.get(number)? {
             Descriptor::Simulated(id) => Some(Ok(id)),
             Descriptor::Undecided(_) => self.make_real(number).map(Err),
-            Descriptor::Poller(_) => None,
+            Descriptor::Poller(_) | Descriptor::Pipe(_) => None,
         }
     }
 

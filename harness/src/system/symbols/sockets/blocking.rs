@@ -1,0 +1,188 @@
+//! Lets a thread of a node block on a descriptor: it tries the call, waits for a change, and tries again.
+
+use std::ffi::c_int;
+use std::time::Duration;
+
+use libc::iovec;
+use rustix::io::Errno;
+
+use super::addresses::{AddressIn, AddressOut};
+use super::undecided::is_blocking;
+use super::{Answer, Call, in_simulation, transfer};
+use crate::sockets::{Descriptor, LOOK_EVERY, Protocol};
+use crate::system::threads;
+use crate::threads::{Key, Reason, Wait};
+
+/// The result of trying a call.
+pub(super) enum Attempt {
+    Done(Answer),
+    Blocked(Blocked),
+}
+
+pub(super) struct Blocked {
+    /// What may let the call succeed.
+    pub(super) keys: Vec<Key>,
+    pub(super) reason: Reason,
+    /// Counted from the first attempt.
+    pub(super) timeout: Option<Duration>,
+    /// What the call returns then.
+    pub(super) timed_out: Result<isize, Errno>,
+    /// Whether it also waits for a descriptor that changes unseen.
+    pub(super) has_real_descriptors: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    In,
+    Out,
+}
+
+/// Repeats a call until it is done or has timed out.
+pub(super) fn retry(mut attempt: impl FnMut(&mut Call<'_>) -> Attempt) -> Answer {
+    threads::polls();
+    let mut first_deadline_ns = None;
+    loop {
+        let blocked = match in_simulation(|call| Some(attempt(call)))? {
+            Attempt::Done(answer) => return answer,
+            Attempt::Blocked(blocked) => blocked,
+        };
+        let deadline_ns =
+            *first_deadline_ns.get_or_insert_with(|| blocked.timeout.map(threads::deadline_after));
+        if deadline_ns.is_some_and(|deadline_ns| deadline_ns <= threads::now_ns()) {
+            return Some(blocked.timed_out);
+        }
+
+        let look_ns = blocked.has_real_descriptors.then(|| threads::deadline_after(LOOK_EVERY));
+        let deadline_ns = deadline_ns.into_iter().chain(look_ns).min();
+        if threads::wait(Wait { keys: blocked.keys, deadline_ns, reason: blocked.reason }, &|| true).is_none()
+        {
+            return Some(blocked.timed_out);
+        }
+    }
+}
+
+/// Makes a call that reads, writes or accepts. It blocks if the descriptor does, and the thread can.
+#[inline]
+pub(super) fn transfer(
+    number: c_int,
+    direction: Direction,
+    flags: c_int,
+    mut act: impl FnMut(&mut Call<'_>) -> Answer,
+) -> Answer {
+    let may_block = || flags & libc::MSG_DONTWAIT == 0 && threads::is_member() && is_blocking(number);
+    if !threads::are_in_use() {
+        return in_simulation(act);
+    }
+
+    retry(|call| match call.sockets.descriptors.get(number) {
+        Some(Descriptor::Simulated(id)) => match act(call) {
+            Some(Err(Errno::AGAIN)) if may_block() => {
+                let timeout = call.sockets.stack.options(id).ok().and_then(|options| match direction {
+                    Direction::In => options.receive_timeout,
+                    Direction::Out => options.send_timeout,
+                });
+                Attempt::Blocked(Blocked::on(id.key(), timeout, Errno::AGAIN))
+            }
+            answer => Attempt::Done(answer),
+        },
+        Some(Descriptor::Pipe(id)) => call.try_pipe(id, number, direction, may_block(), &mut act),
+        _ => Attempt::Done(act(call)),
+    })
+}
+
+/// Sends, and then sends the rest: a call that blocks returns only when the socket or pipe has taken all bytes.
+///
+/// # Safety
+/// Each part can be read.
+#[inline]
+pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: AddressIn) -> Answer {
+    // SAFETY: as the caller says.
+    let send = |parts: &[iovec]| {
+        transfer(number, Direction::Out, flags, |call| unsafe {
+            call.send(number, parts, flags, to).or_else(|| call.send_to_pipe(number, parts, flags))
+        })
+    };
+    complete(number, parts, flags, send(parts), send)
+}
+
+/// Receives. With `MSG_WAITALL`, a call on a stream that blocks returns only when its parts are full.
+///
+/// # Safety
+/// Each part can be written.
+#[inline]
+pub(super) unsafe fn receive(number: c_int, parts: &[iovec], flags: c_int, from: AddressOut) -> Answer {
+    // SAFETY: as the caller says.
+    let receive = |parts: &[iovec]| {
+        transfer(number, Direction::In, flags, |call| unsafe { call.receive(number, parts, flags, from) })
+    };
+    let first = receive(parts);
+    let is_stream = || in_simulation(|call| call.protocol(number)) == Some(Protocol::Tcp);
+    if flags & (libc::MSG_WAITALL | libc::MSG_PEEK) != libc::MSG_WAITALL || !is_stream() {
+        return first;
+    }
+    complete(number, parts, flags, first, receive)
+}
+
+/// Repeats a transfer that was short, for the rest of its parts. An error after some bytes is left for the next call.
+#[inline]
+pub(super) fn complete(
+    number: c_int,
+    parts: &[iovec],
+    flags: c_int,
+    first: Answer,
+    mut again: impl FnMut(&[iovec]) -> Answer,
+) -> Answer {
+    let Some(Ok(mut done @ 1..)) = first else { return first };
+    let is_short = |done| threads::is_member() && (done as usize) < transfer::room(parts);
+    if is_short(done) && flags & libc::MSG_DONTWAIT == 0 && is_blocking(number) {
+        while is_short(done) {
+            let Some(Ok(more @ 1..)) = again(&after(parts, done as usize)) else { break };
+            done += more;
+        }
+    }
+    Some(Ok(done))
+}
+
+/// Connects, and waits for the handshake if the socket blocks.
+pub(super) fn connect(number: c_int, peer: AddressIn) -> Answer {
+    let begun = in_simulation(|call| call.connect(number, peer));
+    if begun != Some(Err(Errno::INPROGRESS)) || !threads::is_member() || !is_blocking(number) {
+        return begun;
+    }
+
+    retry(|call| {
+        let Some(Descriptor::Simulated(id)) = call.sockets.descriptors.get(number) else {
+            return Attempt::Done(Some(Err(Errno::BADF)));
+        };
+        let stack = &mut call.sockets.stack;
+        if stack.readiness(id).is_writable {
+            return Attempt::Done(Some(stack.take_error(id).and_then(|error| error.map_or(Ok(0), Err))));
+        }
+        let timeout = stack.options(id).ok().and_then(|options| options.send_timeout);
+        Attempt::Blocked(Blocked::on(id.key(), timeout, Errno::INPROGRESS))
+    })
+}
+
+impl Blocked {
+    pub(super) fn on(key: Key, timeout: Option<Duration>, timed_out: Errno) -> Self {
+        let timed_out = Err(timed_out);
+        Self { keys: vec![key], reason: Reason::Descriptor, timeout, timed_out, has_real_descriptors: false }
+    }
+}
+
+impl Call<'_> {
+    fn protocol(&mut self, number: c_int) -> Option<Protocol> {
+        let Descriptor::Simulated(id) = self.sockets.descriptors.get(number)? else { return None };
+        Some(self.sockets.stack.kind(id).ok()?.protocol)
+    }
+}
+
+/// The parts without their first bytes.
+fn after(parts: &[iovec], mut skipped: usize) -> Vec<iovec> {
+    let rest = parts.iter().map(|part| {
+        let cut = skipped.min(part.iov_len);
+        skipped -= cut;
+        transfer::part(part.iov_base.wrapping_byte_add(cut), part.iov_len - cut)
+    });
+    rest.filter(|part| part.iov_len > 0).collect()
+}

@@ -1,0 +1,115 @@
+//! `poll` and `select`. They are simulated on a node whose threads take turns, and real elsewhere.
+
+use std::ffi::{c_int, c_short};
+use std::time::Duration;
+
+use libc::{fd_set, nfds_t, pollfd, timeval};
+
+use super::blocking::{Attempt, Blocked, retry};
+use super::epoll::{ALWAYS_REPORTED, bits};
+use super::{Answer, Call, checked, in_simulation};
+use crate::sockets::Descriptor;
+use crate::system::{Escape, threads};
+use crate::threads::Reason;
+
+pub(super) fn poll(polled: &mut [pollfd], timeout: Option<Duration>) -> Answer {
+    if !threads::is_member() {
+        return in_simulation(|call| polled.iter().find_map(|polled| call.polls_elsewhere(polled.fd)));
+    }
+    retry(|call| call.try_poll(polled, timeout))
+}
+
+/// The sets are those for reading, for writing and for exceptions.
+pub(super) fn select(count: c_int, mut sets: [Option<&mut fd_set>; 3], timeout: Option<&timeval>) -> Answer {
+    /// What each set asks for, and what answers it: see select(2).
+    const EVENTS: [(c_short, c_short); 3] = [
+        (libc::POLLIN, libc::POLLIN | libc::POLLHUP | libc::POLLERR),
+        (libc::POLLOUT, libc::POLLOUT | libc::POLLERR),
+        (libc::POLLPRI, libc::POLLPRI),
+    ];
+
+    if !threads::is_member() || count > libc::FD_SETSIZE as c_int {
+        return None;
+    }
+    let events_of = |fd| {
+        // SAFETY: the descriptor is within the set.
+        let has =
+            |set: &Option<&mut fd_set>| set.as_deref().is_some_and(|set| unsafe { libc::FD_ISSET(fd, set) });
+        sets.iter().zip(EVENTS).filter(|(set, _)| has(set)).fold(0, |events, (_, (asked, _))| events | asked)
+    };
+    let all = (0..count).map(|fd| pollfd { fd, events: events_of(fd), revents: 0 });
+    let mut polled: Vec<pollfd> = all.filter(|polled| polled.events != 0).collect();
+
+    let timeout = timeout.map(|it| {
+        Duration::from_secs(it.tv_sec.max(0) as u64) + Duration::from_micros(it.tv_usec.max(0) as u64)
+    });
+    Some(poll(&mut polled, timeout)?.map(|_| {
+        let mut ready = 0;
+        for (set, (asked, answers)) in sets.iter_mut().zip(EVENTS) {
+            for polled in polled.iter().filter(|polled| polled.events & asked != 0) {
+                match set {
+                    // SAFETY: the descriptor is within the set.
+                    Some(set) if polled.revents & answers == 0 => unsafe { libc::FD_CLR(polled.fd, *set) },
+                    _ => ready += 1,
+                }
+            }
+        }
+        ready
+    }))
+}
+
+/// # Safety
+/// The pointer is null, or has so many elements.
+pub(super) unsafe fn list<'a>(first: *mut pollfd, count: nfds_t) -> &'a mut [pollfd] {
+    if first.is_null() || count > c_int::MAX as nfds_t {
+        return &mut [];
+    }
+    // SAFETY: as the caller says.
+    unsafe { std::slice::from_raw_parts_mut(first, count as usize) }
+}
+
+impl Call<'_> {
+    fn try_poll(&mut self, polled: &mut [pollfd], timeout: Option<Duration>) -> Attempt {
+        // SAFETY: the list has that length.
+        if let Err(error) = checked(unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as _, 0) }) {
+            return Attempt::Done(Some(Err(error)));
+        }
+
+        let mut keys = Vec::new();
+        let mut has_real_descriptors = false;
+        for polled in polled.iter_mut().filter(|polled| polled.fd >= 0) {
+            match self.sockets.descriptors.get(polled.fd) {
+                Some(Descriptor::Simulated(id)) => {
+                    // The two calls have the same bits.
+                    let ready = bits(self.sockets.stack.readiness(id)) as c_short;
+                    polled.revents = ready & (polled.events | ALWAYS_REPORTED as c_short);
+                    keys.push(id.key());
+                }
+                Some(Descriptor::Pipe(id)) => {
+                    self.sockets.descriptors.use_pipe(id);
+                    keys.push(id.key());
+                }
+                _ => has_real_descriptors = true,
+            }
+        }
+
+        let ready = polled.iter().filter(|polled| polled.revents != 0).count();
+        if ready > 0 {
+            return Attempt::Done(Some(Ok(ready as isize)));
+        }
+        if has_real_descriptors {
+            // As for the output of a child program. That comes in real time, so virtual time had better stand still.
+            if keys.is_empty() {
+                return Attempt::Done(None);
+            }
+            self.system.escapes(Escape::RealDescriptor);
+        }
+        Attempt::Blocked(Blocked {
+            keys,
+            reason: Reason::Descriptor,
+            timeout,
+            timed_out: Ok(0),
+            has_real_descriptors,
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! The mutexes, condition variables and semaphores of C.
+//!
+//! glibc keeps the state of each lock. A thread only tries to take it, and waits for its address if that fails. So nothing here
+//! depends on the layout of a lock, and threads outside of the simulation can share it.
+//!
+//! A thread is never preempted here: SQLite and allocators guard their global state with these locks.
+
+use std::cell::Cell;
+use std::ffi::c_int;
+
+use libc::{clockid_t, pthread_cond_t, pthread_mutex_t, sem_t, timespec};
+use rustix::io::Errno;
+
+use super::Answer;
+use super::futex::{deadline_at, on_address, read};
+use crate::system::symbols::posix::to_duration;
+use crate::system::threads;
+use crate::threads::{Key, Wakeup};
+
+/// When a wait gives up.
+#[derive(Clone, Copy)]
+pub(super) enum Until {
+    Never,
+    On(clockid_t, *const timespec),
+    /// Only glibc knows the clock of a condition variable. The two clocks are decades apart, so the time tells.
+    OnEitherClock(*const timespec),
+}
+
+impl Until {
+    /// # Safety
+    /// The pointer is that of a time.
+    unsafe fn deadline_ns(self) -> Option<u64> {
+        // SAFETY: as the caller says.
+        unsafe {
+            match self {
+                Self::Never => None,
+                Self::On(clock, time) => Some(deadline_at(clock, time.as_ref()?)),
+                Self::OnEitherClock(time) => {
+                    let is_wall = to_duration(*time.as_ref()?) > read(libc::CLOCK_REALTIME) / 2;
+                    Self::On(if is_wall { libc::CLOCK_REALTIME } else { libc::CLOCK_MONOTONIC }, time)
+                        .deadline_ns()
+                }
+            }
+        }
+    }
+}
+
+/// # Safety
+/// The arguments are right for `pthread_mutex_timedlock`.
+#[inline]
+pub(super) unsafe fn lock(mutex: *mut pthread_mutex_t, until: Until) -> Answer {
+    // SAFETY: as the caller says.
+    unsafe { acquire(mutex.addr(), until, || libc::pthread_mutex_trylock(mutex)) }
+}
+
+/// Repeats `attempt` until it returns something other than `EBUSY`.
+///
+/// # Safety
+/// The pointer in `until` is that of a time.
+#[inline]
+pub(super) unsafe fn acquire(address: usize, until: Until, attempt: impl Fn() -> c_int) -> Answer {
+    if !threads::is_on_node() {
+        return None;
+    }
+    let result = Cell::new(libc::EBUSY);
+    let is_blocked = || {
+        result.set(attempt());
+        result.get() == libc::EBUSY
+    };
+
+    if is_blocked() {
+        // SAFETY: as the caller says.
+        let deadline_ns = unsafe { until.deadline_ns() };
+        while result.get() == libc::EBUSY {
+            if threads::wait(on_address(address, deadline_ns), &is_blocked)? == Wakeup::TimedOut {
+                result.set(libc::ETIMEDOUT);
+            }
+        }
+    }
+    Some(Ok(result.get() as isize))
+}
+
+/// Wakes the threads that wait for an address, and leaves the call to glibc. They run only after that call.
+#[inline]
+pub(super) fn release(address: usize, count_max: usize) -> Answer {
+    threads::wake(Key::Address(address), count_max);
+    None
+}
+
+/// # Safety
+/// The arguments are right for `pthread_cond_timedwait`.
+pub(super) unsafe fn await_signal(
+    condition: *mut pthread_cond_t,
+    mutex: *mut pthread_mutex_t,
+    until: Until,
+) -> Answer {
+    if !threads::is_on_node() {
+        return None;
+    }
+    // SAFETY: as the caller says.
+    unsafe {
+        let wait = on_address(condition.addr(), until.deadline_ns());
+        threads::wake(Key::Address(mutex.addr()), 1);
+        // The mutex is released only when no signal can be missed any more.
+        let wakeup = threads::wait(wait, &|| {
+            libc::pthread_mutex_unlock(mutex);
+            true
+        });
+        libc::pthread_mutex_lock(mutex);
+        Some(Ok(if wakeup? == Wakeup::TimedOut { libc::ETIMEDOUT as isize } else { 0 }))
+    }
+}
+
+/// Unlike the functions for locks, those for a semaphore give their errors in `errno`.
+///
+/// # Safety
+/// The arguments are right for `sem_timedwait`.
+pub(super) unsafe fn count_down(semaphore: *mut sem_t, until: Until) -> Answer {
+    // SAFETY: as the caller says.
+    let result = unsafe {
+        acquire(semaphore.addr(), until, || if libc::sem_trywait(semaphore) == 0 { 0 } else { libc::EBUSY })?
+    };
+    Some(if result == Ok(0) { Ok(0) } else { Err(Errno::TIMEDOUT) })
+}

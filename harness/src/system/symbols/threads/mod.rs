@@ -1,0 +1,120 @@
+//! The functions of glibc through which threads start, wait and end. On a node whose threads take turns, they give their waits
+//! to the [scheduler](crate::threads).
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `life` | starts, joins and ends a thread |
+//! | `futex` | the waits of Rust's locks and channels |
+//! | `locks` | those of C, whose futex calls stay inside glibc |
+//! | `file_locks` | `flock`, which has to wait, and to end with a crash |
+//! | `places` | the calls that the compiler puts into instrumented code |
+
+pub(in crate::system) mod file_locks;
+pub(super) mod futex;
+mod life;
+mod locks;
+mod places;
+
+use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
+use std::time::Duration;
+
+use libc::{
+    CLOCK_REALTIME, clockid_t, pthread_attr_t, pthread_cond_t, pthread_mutex_t, pthread_rwlock_t, pthread_t,
+    sem_t, timespec,
+};
+
+use self::locks::Until;
+use super::redefine::{Answer, redefine};
+use crate::system::threads;
+use crate::threads::{Interruption, Reason};
+
+/// The one symbol of this module that is not weak. It makes the linker take the object file that has the others.
+#[unsafe(no_mangle)]
+extern "C" fn regatta_harness_schedules_threads() {}
+
+redefine! {
+    fn pthread_create(handle: *mut pthread_t, attributes: *const pthread_attr_t, body: life::Body, argument: *mut c_void) -> c_int {
+        life::create(handle, attributes, body, argument)
+    }
+    fn pthread_join(handle: pthread_t, result: *mut *mut c_void) -> c_int {
+        life::await_end(handle);
+        None
+    }
+    fn pthread_setname_np(handle: pthread_t, name: *const c_char) -> c_int {
+        life::set_name(handle, CStr::from_ptr(name));
+        None
+    }
+
+    fn sched_yield() -> c_int {
+        threads::interrupt(Interruption::Yielded).map(|()| Ok(0))
+    }
+    fn usleep(microseconds: c_uint) -> c_int {
+        slept(Duration::from_micros(microseconds.into()))
+    }
+    fn sleep(seconds: c_uint) -> c_uint {
+        slept(Duration::from_secs(seconds.into()))
+    }
+
+    fn pthread_mutex_lock(mutex: *mut pthread_mutex_t) -> c_int {
+        locks::lock(mutex, Until::Never)
+    }
+    fn pthread_mutex_timedlock(mutex: *mut pthread_mutex_t, time: *const timespec) -> c_int {
+        locks::lock(mutex, Until::On(CLOCK_REALTIME, time))
+    }
+    fn pthread_mutex_clocklock(mutex: *mut pthread_mutex_t, clock: clockid_t, time: *const timespec) -> c_int {
+        locks::lock(mutex, Until::On(clock, time))
+    }
+    fn pthread_mutex_unlock(mutex: *mut pthread_mutex_t) -> c_int {
+        locks::release(mutex.addr(), 1)
+    }
+
+    fn pthread_cond_wait(condition: *mut pthread_cond_t, mutex: *mut pthread_mutex_t) -> c_int {
+        locks::await_signal(condition, mutex, Until::Never)
+    }
+    fn pthread_cond_timedwait(condition: *mut pthread_cond_t, mutex: *mut pthread_mutex_t, time: *const timespec) -> c_int {
+        locks::await_signal(condition, mutex, Until::OnEitherClock(time))
+    }
+    fn pthread_cond_clockwait(condition: *mut pthread_cond_t, mutex: *mut pthread_mutex_t, clock: clockid_t, time: *const timespec) -> c_int {
+        locks::await_signal(condition, mutex, Until::On(clock, time))
+    }
+    fn pthread_cond_signal(condition: *mut pthread_cond_t) -> c_int {
+        locks::release(condition.addr(), 1)
+    }
+    fn pthread_cond_broadcast(condition: *mut pthread_cond_t) -> c_int {
+        locks::release(condition.addr(), usize::MAX)
+    }
+
+    fn pthread_rwlock_rdlock(lock: *mut pthread_rwlock_t) -> c_int {
+        locks::acquire(lock.addr(), Until::Never, || libc::pthread_rwlock_tryrdlock(lock))
+    }
+    fn pthread_rwlock_timedrdlock(lock: *mut pthread_rwlock_t, time: *const timespec) -> c_int {
+        locks::acquire(lock.addr(), Until::On(CLOCK_REALTIME, time), || libc::pthread_rwlock_tryrdlock(lock))
+    }
+    fn pthread_rwlock_wrlock(lock: *mut pthread_rwlock_t) -> c_int {
+        locks::acquire(lock.addr(), Until::Never, || libc::pthread_rwlock_trywrlock(lock))
+    }
+    fn pthread_rwlock_timedwrlock(lock: *mut pthread_rwlock_t, time: *const timespec) -> c_int {
+        locks::acquire(lock.addr(), Until::On(CLOCK_REALTIME, time), || libc::pthread_rwlock_trywrlock(lock))
+    }
+    fn pthread_rwlock_unlock(lock: *mut pthread_rwlock_t) -> c_int {
+        locks::release(lock.addr(), usize::MAX)
+    }
+
+    fn sem_wait(semaphore: *mut sem_t) -> c_int {
+        locks::count_down(semaphore, Until::Never)
+    }
+    fn sem_timedwait(semaphore: *mut sem_t, time: *const timespec) -> c_int {
+        locks::count_down(semaphore, Until::On(CLOCK_REALTIME, time))
+    }
+    fn sem_post(semaphore: *mut sem_t) -> c_int {
+        locks::release(semaphore.addr(), 1)
+    }
+
+    fn flock(number: c_int, operation: c_int) -> c_int {
+        file_locks::lock(number, operation)
+    }
+}
+
+fn slept(time: Duration) -> Answer {
+    threads::sleep(time, Reason::Sleep).then_some(Ok(0))
+}

@@ -1,0 +1,25 @@
+//! Lets the threads of simulated nodes take turns, in virtual time and in an order that follows from the seed.
+//!
+//! This is safe code that knows neither scenarios nor the C library. `system` turns each blocking call into a [`Wait`], and the
+//! simulation [runs](Threads::run) the threads whenever one is ready. `docs/ARCHITECTURE.md` has the rules of the design.
+//!
+//! | File | Its one job |
+//! |---|---|
+//! | `wait` | what a thread can wait for |
+//! | `scheduler` | decides which thread is next; it does no I/O |
+//! | `preemption` | draws where a thread loses its turn, and how long it starves |
+//! | `turns` | passes the turn between real threads |
+//! | `listing` | says where the threads wait |
+
+mod listing;
+mod preemption;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+mod turns;
+mod wait;
+
+pub(crate) use preemption::{Preemption, Slice};
+pub(crate) use scheduler::{GroupId, Interruption, Scope, ThreadId, Turn};
+pub(crate) use turns::{Threads, is_scheduling};
+pub(crate) use wait::{Key, Reason, Wait, Wakeup};

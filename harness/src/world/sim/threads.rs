@@ -1,0 +1,113 @@
+//! Joins the threads of the nodes to the simulation: it runs them when one is ready, and keeps their next deadline as an event.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use regatta_scenario::Scenario;
+use regatta_scenario::model::TaskOrder;
+use regatta_scenario::random::Random;
+
+use super::queue::{EventKey, SimEvent};
+use super::simulation::Sim;
+use crate::disk::sync_times;
+use crate::history::enter_for_good;
+use crate::system::threads::{Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot};
+use crate::threads::{Preemption, Threads};
+
+/// Gives a thread the log and the observers of the run.
+pub(super) type Adopt = Arc<dyn Fn() + Send + Sync>;
+
+/// The threads of a simulation in which a node has the key `threads`.
+pub(super) struct SimThreads {
+    pub(super) all: Arc<Threads>,
+    /// Set while the simulation runs.
+    pub(super) adopt: Mutex<Option<Adopt>>,
+    /// The event at which a thread is next due, with its time.
+    timer: Mutex<Option<(u64, EventKey)>>,
+}
+
+impl SimThreads {
+    fn new(seed: u64) -> Self {
+        let all = Arc::new(Threads::new(Random::apart(seed, "threads")));
+        Self { all, adopt: Mutex::default(), timer: Mutex::default() }
+    }
+
+    /// The calling thread runs the simulation until it drops the result.
+    pub(super) fn run_here(&self, adopt: Adopt) -> Joined {
+        *self.adopt.lock() = Some(adopt);
+        stop_timers_of_parking_lot();
+        run_here(&self.all)
+    }
+
+    /// The event of the timer has happened.
+    pub(super) fn ring(&self) {
+        self.timer.lock().take();
+        self.all.ask_for_run();
+    }
+}
+
+impl Sim {
+    /// Lets nodes have threads that take turns. Without this call, a run has no trace of them.
+    pub(super) fn allow_threads(&self, seed: u64) {
+        let threads = self.threads.get_or_init(|| SimThreads::new(seed));
+        self.system.with_sockets(|sockets| sockets.threads = Some(threads.all.clone()));
+    }
+
+    /// What the threads of a start of this node share. `purpose` sets its choices apart from those of other starts.
+    pub(super) fn node_threads(
+        &self,
+        node: &str,
+        scenario: &Scenario,
+        seed: u64,
+        purpose: &str,
+    ) -> Option<NodeThreads> {
+        let SimThreads { all, adopt, .. } = self.threads.get()?;
+        let preemption = match scenario.task_order {
+            TaskOrder::Seeded => Preemption::seeded(Random::apart(seed, &format!("threads of {purpose}"))),
+            _ => Preemption::at_wakes(),
+        };
+        let adopt = adopt.lock().clone()?;
+        let name: Arc<str> = node.into();
+        let disk = Mutex::new(Random::apart(seed, &format!("syncs of {purpose}")));
+        let latency = scenario.disk_latency;
+
+        Some(NodeThreads {
+            threads: all.clone(),
+            group: all.add_group(node, preemption),
+            system: self.system.clone(),
+            adopt: Box::new(move || {
+                enter_for_good(&name);
+                adopt();
+            }),
+            sync_times: Box::new(move || sync_times(latency, &mut disk.lock())),
+        })
+    }
+
+    /// Runs the threads that are ready.
+    #[inline]
+    pub(super) fn run_threads(&self) {
+        let Some(threads) = self.threads.get().filter(|threads| threads.all.needs_run()) else { return };
+        self.system.begin_turn();
+        let next_ns = threads.all.run(self.now_ns()).filter(|at_ns| *at_ns < NEVER_NS);
+
+        let mut timer = threads.timer.lock();
+        if timer.map(|(at_ns, _)| at_ns) != next_ns {
+            let mut queue = self.queue.lock();
+            timer.take().into_iter().for_each(|(_, event)| queue.cancel(event));
+            *timer = next_ns.map(|at_ns| (at_ns, queue.add(at_ns, SimEvent::Threads)));
+        }
+    }
+
+    /// Lets each thread run on until it waits, so that it holds no lock of the harness.
+    pub(super) fn settle_threads(&self) {
+        self.threads.get().filter(|_| runs_simulation()).inspect(|threads| threads.all.settle(self.now_ns()));
+    }
+
+    /// Says what the threads of the running nodes do, and where.
+    pub(super) fn list_threads(&self) -> String {
+        self.threads.get().map(|threads| crate::system::real(|| threads.all.list())).unwrap_or_default()
+    }
+}
+
+/// No run lasts a year, and the timers of tokio do not reach much further.
+const NEVER_NS: u64 = 365 * 24 * 3_600 * 1_000_000_000;

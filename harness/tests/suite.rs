@@ -13,6 +13,7 @@ mod suite {
     pub(crate) mod shop;
     pub(crate) mod shutdown;
     pub(crate) mod sockets;
+    pub(crate) mod threads;
     pub(crate) mod waits;
 }
 
@@ -37,6 +38,7 @@ use suite::seeded::*;
 use suite::shop::*;
 use suite::shutdown::*;
 use suite::sockets::*;
+use suite::threads::*;
 use suite::waits::*;
 
 /// The environment variable that makes this program a suite.
@@ -148,6 +150,16 @@ fn main() -> ExitCode {
         explore_cuts_the_power_where_the_file_allows_it_and_says_so_elsewhere,
         explore_lets_the_disk_fail_and_finds_a_store_that_ignores_the_error,
         runs_with_faults_of_the_disk_repeat,
+        threads_locks_and_timed_waits_give_the_results_of_the_kernel,
+        a_pause_stops_threads_and_after_a_crash_they_never_run_and_hold_no_port_or_lock,
+        a_service_gets_a_runtime_with_workers_and_its_seed_decides_their_order,
+        a_process_can_wait_for_its_threads_even_in_its_destructor,
+        explore_finds_a_deadlock_a_lost_wake_up_and_a_lost_update,
+        the_report_of_a_node_that_stops_answering_says_where_its_threads_wait,
+        a_thread_that_spins_or_blocks_out_of_sight_is_named_within_seconds,
+        a_slow_sync_catches_a_reply_that_leaves_before_it,
+        three_hundred_crashes_strand_no_shared_lock_and_fit_into_two_gibibytes,
+        a_program_fails_its_run_with_a_panic_or_an_error_and_names_the_key_that_it_needs,
     ];
     let has_machines = cfg!(all(target_os = "linux", not(regatta_portable)));
     trials.extend(with_machines.into_iter().map(|trial| trial.with_ignored_flag(!has_machines)));
@@ -157,6 +169,7 @@ fn main() -> ExitCode {
         a_node_in_a_container_keeps_its_data_and_reports_its_macros,
         a_service_in_a_container_gets_sigterm_and_is_waited_for,
         memcheck_finds_no_error_in_the_redefined_functions,
+        memcheck_finds_no_error_while_threads_take_turns,
         memcheck_leaves_no_filter_so_power_cuts_lose_nothing_and_say_so,
     ];
     trials.extend(with_tools.into_iter().map(|trial| trial.with_ignored_flag(true)));
@@ -191,6 +204,7 @@ fn behaviours() -> Behaviours {
     suite::moments::add(&mut behaviours);
     suite::seeded::add(&mut behaviours);
     suite::shop::add(&mut behaviours);
+    suite::threads::add(&mut behaviours);
     suite::waits::add(&mut behaviours);
     behaviours.add("diarist", diarist);
     behaviours.add("sum", sum);

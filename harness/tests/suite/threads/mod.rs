@@ -1,0 +1,191 @@
+//! The threads of a node with `threads = true` take turns, in virtual time.
+
+#[cfg(target_os = "linux")]
+mod conformance;
+mod services;
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use regatta_harness::behaviour::Behaviours;
+
+use super::conformance::under_valgrind;
+use super::sockets::recorded;
+use crate::{Project, ended};
+
+pub(crate) fn add(behaviours: &mut Behaviours) {
+    #[cfg(target_os = "linux")]
+    behaviours.add_program("calls of threads", conformance::run);
+    services::add(behaviours);
+}
+
+const SEEDED: &str = "task_order = 'seeded'";
+const PINGER: &str = "{ on = 'client', behaviour = 'pinger', count = 2, args = { every_ms = 50 } }";
+const EXPLAINED: &str = "regatta run --seed 1 --explain --report out";
+
+/// The node `n` runs this behaviour, and `client` runs these processes.
+fn project(behaviour: &str, clients: &str, keys: &str) -> Project {
+    let is_behaviour = ["calls of threads", "on workers", "joiner"].contains(&behaviour);
+    let process = if is_behaviour {
+        format!("behaviour = '{behaviour}'")
+    } else {
+        format!("behaviour = 'threaded', args = {{ name = '{behaviour}' }}")
+    };
+    Project::with_text(&format!(
+        "worlds = ['sim', 'process']\n\
+         node = [{{ name = 'n', cluster = false, threads = true }}, {{ name = 'client', cluster = false }}]\n\
+         process = [{{ on = 'n', label = 'it', {process} }}, {clients}]\n{keys}"
+    ))
+}
+
+/// A service that is asked for some time, with these steps in the middle.
+fn asked(service: &str, steps: &str) -> Project {
+    let keys = format!(
+        "step = [{{ sleep = '500ms' }}, {steps} {{ sleep = '500ms' }}]\n\
+         expect = [{{ id = 'answers', history = 'pinger', answered = '90%' }}]"
+    );
+    project(service, PINGER, &keys)
+}
+
+fn with_calls(keys: &str) -> Project {
+    project(
+        "calls of threads",
+        "",
+        &format!("{keys}\nstep = [{{ await = \"'done' in nodes[0].states\", within = '1min' }}]"),
+    )
+}
+
+pub(crate) fn threads_locks_and_timed_waits_give_the_results_of_the_kernel() {
+    let kernel = with_calls("");
+    kernel.suite(&format!("{EXPLAINED} --world process"), 0);
+    let real = recorded(&kernel, "process", "result");
+    assert!(real.len() > 40, "{real:#?}");
+
+    for keys in ["", "task_order = 'seeded'\ntcp_chunks = 'seeded'"] {
+        let project = with_calls(keys);
+        let output = project.suite(&format!("{EXPLAINED} --twice"), 0);
+        assert_eq!(recorded(&project, "sim", "result"), real, "{keys}");
+        assert!(!output.contains("real") && !output.contains("which is not simulated"), "{output}");
+    }
+    with_calls(SEEDED).suite("regatta run --seeds 2..8", 0);
+}
+
+pub(crate) fn memcheck_finds_no_error_while_threads_take_turns() {
+    let project = with_calls("");
+    ended(&mut under_valgrind(&project.command("regatta run")), 0);
+}
+
+pub(crate) fn a_pause_stops_threads_and_after_a_crash_they_never_run_and_hold_no_port_or_lock() {
+    let steps = "step = [{ sleep = '105ms' }, { pause = { node = 'n' } }, { sleep = '500ms' }, { resume = { node = 'n' } }, { sleep = '45ms' }, \
+                 { restart = { node = 'n' } }, { sleep = '1s' }]";
+    let project = project("ticks", "", steps);
+    project.suite(&format!("{EXPLAINED} --twice"), 0);
+    // Ten ticks before the pause, one at its end and four after it.
+    assert_eq!(
+        recorded(&project, "sim", "note"),
+        ["stood still for 500 ms", "the first start has ticked 15 times"]
+    );
+}
+
+pub(crate) fn a_service_gets_a_runtime_with_workers_and_its_seed_decides_their_order() {
+    let faults = "{ fault = { crash = 'n', hold = '50ms' } }, { sleep = '3s' }, { fault = { pause = 'n', hold = '50ms' } },";
+    asked("on workers", faults).suite("regatta run --seeds 1..6 --twice", 0);
+
+    let project =
+        asked("on workers", "{ stop = { node = 'n' } }, { start = { node = 'n' } }, { sleep = '3s' },");
+    let output = project.suite(EXPLAINED, 0);
+    assert!(!output.contains("has started a thread"), "{output}");
+    assert_eq!(recorded(&project, "sim", "note").first().map(String::as_str), Some("has stopped"));
+    let log =
+        std::fs::read_to_string(project.0.path().join("out/a-it@sim-1/log.txt")).expect("it is written");
+    let nodes = log.lines().filter(|line| line.ends_with("answered")).map(|line| line.contains(" n "));
+    assert_eq!(BTreeSet::from_iter(nodes), [true].into(), "{log}");
+}
+
+pub(crate) fn a_process_can_wait_for_its_threads_even_in_its_destructor() {
+    let project = project(
+        "joiner",
+        "",
+        "step = [{ sleep = '100ms' }, { restart = { node = 'n' } }, { sleep = '100ms' }]",
+    );
+    let output = project.suite(&format!("{EXPLAINED} --twice"), 0);
+    assert_eq!(recorded(&project, "sim", "note"), ["joined after 5 ms", "true"].repeat(2));
+    assert!(output.contains("sleeps of that node have ended early"), "{output}");
+}
+
+pub(crate) fn explore_finds_a_deadlock_a_lost_wake_up_and_a_lost_update() {
+    let explore = "regatta explore --seeds 1..60 --faults delay --fail-fast --no-shrink --report out";
+    for (service, finding) in [
+        ("deadlock", "gets an answer once the faults have ended"),
+        ("lost wake-up", "gets an answer once the faults have ended"),
+        ("lost update", "an update is lost"),
+    ] {
+        let output = project(service, PINGER, "step = [{ sleep = '10ms' }]").suite(explore, 1);
+        assert!(output.contains(finding), "{service}: {output}");
+    }
+    // Without preemption, these two need a turn to end where it never does.
+    for service in ["lost wake-up", "lost update"] {
+        asked(service, "").suite("regatta run --seeds 1..4", 0);
+    }
+}
+
+pub(crate) fn the_report_of_a_node_that_stops_answering_says_where_its_threads_wait() {
+    let output = asked("deadlock", "{ sleep = '20s' },").suite("regatta run --seed 1", 1);
+    let (_, listing) = output.split_once("threads at the end").unwrap_or_else(|| panic!("{output}"));
+    assert!(listing.contains("n  the thread `auditor` waits for a lock"), "{output}");
+    assert_eq!(listing.matches("services::lock_both").count(), 2, "{output}");
+
+    let restart = "{ restart = { node = 'n' } }, { sleep = '20s' },";
+    let output = asked("static lock", restart).suite("regatta run", 1);
+    assert!(output.contains("`main` waits for a lock in a `static`"), "{output}");
+    assert!(output.contains("a crashed node may still hold that `static`"), "{output}");
+    let output = asked("static pool", restart).suite("regatta run", 1);
+    assert!(
+        output.contains("`n` has tried to wake a thread that has ended with an earlier start of `n`"),
+        "{output}"
+    );
+}
+
+pub(crate) fn a_thread_that_spins_or_blocks_out_of_sight_is_named_within_seconds() {
+    for service in ["spins", "blocks"] {
+        let begun = Instant::now();
+        let output =
+            project(service, "", "timeout = '5s'\nstep = [{ sleep = '1s' }]").suite("regatta run", 1);
+        assert!(output.contains("the thread `stubborn` on n, which spins, or blocks in a call"), "{output}");
+        assert!(begun.elapsed() < Duration::from_secs(60));
+    }
+}
+
+pub(crate) fn a_slow_sync_catches_a_reply_that_leaves_before_it() {
+    let keys = "nemesis = [{ every = { mean = '50ms' }, faults = [{ power-cut = 'n', hold = '1ms' }, \
+                { power-cut = 'n', hold = '1ms', during_write = 'log' }] }]\n\
+                step = [{ sleep = '2s' }]\nexpect = [{ id = 'calm', history = 'no-panic' }]";
+    assert!(project("early reply", "", keys).suite("regatta run", 1).contains("a confirmed write is lost"));
+    project("late reply", "", keys).suite("regatta run --seeds 1..4 --twice", 0);
+}
+
+pub(crate) fn three_hundred_crashes_strand_no_shared_lock_and_fit_into_two_gibibytes() {
+    let keys = format!(
+        "{SEEDED}\ndisk_latency = '1ms'\nnemesis = [{{ every = {{ mean = '20ms' }}, faults = [{{ crash = 'n', hold = '1ms' }}, \
+         {{ power-cut = 'n', hold = '1ms' }}, {{ crash = 'n', hold = '1ms', during_write = '*-shm' }}] }}]\n\
+         calm = '10s'\nstep = [{{ await = \"nodes.exists(n, 'measured' in n.states)\", within = '1min' }}]\n\
+         timeout = '2min'\nexpect = [{{ id = 'works', eventually = \"nodes.exists(n, 'a' in n.states && 'b' in n.states)\" }}]"
+    );
+    let project = project("shares locks", "", &keys);
+    ended(project.command("regatta run --seed 1").env("TMPDIR", "/dev/shm"), 0);
+}
+
+pub(crate) fn a_program_fails_its_run_with_a_panic_or_an_error_and_names_the_key_that_it_needs() {
+    let keys = "step = [{ sleep = '1s' }]\nexpect = [{ id = 'calm', history = 'no-panic' }]";
+    assert!(project("panics", "", keys).suite("regatta run", 1).contains("a worker gives up"));
+    for world in ["sim", "process"] {
+        let output = project("fails", "", keys).suite(&format!("regatta run --world {world}"), 1);
+        assert!(output.contains("it has no settings"), "{output}");
+    }
+
+    let without_key = Project::with_text(
+        "worlds = ['sim', 'inproc']\nnode = [{ name = 'n' }]\nprocess = [{ on = 'n', behaviour = 'threaded' }]\nstep = [{ sleep = '1s' }]",
+    );
+    assert!(without_key.suite("regatta run", 69).contains("set `threads = true` for the node `n`"));
+    assert!(without_key.suite("regatta run --world inproc", 69).contains("use `sim` or `process`"));
+}

@@ -253,6 +253,52 @@ fn explore_builds_an_optimised_suite_with_its_checks_and_a_finding_repeats_in_th
     has(regatta(explore), &["level 3, assertions false"]);
 }
 
+/// Stands in for the harness, and counts the points of preemption in the code of each dependency.
+const PREEMPTED_SUITE: &str = r#"
+std::arch::global_asm!(
+    ".globl __sanitizer_cov_trace_pc, __sanitizer_cov_store1, __sanitizer_cov_store2",
+    ".globl __sanitizer_cov_store4, __sanitizer_cov_store8, __sanitizer_cov_store16",
+    "__sanitizer_cov_trace_pc: __sanitizer_cov_store1: __sanitizer_cov_store2:",
+    "__sanitizer_cov_store4: __sanitizer_cov_store8: __sanitizer_cov_store16:",
+    "inc qword ptr [rip + {}]",
+    "ret",
+    sym POINTS,
+);
+static mut POINTS: u64 = 0;
+
+fn main() {
+    let points = || unsafe { (&raw const POINTS).read_volatile() };
+    let passes = |work: fn(u64)| {
+        let before = points();
+        std::hint::black_box(work)(1000);
+        points() - before > 1000
+    };
+    println!("{:?}", [inside::plain, inside::generic::<u8>, outside::plain].map(passes));
+}
+"#;
+
+#[test]
+#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), ignore = "the suite has assembly")]
+fn explore_compiles_points_of_preemption_into_the_named_crates_and_those_that_use_them() {
+    let project = Project::new();
+    let body = "(times: u64) { for time in 0..times { std::hint::black_box(time); } }";
+    let library = format!("#[inline(never)] pub fn plain{body}\npub fn generic<T>{body}");
+    ["repo/inside", "outside"].iter().for_each(|name| project.write(&format!("{name}/src/lib.rs"), &library));
+    project.write("repo/service/tests/suite.rs", PREEMPTED_SUITE);
+    // It has to link without the harness.
+    project.write("repo/service/src/main.rs", "fn main() { inside::plain(1) }");
+
+    let explore = |key: &str, code, part| {
+        let manifest = MANIFEST.replace("[workspace]", &format!("{key}\n[workspace]"));
+        project.write("repo/service/Cargo.toml", &manifest);
+        ends(&mut project.regatta(&["explore"]), code, part);
+    };
+    explore("preempt = ['inside']", 0, "[true, true, false]");
+    explore("", 0, "[false, false, false]");
+    explore("preempt = ['absent']", 64, "must name crates that the suite uses");
+    explore("preempt = 'inside'", 64, "must be a list of crates");
+}
+
 /// Notes the work of its revision each time that it starts as a node, and then is the real command.
 const FORWARDING_SUITE: &str = r#"
 use std::io::Write;

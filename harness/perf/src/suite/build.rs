@@ -42,6 +42,7 @@ impl Target {
         }
         if profile == Some(EXPLORE_PROFILE) {
             cargo.args(self.explore_profile().iter().flat_map(|setting| ["--config", setting]));
+            self.add_preemption(&mut cargo, stop)?;
         }
         // Only these packages get the debug information, so that their dependencies need no second build.
         for package in &self.with_lines {

@@ -7,6 +7,7 @@
 // | `project` | finds the suite of a Cargo project |
 // | `build` | builds it with Cargo |
 // | `optimised` | the profile in which `explore` builds it |
+// | `preemption` | the points of preemption that this profile may have |
 // | `revision` | builds it as it was at another revision |
 // | `dependencies` | lets that build take over what is compiled |
 // | `previous` | keeps such a build for a run with two builds |
@@ -19,6 +20,7 @@ pub(crate) mod child;
 mod dependencies;
 mod optimised;
 mod outside;
+mod preemption;
 mod previous;
 mod program;
 mod project;

@@ -50,6 +50,8 @@ pub(super) struct Target {
     pub(super) members: Vec<String>,
     /// The packages that are built with the names and lines of their inlined functions.
     pub(super) with_lines: Vec<String>,
+    /// The key `preempt` of its package's metadata, as it is written.
+    pub(super) preempt: Value,
 }
 
 /// Who uses the folders of a build.
@@ -206,6 +208,7 @@ impl Metadata {
             gate_folder,
             members: self.packages.iter().map(|package| package.name.clone()).collect(),
             with_lines: Vec::new(),
+            preempt: package.metadata["regatta"]["preempt"].clone(),
         }
     }
 }

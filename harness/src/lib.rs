@@ -136,7 +136,7 @@ mod suite;
 mod system;
 #[cfg_attr(
     not(all(shared_glibc, not(regatta_portable))),
-    expect(dead_code, unused_imports, reason = "only the functions of glibc call most of it")
+    expect(dead_code, reason = "only the functions of glibc call most of it")
 )]
 mod threads;
 pub mod world;

@@ -187,14 +187,12 @@ impl Pollers {
         let Some(poller) = self.all.get_mut(&id) else { return taken };
         while let Some(&socket) = poller.changed.first() {
             let registrations = self.registrations.get(&socket).map_or(&[][..], Vec::as_slice);
-            // The first socket is always taken, because it may be registered with other pollers too.
-            if !taken.is_empty() && taken.len() + registrations.len() > count_max {
+            if taken.len() + registrations.len() > count_max {
                 break;
             }
             poller.changed.pop_first();
             taken.extend(registrations.iter().filter(|it| it.poller == id).map(|it| (socket, *it)));
         }
-        taken.truncate(count_max);
         taken
     }
 }

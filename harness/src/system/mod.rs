@@ -88,6 +88,9 @@ pub(crate) trait Simulated: Send + Sync {
 
     /// The thread starts another one. Returns whether that is outside of the simulation.
     fn starts_thread(&self) -> bool;
+
+    /// Whether a thread of a node may be running beside the simulation.
+    fn has_real_threads(&self) -> bool;
 }
 
 thread_local! {
@@ -154,6 +157,12 @@ pub(crate) fn follow_raw_calls() {
 pub(crate) fn release_file_locks(_start: &start::Start) {
     #[cfg(all(shared_glibc, not(regatta_portable)))]
     symbols::threads::file_locks::release_all(_start);
+}
+
+/// Lets the simulated thread with this handle give up its turn if it waits for a spin lock.
+pub(crate) fn probe_for_spin_lock(_handle: u64) {
+    #[cfg(all(shared_glibc, not(regatta_portable)))]
+    symbols::threads::spin_locks::probe(_handle);
 }
 
 /// Sets `errno` to what it was.

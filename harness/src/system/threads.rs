@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::ffi::{c_int, c_long};
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
 use std::time::Duration;
 
 use super::start::{self, Start};
@@ -39,6 +39,9 @@ thread_local! {
     static ROLE: Cell<Option<(NonNull<Threads>, Role)>> = const { Cell::new(None) };
     /// What is left of this thread's turn. It has no steps on a thread that cannot be preempted.
     static SLICE: Cell<Slice> = const { Cell::new(Slice::whole(0)) };
+    static TURNS_BEGUN: Cell<u64> = const { Cell::new(0) };
+    /// How many mutexes of C it holds. SQLite and allocators guard their global state with those.
+    static MUTEXES_HELD: Cell<u32> = const { Cell::new(0) };
     /// Whether the thread is within [`wake_from_outside`], whose own lock may wake too.
     static IS_WAKING: Cell<bool> = const { Cell::new(false) };
 }
@@ -63,8 +66,21 @@ pub(crate) fn run_here(threads: &Arc<Threads>) -> Joined {
     all.push(Arc::downgrade(threads));
     drop(all);
 
+    static AT_FORK: Once = Once::new();
+    // SAFETY: the function only sets plain values.
+    AT_FORK.call_once(|| _ = unsafe { libc::pthread_atfork(None, None, Some(leave_in_child)) });
+
     IN_USE.fetch_add(1, Relaxed);
     join(threads, Role::Simulation)
+}
+
+/// The child of a `fork` has no other thread to which it could pass its turn.
+extern "C" fn leave_in_child() {
+    IN_USE.store(0, Relaxed);
+    if ROLE.take().is_some() {
+        SLICE.set(Slice::whole(0));
+        CURRENT.set(None);
+    }
 }
 
 pub(super) fn join(threads: &Arc<Threads>, role: Role) -> Joined {
@@ -240,10 +256,20 @@ fn work(steps: u32) {
     }
 }
 
+/// What tells this turn of the thread from its other turns.
+pub(super) fn turns_begun() -> u64 {
+    TURNS_BEGUN.get()
+}
+
+/// The thread has taken a mutex of C, or with -1 has released one. It is not preempted while it holds any.
+pub(super) fn count_mutex(change: i32) {
+    MUTEXES_HELD.set(MUTEXES_HELD.get().saturating_add_signed(change));
+}
+
 #[cold]
-fn preempt(why: Interruption) {
-    // The harness is answering a call of this thread otherwise, and holds its own locks.
-    if CURRENT.get().is_some() {
+pub(super) fn preempt(why: Interruption) {
+    // Without a simulated system, the harness is answering a call of this thread, and holds its own locks.
+    if CURRENT.get().is_some() && MUTEXES_HELD.get() == 0 {
         interrupt(why);
     }
 }
@@ -260,6 +286,7 @@ pub(super) fn interrupt(why: Interruption) -> Option<()> {
 
 pub(super) fn begin_turn(turn: Turn) -> Wakeup {
     SLICE.set(turn.slice);
+    TURNS_BEGUN.set(TURNS_BEGUN.get() + 1);
     // The simulation's clock moves in whole ticks, and a shorter sleep must not seem too short.
     start::with(|start| start.ahead_ns.fetch_max(turn.time_ns, Relaxed));
     turn.wakeup

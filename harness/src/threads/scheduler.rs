@@ -37,6 +37,8 @@ pub(crate) enum Interruption {
     Yielded,
     /// It has used all steps of its [`Slice`].
     Exhausted,
+    /// It waits for a spin lock, which a preempted thread may hold.
+    Spinning,
 }
 
 /// Whose sleeps may end early while the simulation's thread waits.
@@ -210,6 +212,11 @@ impl Scheduler {
             }
             Interruption::Yielded => work.turns += YIELD_TURNS,
             Interruption::Exhausted => work.turns = TURNS_MAX,
+            Interruption::Spinning => {
+                self.end_delays();
+                // Any delay lets all other threads run first.
+                self.delay(id, self.now_ns + 1);
+            }
         }
     }
 
@@ -258,6 +265,15 @@ impl Scheduler {
     /// Whether a thread is delayed that may run.
     pub(super) fn has_delayed(&self) -> bool {
         self.delayed().next().is_some()
+    }
+
+    /// Whether a thread could run instead of the running one.
+    pub(super) fn has_alternative(&self) -> bool {
+        self.runnable().next().is_some() || self.has_delayed()
+    }
+
+    pub(super) fn has_delayed_in(&self, group: GroupId) -> bool {
+        self.delayed().any(|id| self.threads[&id].group == Some(group))
     }
 
     /// Makes those threads ready, and forgets the work that they have done.

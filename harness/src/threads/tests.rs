@@ -132,7 +132,7 @@ fn spawn(threads: &Arc<Threads>, group: GroupId, body: impl FnOnce(&Threads, Thr
 #[test]
 fn the_seed_decides_the_order_of_real_threads() {
     let order = |seed| {
-        let threads = Arc::new(Threads::new(Random::new(seed)));
+        let threads = Arc::new(Threads::new(Random::new(seed), |_| ()));
         let group = threads.add_group("n", Preemption::at_wakes());
         let order = Arc::new(Mutex::new(String::new()));
         for letter in ['a', 'b', 'c'] {
@@ -155,7 +155,7 @@ fn the_seed_decides_the_order_of_real_threads() {
 
 #[test]
 fn a_wait_of_the_simulation_ends_sleeps_early_but_not_for_ever() {
-    let threads = Arc::new(Threads::new(Random::new(1)));
+    let threads = Arc::new(Threads::new(Random::new(1), |_| ()));
     let group = threads.add_group("n", Preemption::at_wakes());
     spawn(&threads, group, |threads, id| {
         for second in 1.. {

@@ -35,6 +35,8 @@ pub(crate) struct Threads {
     simulation_gate: Arc<Condvar>,
     /// Tells a listing that a thread has left its backtrace.
     traced: Condvar,
+    /// Asks the thread with this handle to give up its turn if it waits for a spin lock.
+    probe: fn(u64),
     /// Whether [`run`](Self::run) may have something to do, apart from deadlines.
     needs_run: AtomicBool,
     /// That of the scheduler, readable without the lock.
@@ -45,6 +47,8 @@ struct State {
     scheduler: Scheduler,
     /// `None` while the simulation's thread has the turn.
     turn: Option<Turn>,
+    /// How many turns have begun.
+    turns: u64,
     /// Also those of ended groups.
     members: BTreeMap<ThreadId, Member>,
     /// The node of each group.
@@ -70,12 +74,13 @@ struct Member {
 
 type Locked<'a> = MutexGuard<'a, State>;
 
-/// For the simulation's thread.
+/// For the simulation's thread. Its clock must be the real one during these calls.
 impl Threads {
-    pub(crate) fn new(random: Random) -> Self {
+    pub(crate) fn new(random: Random, probe: fn(u64)) -> Self {
         let state = State {
             scheduler: Scheduler::new(random),
             turn: None,
+            turns: 0,
             members: BTreeMap::new(),
             nodes: BTreeMap::new(),
             ended: BTreeSet::new(),
@@ -87,6 +92,7 @@ impl Threads {
             state: Mutex::new(state),
             simulation_gate: Arc::default(),
             traced: Condvar::new(),
+            probe,
             needs_run: false.into(),
             now_ns: 0.into(),
         }
@@ -125,14 +131,26 @@ impl Threads {
         self.with(|mut state| {
             self.advance_to(&mut state, now_ns);
             state.scheduler.settling = Some(Scope::Nobody);
-            state.scheduler.end_delays();
-            self.run_ready(state).scheduler.settling = None;
+            for _ in 0..SETTLE_ROUNDS {
+                state.scheduler.end_delays();
+                state = self.run_ready(state);
+            }
+            state.scheduler.settling = None;
         });
     }
 
     /// Stops the threads of a group, or lets them go on. They must have [settled](Self::settle).
     pub(crate) fn pause(&self, group: GroupId, is_paused: bool) {
-        self.with(|mut state| state.scheduler.pause(group, is_paused));
+        self.with(|mut state| {
+            if is_paused && state.scheduler.has_delayed_in(group) {
+                let note = format!(
+                    "`{}` has a thread that never waits; it was stopped where it was, and may hold a lock that nodes share",
+                    state.nodes[&group]
+                );
+                state.notes.insert(note);
+            }
+            state.scheduler.pause(group, is_paused);
+        });
         self.needs_run.store(true, Relaxed);
     }
 
@@ -290,6 +308,7 @@ impl Threads {
     /// Returns the gate of the thread that has the turn now.
     fn choose_next(&self, state: &mut State) -> Arc<Condvar> {
         state.turn = state.scheduler.next();
+        state.turns += 1;
         self.gate(state, state.holder())
     }
 
@@ -301,7 +320,11 @@ impl Threads {
                 member.backtrace = Some(Backtrace::force_capture());
                 self.traced.notify_one();
             }
-            state = gate.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = if id == ThreadId::SIMULATION {
+                self.watch(state)
+            } else {
+                gate.wait(state).unwrap_or_else(PoisonError::into_inner)
+            };
         }
 
         // The thread that ends may still need the lock, to wake another.
@@ -309,6 +332,17 @@ impl Threads {
         drop(state);
         await_exit();
         self.lock()
+    }
+
+    /// The simulation's thread sleeps for a moment, and probes a thread that has kept its turn for all that time.
+    fn watch<'a>(&'a self, state: Locked<'a>) -> Locked<'a> {
+        let turns = state.turns;
+        let state =
+            self.simulation_gate.wait_timeout(state, PROBE_EVERY).unwrap_or_else(PoisonError::into_inner).0;
+        if state.turns == turns && state.scheduler.has_alternative() {
+            state.members.get(&state.holder()).and_then(|member| member.handle).map(self.probe);
+        }
+        state
     }
 
     fn gate(&self, state: &State, id: ThreadId) -> Arc<Condvar> {
@@ -437,5 +471,9 @@ impl State {
 /// How far the clocks of a node may get ahead while the simulation's thread waits. If the threads have not ended its wait by then,
 /// they need the network, and only their periodic work would go on.
 const AHEAD_NS_MAX: u64 = 60_000_000_000;
+/// A busy thread gets the work of so many ticks to reach a wait.
+const SETTLE_ROUNDS: u32 = 20;
+/// In real time. Few turns take so long, and each wait for a spin lock takes a few times as long.
+const PROBE_EVERY: Duration = Duration::from_millis(1);
 /// How long a listing waits for a thread on a busy machine.
 const BACKTRACE_WITHIN: Duration = Duration::from_secs(2);

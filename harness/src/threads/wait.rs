@@ -12,6 +12,8 @@ pub(crate) enum Key {
     Poller(u64),
     /// A pipe, a pair of sockets or an `eventfd`.
     Pipe(u64),
+    /// A write to any `eventfd`, by a thread whose calls are not simulated.
+    UnseenEvent,
     /// The release of any file lock.
     FileLocks,
     /// The end of a thread.

@@ -73,6 +73,8 @@ pub(super) struct Node {
     pub(super) disk: Option<Disk>,
     /// What its crash has left, while its destructors run. With whether it is followed afterwards.
     crashed: Option<(Disk, bool)>,
+    /// Whether threads that will never run again have its files open.
+    is_left_open: bool,
     uncounted_bytes: u64,
 }
 
@@ -118,9 +120,10 @@ impl Files {
                 return;
             }
             let paths = [path.to_owned(), fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())];
-            state
-                .nodes
-                .insert(node.to_owned(), Node { paths, disk: None, crashed: None, uncounted_bytes: 0 });
+            state.nodes.insert(
+                node.to_owned(),
+                Node { paths, disk: None, crashed: None, is_left_open: false, uncounted_bytes: 0 },
+            );
             if self.are_followed {
                 state.following.get_or_insert_with(Following::new);
                 let disk = Disk::mount(path).map_err(|error| state.give_up(node, &error)).ok();
@@ -135,11 +138,7 @@ impl Files {
             state.has_cut_power |= crash == Crash::PowerCut;
             let Some(it) = state.nodes.get_mut(node).filter(|it| it.crashed.is_none()) else { return };
             let is_followed = it.disk.is_some();
-            let disk = match it.disk.take() {
-                Some(mut disk) => disk.refresh().map(|()| disk),
-                None => Disk::mount(&it.paths[0]),
-            };
-            let mut disk = match disk {
+            let mut disk = match it.take_disk() {
                 Ok(disk) => disk,
                 Err(error) => return state.note_failed_copy(node, &error),
             };
@@ -170,6 +169,24 @@ impl Files {
             life.lose_folder(it.paths.clone());
             match disk.install() {
                 Ok(()) => it.disk = is_followed.then_some(disk),
+                Err(error) => state.note_failed_copy(node, &error),
+            }
+        });
+    }
+
+    /// A node has stopped without a crash, and its threads will never close their files.
+    pub(crate) fn leave_open(&self, node: &str) {
+        self.with(|state| state.nodes.get_mut(node).map(|it| it.is_left_open = true));
+    }
+
+    /// Gives the files that were [left open](Self::leave_open) new inodes, on which the next start finds no lock.
+    pub(crate) fn renew(&self, node: &str) {
+        self.with(|state| {
+            let Some(it) = state.nodes.get_mut(node).filter(|it| it.is_left_open) else { return };
+            it.is_left_open = false;
+            let is_followed = it.disk.is_some();
+            match it.take_disk().and_then(|mut disk| disk.install().map(|()| disk)) {
+                Ok(disk) => it.disk = is_followed.then_some(disk),
                 Err(error) => state.note_failed_copy(node, &error),
             }
         });
@@ -228,6 +245,16 @@ impl Files {
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Node {
+    /// A model of its folder as that is now. Its calls are then no longer followed.
+    fn take_disk(&mut self) -> io::Result<Disk> {
+        match self.disk.take() {
+            Some(mut disk) => disk.refresh().map(|()| disk),
+            None => Disk::mount(&self.paths[0]),
+        }
     }
 }
 

@@ -86,7 +86,7 @@ pub(super) unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut times
 unsafe extern "C" fn nanosleep(time: *const timespec, left: *mut timespec) -> c_int {
     // SAFETY: the caller gives a time, and the type is that of the function.
     unsafe {
-        if threads::sleep(to_duration(*time), Reason::Sleep) {
+        if threads::is_on_node() && threads::sleep(to_duration(*time), Reason::Sleep) {
             return 0;
         }
         simulated(|system| system.has_slept(to_duration(*time)));

@@ -86,6 +86,7 @@ impl SimBackend {
         let purpose = format!("node {name} {}", launch.before);
         let task_order = (context.scenario.task_order == TaskOrder::Seeded)
             .then(|| Random::apart(context.settings.seed, &format!("tasks of {purpose}")));
+        context.shared.folders.files().inspect(|files| files.renew(&name));
         let has_threads = context.scenario.nodes[launch.index].threads;
         let threads =
             has_threads.then(|| sim.node_threads(&name, &context.scenario, context.settings.seed, &purpose));
@@ -357,6 +358,9 @@ impl NodeControl for SimControl {
             let SimPlatform { sim, owner, .. } = &self.platform;
             let left = leftover_tasks(|| sim.executor.tasks_of(*owner)).await;
             self.end();
+            if self.context.scenario.nodes[self.index].threads {
+                self.context.shared.folders.files().inspect(|files| files.leave_open(&self.name));
+            }
             sim.system.with_sockets(|sockets| sockets.stack.close_all(self.index));
             left.into_iter().collect()
         })

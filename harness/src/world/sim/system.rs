@@ -229,4 +229,8 @@ impl Simulated for SimSystem {
         }
         is_foreign
     }
+
+    fn has_real_threads(&self) -> bool {
+        self.blocking.has_foreign_threads.load(Relaxed) || self.blocking.holder().is_some()
+    }
 }

@@ -12,6 +12,7 @@ use super::simulation::Sim;
 use crate::disk::sync_times;
 use crate::history::enter_for_good;
 use crate::system::threads::{Joined, NodeThreads, run_here, runs_simulation, stop_timers_of_parking_lot};
+use crate::system::{probe_for_spin_lock, real};
 use crate::threads::{Preemption, Threads};
 
 /// Gives a thread the log and the observers of the run.
@@ -28,7 +29,7 @@ pub(super) struct SimThreads {
 
 impl SimThreads {
     fn new(seed: u64) -> Self {
-        let all = Arc::new(Threads::new(Random::apart(seed, "threads")));
+        let all = Arc::new(Threads::new(Random::apart(seed, "threads"), probe_for_spin_lock));
         Self { all, adopt: Mutex::default(), timer: Mutex::default() }
     }
 
@@ -88,7 +89,7 @@ impl Sim {
     pub(super) fn run_threads(&self) {
         let Some(threads) = self.threads.get().filter(|threads| threads.all.needs_run()) else { return };
         self.system.begin_turn();
-        let next_ns = threads.all.run(self.now_ns()).filter(|at_ns| *at_ns < NEVER_NS);
+        let next_ns = real(|| threads.all.run(self.now_ns())).filter(|at_ns| *at_ns < NEVER_NS);
 
         let mut timer = threads.timer.lock();
         if timer.map(|(at_ns, _)| at_ns) != next_ns {
@@ -100,12 +101,15 @@ impl Sim {
 
     /// Lets each thread run on until it waits, so that it holds no lock of the harness.
     pub(super) fn settle_threads(&self) {
-        self.threads.get().filter(|_| runs_simulation()).inspect(|threads| threads.all.settle(self.now_ns()));
+        self.threads
+            .get()
+            .filter(|_| runs_simulation())
+            .inspect(|threads| real(|| threads.all.settle(self.now_ns())));
     }
 
     /// Says what the threads of the running nodes do, and where.
     pub(super) fn list_threads(&self) -> String {
-        self.threads.get().map(|threads| crate::system::real(|| threads.all.list())).unwrap_or_default()
+        self.threads.get().map(|threads| real(|| threads.all.list())).unwrap_or_default()
     }
 }
 

@@ -9,6 +9,7 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Barrier, Condvar, Mutex, OnceLock, RwLock, mpsc};
@@ -154,6 +155,31 @@ impl Calls {
         let (sender, receiver) = mpsc::sync_channel(0);
         thread::spawn(move || (0..100).try_for_each(|number| sender.send(number)));
         self.note("a channel without room", receiver.iter().sum::<u32>());
+
+        // The holder of a spin lock wakes a thread that wants it, as flume does.
+        let is_locked = AtomicBool::new(false);
+        let (wake, woken) = mpsc::channel();
+        let lock = || {
+            while is_locked.swap(true, SeqCst) {
+                std::hint::spin_loop();
+            }
+        };
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                for () in woken {
+                    lock();
+                    is_locked.store(false, SeqCst);
+                }
+            });
+            for _ in 0..20 {
+                thread::sleep(Duration::from_millis(1));
+                lock();
+                wake.send(()).expect("that thread lives");
+                is_locked.store(false, SeqCst);
+            }
+            drop(wake);
+        });
+        self.note("a spin lock", is_locked.into_inner());
 
         // The waiter gets the lock although its holder takes it again at once.
         let wants_end = Arc::new(parking_lot::Mutex::new(false));
@@ -333,7 +359,28 @@ impl Calls {
                 libc::close(poller);
             }
         }
+        self.one_event_at_a_time(&socket)?;
         self.note("the datagram", kind(socket.recv(&mut [0; 9])));
+        Ok(())
+    }
+
+    /// A socket that has no event must not hide one that has.
+    fn one_event_at_a_time(&self, ready: &UdpSocket) -> io::Result<()> {
+        let idle = [(); 8].map(|()| UdpSocket::bind(self.0.host().port(0)).expect("a free port"));
+        let late = UdpSocket::bind(self.0.host().port(0))?;
+        ready.send_to(b"a", late.local_addr()?)?;
+        late.peek(&mut [0])?;
+
+        // SAFETY: each call gets one event.
+        unsafe {
+            let poller = libc::epoll_create1(0);
+            let mut event = libc::epoll_event { events: libc::EPOLLIN as u32, u64: 0 };
+            for socket in idle.iter().chain([&late]) {
+                libc::epoll_ctl(poller, libc::EPOLL_CTL_ADD, socket.as_raw_fd(), &raw mut event);
+            }
+            self.note("epoll for one event", libc::epoll_wait(poller, &raw mut event, 1, 1));
+            libc::close(poller);
+        }
         Ok(())
     }
 
@@ -347,6 +394,14 @@ impl Calls {
             self.note("a pipe", (kind(reader.read_to_end(&mut Vec::new())), writing.join().ok()));
         }
         self.note("a program", kind(Command::new("echo").arg("hello").output().map(|it| it.stdout.len())));
+
+        let mut forked = Command::new("true");
+        let sleeps = || {
+            thread::sleep(Duration::from_millis(1));
+            Ok(())
+        };
+        // SAFETY: a sleep neither locks nor allocates.
+        self.note("a fork", kind(unsafe { forked.pre_exec(sleeps) }.status().map(|status| status.success())));
 
         let open = || File::create(self.0.data_path().join("lock"));
         let [first, second] = [open()?, open()?];

@@ -5,6 +5,7 @@ mod conformance;
 mod services;
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use regatta_harness::behaviour::Behaviours;
@@ -17,8 +18,13 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
     #[cfg(target_os = "linux")]
     behaviours.add_program("calls of threads", conformance::run);
     services::add(behaviours);
+    if std::env::var_os(WITH_OUTSIDE).is_some() {
+        LazyLock::force(&services::OUTSIDE);
+    }
 }
 
+/// Set for the suite that starts a thread before its run.
+const WITH_OUTSIDE: &str = "REGATTA_TEST_WITH_OUTSIDE";
 const SEEDED: &str = "task_order = 'seeded'";
 const PINGER: &str = "{ on = 'client', behaviour = 'pinger', count = 2, args = { every_ms = 50 } }";
 const EXPLAINED: &str = "regatta run --seed 1 --explain --report out";
@@ -111,6 +117,28 @@ pub(crate) fn a_process_can_wait_for_its_threads_even_in_its_destructor() {
     let output = project.suite(&format!("{EXPLAINED} --twice"), 0);
     assert_eq!(recorded(&project, "sim", "note"), ["joined after 5 ms", "true"].repeat(2));
     assert!(output.contains("sleeps of that node have ended early"), "{output}");
+}
+
+pub(crate) fn a_stopped_node_leaves_no_lock_on_its_files() {
+    let steps = "step = [{ sleep = '100ms' }, { stop = { node = 'n' } }, { start = { node = 'n' } }, { sleep = '9s' }]";
+    let project = project("keeps a transaction", "", steps);
+    project.suite(EXPLAINED, 0);
+    assert_eq!(recorded(&project, "sim", "note"), ["has the lock"; 2]);
+}
+
+pub(crate) fn a_thread_that_never_waits_is_not_stopped_within_the_standard_output() {
+    let prints = "{ await = \"'prints' in nodes[0].states\", within = '10ms' }";
+    let steps = format!("step = [{prints}, {{ restart = {{ node = 'n' }} }}, {prints}]");
+    assert!(
+        project("floods", "", &steps).suite("regatta run", 0).contains("`n` has a thread that never waits")
+    );
+}
+
+pub(crate) fn a_thread_outside_of_the_simulation_can_wake_a_task_and_a_thread() {
+    // Virtual time does not wait for that thread, so the client has to use up some real time.
+    let steps =
+        "timeout = '2h'\nstep = [{ await = \"nodes.exists(n, 'answered' in n.states)\", within = '1h' }]";
+    ended(project("asks outside", PINGER, steps).command("regatta run").env(WITH_OUTSIDE, "1"), 0);
 }
 
 pub(crate) fn explore_finds_a_deadlock_a_lost_wake_up_and_a_lost_update() {

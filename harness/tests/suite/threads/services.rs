@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use regatta_harness::behaviour::{Behaviours, Client, Failure, Setup};
 use rusqlite::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::oneshot;
 
 const PORT: u16 = 7000;
 const MS: Duration = Duration::from_millis(1);
@@ -24,6 +25,9 @@ pub(super) fn add(behaviours: &mut Behaviours) {
         "early reply" => early_reply(&setup, true),
         "late reply" => early_reply(&setup, false),
         "shares locks" => shares_locks(&setup),
+        "keeps a transaction" => keeps_a_transaction(&setup).map_err(io::Error::other),
+        "floods" => floods(&setup),
+        "asks outside" => asks_outside(&setup),
         "static lock" => static_lock(),
         "static pool" => static_pool(),
         "spins" => stands_still(std::hint::spin_loop),
@@ -231,6 +235,51 @@ fn shares_locks(setup: &Setup) -> io::Result<()> {
         let all = ["a", "b"].map(|name| scope.spawn(move || work(name)));
         all.into_iter().try_for_each(|thread| thread.join().expect("no panic").map_err(io::Error::other))
     })
+}
+
+fn keeps_a_transaction(setup: &Setup) -> rusqlite::Result<()> {
+    let database = Connection::open(setup.data_path().join("db"))?;
+    database.execute_batch("BEGIN EXCLUSIVE")?;
+    note(setup, "has the lock");
+    loop {
+        thread::park();
+    }
+}
+
+/// Prints without ever waiting.
+fn floods(setup: &Setup) -> io::Result<()> {
+    loop {
+        let mut output = io::stdout().lock();
+        for _ in 0..1_100 {
+            output.write_all(b"\0")?;
+            output.flush()?;
+        }
+        drop(output);
+        setup.report_state("prints", true);
+        (0..200).for_each(|_| thread::yield_now());
+    }
+}
+
+/// A thread that is older than the run, and answers each question a little later.
+pub(super) static OUTSIDE: LazyLock<mpsc::Sender<oneshot::Sender<()>>> = LazyLock::new(|| {
+    let (ask, questions) = mpsc::channel::<oneshot::Sender<()>>();
+    thread::spawn(move || {
+        for answer in questions {
+            sleep(5 * MS);
+            answer.send(()).expect("the service waits");
+        }
+    });
+    ask
+});
+
+#[tokio::main(flavor = "current_thread")]
+async fn asks_outside(setup: &Setup) -> io::Result<()> {
+    let [(for_task, task), (for_thread, thread)] = [(); 2].map(|()| oneshot::channel());
+    OUTSIDE.send(for_task).and(OUTSIDE.send(for_thread)).expect("that thread lives");
+    task.await.map_err(io::Error::other)?;
+    thread::spawn(|| thread.blocking_recv()).join().expect("no panic").map_err(io::Error::other)?;
+    setup.report_state("answered", true);
+    Ok(())
 }
 
 fn static_lock() -> io::Result<()> {

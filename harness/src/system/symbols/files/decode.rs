@@ -67,6 +67,11 @@ pub(in crate::system::symbols) unsafe fn answer<const N: usize>(
     let mut arguments = [0; 6];
     arguments[..N].copy_from_slice(&given);
     // SAFETY: as the caller says.
+    if number == libc::SYS_openat && threads::is_member() && unsafe { is_own_cgroup(arguments[1]) } {
+        return Some(Err(Errno::NOENT));
+    }
+
+    // SAFETY: as the caller says.
     let answer = unsafe {
         if is_ring {
             Some(set_up_ring(number, arguments))
@@ -166,13 +171,25 @@ unsafe fn follow(number: c_long, arguments: [c_long; 6]) -> Answer {
 fn make(call: &Call<'_>, perform: &dyn Fn(Option<usize>) -> Result<isize, Errno>) -> Answer {
     let changes_content =
         matches!(call, Call::Write { .. } | Call::Truncate(_) | Call::Allocate(..) | Call::Open(..));
-    let now = if changes_content { SystemTime::now() } else { SystemTime::UNIX_EPOCH };
+    // `SystemTime::now` could cost a thread its turn, in the middle of a call.
+    let now =
+        || posix::simulated(|system| SystemTime::UNIX_EPOCH + system.wall()).unwrap_or_else(SystemTime::now);
+    let now = if changes_content { now() } else { SystemTime::UNIX_EPOCH };
     let node = posix::simulated(|_| current_node()).flatten();
 
     let slow_syncs = SlowSyncs { times: threads::sync_times, sleep: sleep_in_sync };
     let make =
         |life: Option<&Life>| call.make(&Caller { node: node.as_deref(), life, now, perform, slow_syncs });
     real(|| start::with(|start| make(Some(&start.life))).unwrap_or_else(|| make(None)))
+}
+
+/// Whether a path leads to the quota of the real container. Runtimes and pools would take their number of threads from it.
+///
+/// # Safety
+/// The path ends with a zero, unless it is null.
+unsafe fn is_own_cgroup(path: c_long) -> bool {
+    // SAFETY: as the caller says.
+    unsafe { at(AT_FDCWD.into(), path) }.is_some_and(|At(_, path)| path == Path::new("/proc/self/cgroup"))
 }
 
 fn sleep_in_sync(time: Duration) {

@@ -39,19 +39,21 @@ pub(super) enum Direction {
 
 /// Repeats a call until it is done or has timed out.
 pub(super) fn retry(mut attempt: impl FnMut(&mut Call<'_>) -> Attempt) -> Answer {
-    threads::polls();
     let mut first_deadline_ns = None;
     loop {
-        let blocked = match in_simulation(|call| Some(attempt(call)))? {
-            Attempt::Done(answer) => return answer,
+        let mut blocked = match in_simulation(|call| Some(attempt(call)))? {
+            // A call that the kernel makes may be one on the standard output, whose lock the thread then holds.
+            Attempt::Done(answer) => return answer.inspect(|_| threads::polls()),
             Attempt::Blocked(blocked) => blocked,
         };
         let deadline_ns =
             *first_deadline_ns.get_or_insert_with(|| blocked.timeout.map(threads::deadline_after));
         if deadline_ns.is_some_and(|deadline_ns| deadline_ns <= threads::now_ns()) {
+            threads::polls();
             return Some(blocked.timed_out);
         }
 
+        blocked.keys.extend((blocked.reason == Reason::Events).then_some(Key::UnseenEvent));
         let look_ns = blocked.has_real_descriptors.then(|| threads::deadline_after(LOOK_EVERY));
         let deadline_ns = deadline_ns.into_iter().chain(look_ns).min();
         if threads::wait(Wait { keys: blocked.keys, deadline_ns, reason: blocked.reason }, &|| true).is_none()

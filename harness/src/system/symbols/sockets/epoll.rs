@@ -118,7 +118,11 @@ impl Call<'_> {
         timeout: Option<Duration>,
     ) -> Answer {
         let id = self.poller(number)?;
-        let mut changed = self.sockets.pollers.take_changed(id, usize::try_from(count_max).ok()?);
+        // A thread waits if it gets no event, so it has to see all sockets that have changed.
+        let is_for_threads = self.sockets.pollers.is_for_threads(id);
+        let room = usize::try_from(count_max).ok()?;
+        let mut changed =
+            self.sockets.pollers.take_changed(id, if is_for_threads { usize::MAX } else { room });
         if changed.len() > 1 {
             // tokio runs its tasks in the order of their events, which a kernel may give in any order.
             self.system.random().shuffle(&mut changed);
@@ -127,8 +131,10 @@ impl Call<'_> {
         let mut count = 0;
         for (socket, registration) in changed {
             let ready = bits(self.sockets.stack.readiness(socket)) & (registration.events | ALWAYS_REPORTED);
-            if ready != 0 {
-                // SAFETY: no more sockets were taken than there is room for.
+            if count == count_max {
+                self.sockets.pollers.keep_changed(id, socket);
+            } else if ready != 0 {
+                // SAFETY: there is room for another event.
                 unsafe {
                     events
                         .offset(count as isize)
@@ -143,9 +149,8 @@ impl Call<'_> {
             }
         }
 
-        let has_pipes = self.sockets.pollers.is_for_threads(id);
         let poller = self.sockets.pollers.get_mut(id)?;
-        if (poller.has_real_descriptors || has_pipes) && count < count_max {
+        if (poller.has_real_descriptors || is_for_threads) && count < count_max {
             // SAFETY: it gets the room that is left.
             count += unsafe { libc::epoll_wait(number, events.offset(count as isize), count_max - count, 0) }
                 .max(0);

@@ -168,6 +168,7 @@ redefine! {
 
     fn write(number: c_int, data: *const c_void, length: usize) -> isize {
         blocking::send(number, &[transfer::part(data, length)], 0, AddressIn::NONE)
+            .or_else(|| pipes::write_unseen(number, data, length))
             .or_else(|| print(number, || transfer::bytes(data, length)))
             .or_else(|| files::answer(libc::SYS_write, [number.into(), data as c_long, length as c_long]))
     }
@@ -182,9 +183,10 @@ redefine! {
         blocking::send(number, &[transfer::part(data, length)], flags, AddressIn::new(to, to_length))
     }
     fn sendmsg(number: c_int, message: *const msghdr, flags: c_int) -> isize {
-        let first = blocking::transfer(number, Direction::Out, flags, |call| call.send_message(number, message.as_ref()?, flags));
-        let parts = message.as_ref().map_or(&[][..], |message| transfer::list(message.msg_iov, message.msg_iovlen));
-        blocking::complete(number, parts, flags, first, |rest| blocking::send(number, rest, flags, AddressIn::NONE))
+        blocking::transfer(number, Direction::Out, flags, |call| call.send_message(number, message.as_ref()?, flags)).and_then(|first| {
+            let parts = transfer::list((*message).msg_iov, (*message).msg_iovlen);
+            blocking::complete(number, parts, flags, Some(first), |rest| blocking::send(number, rest, flags, AddressIn::NONE))
+        })
     }
     fn sendmmsg(number: c_int, messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int {
         blocking::transfer(number, Direction::Out, flags, |call| {

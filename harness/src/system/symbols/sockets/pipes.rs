@@ -3,10 +3,11 @@
 //! The kernel keeps their bytes. All their ends are inside of the simulation, so only a simulated call can change them. Each
 //! such call wakes the threads that wait for either end, and those then ask the kernel.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 use std::os::fd::BorrowedFd;
 
 use libc::{iovec, pollfd};
+use rustix::fs::fstat;
 use rustix::io::Errno;
 use rustix::net::sockopt::{Timeout, socket_timeout};
 
@@ -14,7 +15,8 @@ use super::blocking::{Attempt, Blocked, Direction};
 use super::undecided::is_blocking;
 use super::{Answer, Call, checked, in_simulation, transfer};
 use crate::sockets::{Descriptor, PipeId};
-use crate::system::threads;
+use crate::system::{CURRENT, threads};
+use crate::threads::Key;
 
 /// Makes a pipe, if this node's threads take turns. `open` makes the real call, and returns its result and the new descriptors.
 pub(super) fn open<const N: usize>(open: impl FnOnce() -> Result<(c_int, [c_int; N]), Errno>) -> Answer {
@@ -38,6 +40,26 @@ pub(in crate::system::symbols) fn starts_program() {
             Some(())
         });
     }
+}
+
+/// Makes a write that may be one to an `eventfd`, on a thread outside of the simulation. That is how it wakes a runtime.
+///
+/// # Safety
+/// The arguments are right for `write`.
+#[inline]
+pub(super) unsafe fn write_unseen(number: c_int, data: *const c_void, length: usize) -> Answer {
+    if !threads::are_in_use() || length != size_of::<u64>() || CURRENT.get().is_some() || number < 0 {
+        return None;
+    }
+    // SAFETY: it is not closed here. If it is not open, each use of it fails.
+    let file = unsafe { BorrowedFd::borrow_raw(number) };
+    // An `eventfd` has no type.
+    fstat(file).ok().filter(|it| it.st_mode & libc::S_IFMT == 0)?;
+
+    // SAFETY: as the caller says.
+    let written = checked(unsafe { libc::writev(number, &transfer::part(data, length), 1) } as c_int);
+    threads::wake(Key::UnseenEvent, usize::MAX);
+    Some(written.map(|written| written as isize))
 }
 
 impl Call<'_> {
@@ -65,7 +87,7 @@ impl Call<'_> {
         Attempt::Done(act(self))
     }
 
-    /// Writes what fits into a pipe that is ready, and on which the kernel would block for the rest.
+    /// Writes to a pipe before its readers can run, and only what fits if the kernel would block for the rest.
     ///
     /// # Safety
     /// Each part can be read.
@@ -73,7 +95,9 @@ impl Call<'_> {
         if !threads::is_member() || !matches!(self.sockets.descriptors.get(number)?, Descriptor::Pipe(_)) {
             return None;
         }
-        let first = parts.iter().find(|part| part.iov_len > 0).filter(|_| is_blocking(number))?;
+        let first = parts.iter().find(|part| part.iov_len > 0)?;
+        // A pipe that is ready has room for `PIPE_BUF` bytes, and takes so many as a whole: see pipe(7).
+        let fits = transfer::room(parts) <= libc::PIPE_BUF || !is_blocking(number);
 
         // SAFETY: as the caller says, and a message consists of integers and pointers.
         let sent = unsafe {
@@ -81,8 +105,7 @@ impl Call<'_> {
             message.msg_iov = parts.as_ptr().cast_mut();
             message.msg_iovlen = parts.len();
             match checked(libc::sendmsg(number, &raw const message, flags | libc::MSG_DONTWAIT) as c_int) {
-                // A pipe that is ready has room for `PIPE_BUF` bytes, and takes so many as a whole: see pipe(7).
-                Err(Errno::NOTSOCK) if transfer::room(parts) <= libc::PIPE_BUF => {
+                Err(Errno::NOTSOCK) if fits => {
                     checked(libc::writev(number, parts.as_ptr(), parts.len() as c_int) as c_int)
                 }
                 Err(Errno::NOTSOCK) => {

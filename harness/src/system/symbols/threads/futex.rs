@@ -62,11 +62,10 @@ pub(in crate::system::symbols) unsafe fn wait(
         if is_over {
             return Some(Ok(0));
         }
-        threads::wait_in_simulation(
-            wait,
-            &is_blocked,
-            if is_simulated { Scope::Everybody } else { Scope::Nobody },
-        )?
+
+        let is_stuck = simulated(|system| !system.has_real_threads()) == Some(true);
+        let scope = if is_stuck { Scope::Everybody } else { Scope::Nobody };
+        threads::wait_in_simulation(wait, &is_blocked, scope)?
     };
     Some(if wakeup == Wakeup::TimedOut { Err(Errno::TIMEDOUT) } else { Ok(0) })
 }

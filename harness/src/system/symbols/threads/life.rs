@@ -134,7 +134,7 @@ unsafe extern "C" fn at_end(value: *mut c_void) {
 
     drop(guards);
     let thread = rustix::thread::gettid().as_raw_nonzero().get();
-    node_threads(&start).threads.end(id, Box::new(move || await_exit(thread)));
+    node_threads(&start).threads.end(id, Box::new(move || real(|| await_exit(thread))));
 }
 
 /// Waits until the kernel has removed a thread. Only then are its stack and its arena free for the next one.

@@ -2,18 +2,19 @@
 //!
 //! glibc keeps the state of each lock. A thread only tries to take it, and waits for its address if that fails. So nothing here
 //! depends on the layout of a lock, and threads outside of the simulation can share it.
-//!
-//! A thread is never preempted here: SQLite and allocators guard their global state with these locks.
 
 use std::cell::Cell;
-use std::ffi::c_int;
+use std::ffi::{CStr, c_int, c_void};
+use std::mem::transmute;
+use std::ptr;
+use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 
 use libc::{clockid_t, pthread_cond_t, pthread_mutex_t, sem_t, timespec};
 use rustix::io::Errno;
 
 use super::Answer;
 use super::futex::{deadline_at, on_address, read};
-use crate::system::symbols::posix::to_duration;
+use crate::system::symbols::posix::{look_up, to_duration};
 use crate::system::threads;
 use crate::threads::{Key, Wakeup};
 
@@ -45,12 +46,70 @@ impl Until {
     }
 }
 
+/// A function of glibc that takes only a mutex.
+pub(super) struct OfMutex(&'static CStr, AtomicPtr<c_void>);
+
+pub(super) static LOCK: OfMutex = OfMutex(c"pthread_mutex_lock", AtomicPtr::new(ptr::null_mut()));
+static TRY_LOCK: OfMutex = OfMutex(c"pthread_mutex_trylock", AtomicPtr::new(ptr::null_mut()));
+static UNLOCK: OfMutex = OfMutex(c"pthread_mutex_unlock", AtomicPtr::new(ptr::null_mut()));
+
+impl OfMutex {
+    /// Before glibc 2.34, a lookup allocates, and jemalloc then locks a mutex. That happens at the program's first allocation,
+    /// when it has no other thread, so those inner calls need not lock.
+    ///
+    /// # Safety
+    /// The argument is right for that function.
+    #[inline]
+    pub(super) unsafe fn call(&self, mutex: *mut pthread_mutex_t) -> c_int {
+        thread_local!(static IS_LOOKING_UP: Cell<bool> = const { Cell::new(false) });
+
+        if self.1.load(Relaxed).is_null() {
+            if IS_LOOKING_UP.replace(true) {
+                return 0;
+            }
+            [&LOCK, &TRY_LOCK, &UNLOCK].iter().for_each(|it| _ = look_up(it.0, &it.1));
+            IS_LOOKING_UP.set(false);
+        }
+        // SAFETY: all three have this type.
+        unsafe {
+            transmute::<*mut c_void, unsafe extern "C" fn(*mut pthread_mutex_t) -> c_int>(
+                self.1.load(Relaxed),
+            )(mutex)
+        }
+    }
+}
+
 /// # Safety
 /// The arguments are right for `pthread_mutex_timedlock`.
 #[inline]
 pub(super) unsafe fn lock(mutex: *mut pthread_mutex_t, until: Until) -> Answer {
     // SAFETY: as the caller says.
-    unsafe { acquire(mutex.addr(), until, || libc::pthread_mutex_trylock(mutex)) }
+    unsafe { acquire(mutex.addr(), until, || try_lock(mutex)) }
+}
+
+/// # Safety
+/// The argument is right for `pthread_mutex_trylock`.
+#[inline]
+pub(super) unsafe fn try_lock(mutex: *mut pthread_mutex_t) -> c_int {
+    // SAFETY: as the caller says.
+    let error = unsafe { TRY_LOCK.call(mutex) };
+    if error == 0 && threads::are_in_use() {
+        threads::count_mutex(1);
+    }
+    error
+}
+
+/// # Safety
+/// The argument is right for `pthread_mutex_unlock`.
+#[inline]
+pub(super) unsafe fn unlock(mutex: *mut pthread_mutex_t) -> c_int {
+    // SAFETY: as the caller says.
+    let error = unsafe { UNLOCK.call(mutex) };
+    if threads::are_in_use() {
+        threads::count_mutex(-1);
+        threads::wake(Key::Address(mutex.addr()), 1);
+    }
+    error
 }
 
 /// Repeats `attempt` until it returns something other than `EBUSY`.
@@ -80,11 +139,14 @@ pub(super) unsafe fn acquire(address: usize, until: Until, attempt: impl Fn() ->
     Some(Ok(result.get() as isize))
 }
 
-/// Wakes the threads that wait for an address, and leaves the call to glibc. They run only after that call.
+/// Makes a call of glibc, and then wakes the threads that wait for its address.
 #[inline]
-pub(super) fn release(address: usize, count_max: usize) -> Answer {
-    threads::wake(Key::Address(address), count_max);
-    None
+pub(super) fn release(address: usize, count_max: usize, call: impl FnOnce() -> c_int) -> Answer {
+    threads::are_in_use().then(|| {
+        let result = call();
+        threads::wake(Key::Address(address), count_max);
+        Ok(result as isize)
+    })
 }
 
 /// # Safety
@@ -103,7 +165,7 @@ pub(super) unsafe fn await_signal(
         threads::wake(Key::Address(mutex.addr()), 1);
         // The mutex is released only when no signal can be missed any more.
         let wakeup = threads::wait(wait, &|| {
-            libc::pthread_mutex_unlock(mutex);
+            unlock(mutex);
             true
         });
         libc::pthread_mutex_lock(mutex);

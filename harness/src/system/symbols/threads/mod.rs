@@ -7,6 +7,7 @@
 //! | `futex` | the waits of Rust's locks and channels |
 //! | `locks` | those of C, whose futex calls stay inside glibc |
 //! | `file_locks` | `flock`, which has to wait, and to end with a crash |
+//! | `spin_locks` | notices a thread that waits without any call |
 //! | `places` | the calls that the compiler puts into instrumented code |
 
 pub(in crate::system) mod file_locks;
@@ -14,6 +15,7 @@ pub(super) mod futex;
 mod life;
 mod locks;
 mod places;
+pub(in crate::system) mod spin_locks;
 
 use std::ffi::{CStr, c_char, c_int, c_uint, c_void};
 use std::time::Duration;
@@ -24,6 +26,7 @@ use libc::{
 };
 
 use self::locks::Until;
+use super::posix::original;
 use super::redefine::{Answer, redefine};
 use crate::system::threads;
 use crate::threads::{Interruption, Reason};
@@ -31,6 +34,15 @@ use crate::threads::{Interruption, Reason};
 /// The one symbol of this module that is not weak. It makes the linker take the object file that has the others.
 #[unsafe(no_mangle)]
 extern "C" fn regatta_harness_schedules_threads() {}
+
+/// Calls the original with this name, and wakes up to so many threads that wait for its argument.
+macro_rules! release {
+    ($name:literal, $argument:expr, $count_max:expr) => {
+        locks::release($argument.addr(), $count_max, || {
+            original!($name as unsafe extern "C" fn(*mut c_void) -> c_int)($argument.cast())
+        })
+    };
+}
 
 redefine! {
     fn pthread_create(handle: *mut pthread_t, attributes: *const pthread_attr_t, body: life::Body, argument: *mut c_void) -> c_int {
@@ -56,7 +68,10 @@ redefine! {
     }
 
     fn pthread_mutex_lock(mutex: *mut pthread_mutex_t) -> c_int {
-        locks::lock(mutex, Until::Never)
+        locks::lock(mutex, Until::Never).or_else(|| Some(Ok(locks::LOCK.call(mutex) as isize)))
+    }
+    fn pthread_mutex_trylock(mutex: *mut pthread_mutex_t) -> c_int {
+        Some(Ok(locks::try_lock(mutex) as isize))
     }
     fn pthread_mutex_timedlock(mutex: *mut pthread_mutex_t, time: *const timespec) -> c_int {
         locks::lock(mutex, Until::On(CLOCK_REALTIME, time))
@@ -65,7 +80,7 @@ redefine! {
         locks::lock(mutex, Until::On(clock, time))
     }
     fn pthread_mutex_unlock(mutex: *mut pthread_mutex_t) -> c_int {
-        locks::release(mutex.addr(), 1)
+        Some(Ok(locks::unlock(mutex) as isize))
     }
 
     fn pthread_cond_wait(condition: *mut pthread_cond_t, mutex: *mut pthread_mutex_t) -> c_int {
@@ -78,10 +93,10 @@ redefine! {
         locks::await_signal(condition, mutex, Until::On(clock, time))
     }
     fn pthread_cond_signal(condition: *mut pthread_cond_t) -> c_int {
-        locks::release(condition.addr(), 1)
+        release!(c"pthread_cond_signal", condition, 1)
     }
     fn pthread_cond_broadcast(condition: *mut pthread_cond_t) -> c_int {
-        locks::release(condition.addr(), usize::MAX)
+        release!(c"pthread_cond_broadcast", condition, usize::MAX)
     }
 
     fn pthread_rwlock_rdlock(lock: *mut pthread_rwlock_t) -> c_int {
@@ -90,14 +105,20 @@ redefine! {
     fn pthread_rwlock_timedrdlock(lock: *mut pthread_rwlock_t, time: *const timespec) -> c_int {
         locks::acquire(lock.addr(), Until::On(CLOCK_REALTIME, time), || libc::pthread_rwlock_tryrdlock(lock))
     }
+    fn pthread_rwlock_clockrdlock(lock: *mut pthread_rwlock_t, clock: clockid_t, time: *const timespec) -> c_int {
+        locks::acquire(lock.addr(), Until::On(clock, time), || libc::pthread_rwlock_tryrdlock(lock))
+    }
     fn pthread_rwlock_wrlock(lock: *mut pthread_rwlock_t) -> c_int {
         locks::acquire(lock.addr(), Until::Never, || libc::pthread_rwlock_trywrlock(lock))
     }
     fn pthread_rwlock_timedwrlock(lock: *mut pthread_rwlock_t, time: *const timespec) -> c_int {
         locks::acquire(lock.addr(), Until::On(CLOCK_REALTIME, time), || libc::pthread_rwlock_trywrlock(lock))
     }
+    fn pthread_rwlock_clockwrlock(lock: *mut pthread_rwlock_t, clock: clockid_t, time: *const timespec) -> c_int {
+        locks::acquire(lock.addr(), Until::On(clock, time), || libc::pthread_rwlock_trywrlock(lock))
+    }
     fn pthread_rwlock_unlock(lock: *mut pthread_rwlock_t) -> c_int {
-        locks::release(lock.addr(), usize::MAX)
+        release!(c"pthread_rwlock_unlock", lock, usize::MAX)
     }
 
     fn sem_wait(semaphore: *mut sem_t) -> c_int {
@@ -106,8 +127,11 @@ redefine! {
     fn sem_timedwait(semaphore: *mut sem_t, time: *const timespec) -> c_int {
         locks::count_down(semaphore, Until::On(CLOCK_REALTIME, time))
     }
+    fn sem_clockwait(semaphore: *mut sem_t, clock: clockid_t, time: *const timespec) -> c_int {
+        locks::count_down(semaphore, Until::On(clock, time))
+    }
     fn sem_post(semaphore: *mut sem_t) -> c_int {
-        locks::release(semaphore.addr(), 1)
+        release!(c"sem_post", semaphore, 1)
     }
 
     fn flock(number: c_int, operation: c_int) -> c_int {

@@ -229,11 +229,7 @@ pub(super) fn has_woken() {
 /// The thread passes a place in instrumented code.
 #[inline]
 pub(super) fn passes(place: usize) {
-    if SLICE.get().ends_at(place) {
-        preempt(Interruption::Preempted);
-    } else {
-        work(1);
-    }
+    work(1, |slice| slice.ends_at(place));
 }
 
 /// The thread makes a call that a loop may use to poll, such as a reading of the clock.
@@ -242,18 +238,21 @@ pub(super) fn polls() {
     /// As many instructions as fit into a microsecond.
     const CALL_STEPS: u32 = 1_000;
 
-    work(CALL_STEPS);
+    work(CALL_STEPS, |_| false);
 }
 
+/// This runs at each branch of instrumented code, so it looks the thread-local value up only once.
 #[inline]
-fn work(steps: u32) {
-    let mut slice = SLICE.get();
-    if slice.steps > steps {
-        slice.steps -= steps;
-        SLICE.set(slice);
-    } else if slice.steps > 0 {
-        preempt(Interruption::Exhausted);
-    }
+fn work(steps: u32, ends_here: impl FnOnce(&Slice) -> bool) {
+    SLICE.with(|cell| match cell.get() {
+        Slice { steps: 0, .. } => {}
+        slice if slice.steps <= steps => preempt(Interruption::Exhausted),
+        slice if ends_here(&slice) => preempt(Interruption::Preempted),
+        mut slice => {
+            slice.steps -= steps;
+            cell.set(slice);
+        }
+    });
 }
 
 /// What tells this turn of the thread from its other turns.

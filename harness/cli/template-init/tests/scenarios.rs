@@ -11,6 +11,7 @@ const PORT: u16 = 3000;
 fn main() -> ExitCode {
     let mut behaviours = Behaviours::default();
     // Your entry function. It is called whenever its machine starts, also after a crash.
+    // If it is not async, as with `#[actix_web::main]`, use `add_program` instead.
     behaviours.add_main("service", |_setup| my_service::run());
     behaviours.add_workload("visitor", visit);
 

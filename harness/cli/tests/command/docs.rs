@@ -92,6 +92,7 @@ fn the_code_in_the_guides_is_that_of_their_examples() {
     quotes_its_example("docs/EXPLORE.md", "examples/own-cluster");
     quotes_its_example("docs/TOKIO.md", "examples/libraries/raft-store");
     quotes_its_example("docs/POWER-CUTS.md", "examples/libraries/embedded");
+    quotes_its_example("docs/THREADS.md", "examples/threads");
 }
 
 fn quotes_its_example(page: &str, example: &str) {

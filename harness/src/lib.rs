@@ -124,6 +124,7 @@ pub mod http;
 mod instrument;
 pub mod load;
 mod platform;
+mod program;
 pub mod report;
 pub mod run;
 pub mod shrink;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use regatta::server::ServerOptions;
 use regatta::{ClusterNode, Context, Pid, Runtime, Server};
 use regatta_scenario::Vocabulary;
+use regatta_scenario::model::JEPSEN;
 
 use super::audits::Audit;
 use super::finder::{FINDER, finder};
@@ -103,6 +104,7 @@ impl Default for Behaviours {
         all.add("supervisor", supervisor::supervisor);
         all.add(FINDER, finder);
         all.add_linearizability(history::LINEARIZABLE, history::register_checker());
+        all.add_linearizability(JEPSEN, Arc::new(history::PrintedOperations));
         all.added = Vocabulary::default();
         all
     }

@@ -14,7 +14,7 @@ use owo_colors::Style;
 use regatta_scenario::document::explore::{Exploration, FORMAT};
 use regatta_scenario::document::{Deselected, WrongFile};
 use regatta_scenario::model::FaultFamily;
-use regatta_scenario::{Scenario, Words, World};
+use regatta_scenario::{Scenario, Words};
 use regatta_text::seeds::{self, SEED_MAX};
 use regatta_text::{exit, files, name_text, plural, units};
 
@@ -38,7 +38,7 @@ const LIVE_EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Each seed adds a random subset of faults to each scenario, and ends with a calm phase. A step or an expectation that these \
-faults may keep from being met is no finding. Everything runs in `sim`. Ctrl-C ends with the report so far.")]
+faults may keep from being met is no finding. A file runs in `sim`, or in real time if it is only for `namespace`. Ctrl-C ends with the report so far.")]
 pub struct Explore {
     /// Scenario files, and folders to search for *.toml [default: the generators of the suite, or else `scenarios`].
     #[arg(value_name = "PATH")]
@@ -293,16 +293,17 @@ impl Explore {
     }
 }
 
-/// Why a scenario is not explored. One whose file the command line names need only be able to run in `sim`.
+/// Why a scenario is not explored. One whose file the command line names need only be able to run in its world.
 fn why_not(scenario: &Scenario, is_named: bool) -> Option<String> {
-    let unsupported = crate::world::unsupported(scenario, World::Sim).into_iter().next();
+    let world = scenario.searched_in();
+    let unsupported = crate::world::unsupported(scenario, world).into_iter().next();
     if is_named || unsupported.is_some() {
         unsupported
-    } else if !scenario.worlds.contains(&World::Sim) {
+    } else if !scenario.worlds.contains(&world) {
         Some("its file does not list `sim` in `worlds`; name the file to explore it anyway".to_owned())
     } else {
         let tag = scenario.long_tag();
-        scenario.is_long(World::Sim).then(|| format!("tagged `{tag}`; name the file to explore it anyway"))
+        scenario.is_long(world).then(|| format!("tagged `{tag}`; name the file to explore it anyway"))
     }
 }
 

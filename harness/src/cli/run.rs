@@ -229,6 +229,9 @@ impl Run {
             return Err("simulated nodes have no addresses; use --break-at for a prompt, or another --world"
                 .to_owned());
         }
+        if self.attach && *world == World::Namespace {
+            return Err("no route leads to nodes in namespaces; use --break-at for a prompt".to_owned());
+        }
         if self.attach && self.docker.hosts.len() > 1 {
             return Err(
                 "only containers reach an overlay network; use --break-at for a prompt, or --keep".to_owned()

@@ -13,12 +13,12 @@ use crate::report::kept::{self, KeptError};
 use crate::report::manifest::MANIFEST;
 use crate::report::output::Output;
 use crate::run::RunOptions;
-use crate::shrink::{self, Ended, Progress, RUNS_DEFAULT, ShrinkError, Shrunk, Size};
+use crate::shrink::{self, Ended, Progress, ShrinkError, Shrunk, Size};
 
 /// Where the results are written by default.
 const REPORTED: &str = "scenarios/reported";
 
-/// Reduce a run that fails in `sim` to a minimal scenario.
+/// Reduce a run that fails in `sim` or `namespace` to a minimal scenario.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Random faults are written out with their times and nodes. Then faults, steps, processes and nodes are removed, and \
@@ -34,9 +34,9 @@ pub struct Shrink {
     /// Choose the matrix cell whose name contains TEXT.
     #[arg(long, value_name = "TEXT")]
     filter: Option<String>,
-    /// Stop after N runs.
-    #[arg(long, value_name = "N", default_value_t = RUNS_DEFAULT)]
-    runs: usize,
+    /// Stop after N runs [default: 1000, or 12 in real time].
+    #[arg(long, value_name = "N")]
+    runs: Option<usize>,
     /// The file to write [default: scenarios/reported/AREA-NAME-SEED.toml].
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -64,14 +64,16 @@ impl Shrink {
         }
         Failure::unless_writable(&out)?;
         let mut options = RunOptions { seed, ..terminal.options() };
-        let mut again = format!("{} run {} --world sim", terminal.command, argument(&out));
+        let mut again =
+            format!("{} run {} --world {}", terminal.command, argument(&out), scenario.searched_in());
         if let Some(bug) = &planted {
             options.plant(bug).map_err(Failure::usage)?;
             again.push_str(&format!(" --plant {bug}"));
         }
+        let runs_max = self.runs.unwrap_or_else(|| shrink::runs_default(&scenario)).max(2);
         let scenario = Arc::new(scenario);
         let (err, mut best) = (&mut terminal.err, None);
-        let shrunk = shrink::shrink(&scenario, &options, self.runs.max(2), &mut |progress| {
+        let shrunk = shrink::shrink(&scenario, &options, runs_max, &mut |progress| {
             show(progress, &mut best, err);
         });
         if terminal.err.live {

@@ -9,23 +9,26 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 
 use parking_lot::Mutex;
+use regatta_scenario::document::Outcome;
 use regatta_scenario::document::explore::{Discovery, Exploration, Extent, Phase};
 use regatta_scenario::draft::Draft;
 use regatta_scenario::model::Tolerance;
 use regatta_scenario::{Scenario, World};
-use regatta_text::{files, name_text};
+use regatta_text::{files, name_text, plural};
 
 use super::TICK;
 use super::source::read;
 use super::tally::{Example, Tally, failure};
 use crate::report::{commands, entities, folder};
-use crate::run::{DIGEST, Job, RunOptions, STANDSTILL, STANDSTILL_MIN};
-use crate::shrink::{self, Ended, RUNS_DEFAULT, Size};
+use crate::run::{DIGEST, Job, RunOptions, RunReport, STANDSTILL, STANDSTILL_MIN};
+use crate::shrink::{self, Ended, Size, gist};
 
 /// The folder of the files, beside those of runs.
 const FINDINGS: &str = "findings";
 /// How many findings are shrunk. So many different ones mostly have few causes.
 const SHRUNK_MAX: usize = 10;
+/// How often the file of a finding in real time runs, to tell one that is rare from one that is certain.
+const REPEATS: usize = 4;
 /// Characters of a source's name in that of a file.
 const NAME_MAX: usize = 100;
 
@@ -143,10 +146,14 @@ impl Case<'_> {
 
         let seed = scenario.seed.unwrap_or(self.example.seed);
         let standstill_max = (self.discovery.finding.what == STANDSTILL).then_some(STANDSTILL_MIN);
-        let job = Job { scenario, world: World::Sim, seed, twice: !repeats };
-        let mut report = job.run(&RunOptions { standstill_max, ..self.options.clone() });
+        let job = Job { world: scenario.searched_in(), scenario, seed, twice: !repeats };
+        let options = RunOptions { standstill_max, ..self.options.clone() };
+        let mut report = job.run(&options);
         self.discovery.again = Some(commands::run_with(&report, job.twice));
         self.discovery.file = Some(name_text(self.file));
+        if job.world != World::Sim {
+            report = self.count_returns(report, || job.run(&options));
+        }
         match failure(&report) {
             Some(finding) => self.discovery.finding = finding.clone(),
             None if self.options.is_stopped() => return Ok(()),
@@ -161,10 +168,31 @@ impl Case<'_> {
         Ok(())
     }
 
+    /// Notes how often a file in real time has the finding again, beginning with the run `first`. Returns a run that has it.
+    fn count_returns(&mut self, first: RunReport, run: impl Fn() -> RunReport) -> RunReport {
+        let wanted = gist(&self.discovery.finding);
+        let further = (1..REPEATS).take_while(|_| !self.options.is_stopped()).map(|_| run());
+        let (mut runs, mut returns, mut kept) = (0, 0, self.example.report.clone());
+        for report in
+            [first.clone()].into_iter().chain(further).filter(|it| it.outcome != Outcome::Interrupted)
+        {
+            runs += 1;
+            if report.findings.iter().any(|finding| gist(finding) == wanted) {
+                returns += 1;
+                kept = Some(report);
+            }
+        }
+
+        let count = format!("it came back in {returns} of {} of its file", plural(runs, "run"));
+        let notes: Vec<String> = [count].into_iter().chain(self.discovery.note.take()).collect();
+        self.discovery.note = Some(notes.join("; "));
+        kept.unwrap_or(first)
+    }
+
     /// The text of the smallest file that fails in the same way.
     fn shrink(&mut self, scenario: &Arc<Scenario>) -> Option<String> {
         let options = RunOptions { seed: scenario.seed.unwrap_or(self.example.seed), ..self.options.clone() };
-        let shrunk = shrink::shrink(scenario, &options, RUNS_DEFAULT, &mut |progress| {
+        let shrunk = shrink::shrink(scenario, &options, shrink::runs_default(scenario), &mut |progress| {
             let after = Some(extent(progress.best));
             if std::mem::replace(&mut self.discovery.after, after) != after {
                 (self.tell)(&self.discovery);

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_scenario::Scenario;
 use regatta_scenario::model::{Expectation, FaultFamily, Rule};
 use regatta_scenario::swarm::{self, Swarm};
-use regatta_scenario::{Scenario, World};
 
 use super::excuses::Rehearsed;
 use super::source::read;
@@ -63,7 +63,7 @@ impl Rehearsal {
         let run = |text: &str| {
             // The file of each seed has the same mistakes, and reports them.
             let scenario = Arc::new(read(&file.file, text, 0, options).ok()?);
-            let job = Job { scenario, world: World::Sim, seed, twice: false };
+            let job = Job { scenario, world: file.searched_in(), seed, twice: false };
             Some(job.run(&RunOptions { explain: true, ..options.clone() }))
         };
         let has_failed = |report: &RunReport| report.failure().is_some();
@@ -87,7 +87,7 @@ impl Rehearsal {
     fn learn(&mut self, file: &Scenario, report: &RunReport, artifacts: &Artifacts) {
         // Events refer to the steps that were run, but only the file has all of its expectations.
         let scenario = Scenario { steps: report.scenario.steps.clone(), ..file.clone() };
-        let ended = report.virtual_time.unwrap_or_default();
+        let ended = report.virtual_time.unwrap_or(report.duration);
         let run = Rehearsed { scenario: &scenario, events: &artifacts.events, ended };
         self.note_what_is_not_added(&run);
 

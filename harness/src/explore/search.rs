@@ -15,8 +15,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use regatta_scenario::World;
 use regatta_scenario::document::explore::Exploration;
+use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 
 use super::TICK;
@@ -163,28 +163,32 @@ impl Work {
     }
 
     fn run(&self, source: usize, seed: u64, done: &SyncSender<Trial>) -> Trial {
-        let failed_rehearsal = |mut report: RunReport| {
-            report.artifacts = None;
+        let failed_rehearsal = |report: RunReport| {
             let trial = Trial {
                 source,
                 seed: report.seed,
                 origin: Origin::Rehearsal,
                 twice: false,
-                result: Ok(report),
+                result: Ok(slim(report)),
             };
             let _search_is_over = done.send(trial);
         };
 
         let origin =
             if self.sources[source].adds_faults(seed) { Origin::AddedFaults } else { Origin::AsWritten };
-        let twice = seed % TWICE_EVERY == 1;
-        let result = self.sources[source].scenario(seed, &self.options, failed_rehearsal).map(|scenario| {
+        let scenario = self.sources[source].scenario(seed, &self.options, failed_rehearsal);
+        let world = scenario.as_ref().map_or(World::Sim, Scenario::searched_in);
+        let twice = seed % TWICE_EVERY == 1 && world == World::Sim;
+        let result = scenario.map(|scenario| {
             let seed = scenario.seed.unwrap_or(seed);
-            let mut report =
-                Job { scenario: Arc::new(scenario), world: World::Sim, seed, twice }.run(&self.options);
-            report.artifacts = None;
-            report
+            slim(Job { scenario: Arc::new(scenario), world, seed, twice }.run(&self.options))
         });
         Trial { source, seed, origin, twice, result }
     }
+}
+
+/// A report without what its folder needs, if another run can make that again.
+fn slim(mut report: RunReport) -> RunReport {
+    report.artifacts.take_if(|_| report.world == World::Sim);
+    report
 }

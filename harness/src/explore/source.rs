@@ -12,9 +12,9 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use regatta_scenario::Scenario;
 use regatta_scenario::model::{DiskFault, Fault, FaultFamily, FaultKind, NodeFault, Rule, Tolerance};
 use regatta_scenario::swarm::Swarm;
+use regatta_scenario::{Scenario, World};
 
 use super::rehearsal::Rehearsal;
 use crate::behaviour::Generator;
@@ -24,6 +24,9 @@ use crate::system;
 
 /// Of so many seeds, one runs a file as it is written, with all of its steps and expectations judged.
 const AS_WRITTEN_EVERY: u64 = 8;
+/// A program has the machine's clock and no fault points, and its set-up runs only once, so that must not meet a partition.
+const NOT_FOR_PROGRAMS: [FaultFamily; 3] =
+    [FaultFamily::Clock, FaultFamily::FaultPoints, FaultFamily::StartCut];
 
 /// Where runs come from.
 pub(crate) struct Source {
@@ -60,8 +63,12 @@ impl Source {
     pub(crate) fn file(scenario: Scenario, families: &[FaultFamily]) -> Self {
         let name = scenario.full_title();
         // Where such a run would be unsupported, only a flag asks for it, and gets that verdict.
-        let disk_faults = if system::HAS_SOCKETS { &scenario.disk_faults[..] } else { &[] };
-        let families = FaultFamily::expand(families, disk_faults);
+        let has_disks = system::HAS_SOCKETS && scenario.searched_in() == World::Sim;
+        let is_asked_for = |family: &FaultFamily| families.contains(family);
+        let mut families = FaultFamily::expand(families, if has_disks { &scenario.disk_faults } else { &[] });
+        if scenario.programs().next().is_some() {
+            families.retain(|family| is_asked_for(family) || !NOT_FOR_PROGRAMS.contains(family));
+        }
         let snapshots = Mutex::new(snapshots_of(&scenario));
         Self {
             name,

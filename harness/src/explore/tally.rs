@@ -65,6 +65,8 @@ pub(super) struct Example {
     /// The seed that made the scenario.
     pub(super) seed: u64,
     virtual_time: Duration,
+    /// The run itself, if it was in real time and may not fail again.
+    pub(super) report: Option<RunReport>,
 }
 
 /// What equal findings share.
@@ -175,6 +177,7 @@ impl Tally {
             source: name.clone(),
             seed,
             virtual_time: report.virtual_time.unwrap_or_default(),
+            report: report.artifacts.is_some().then(|| report.clone()),
         };
 
         let group = Group::of(finding, source);

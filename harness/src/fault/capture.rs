@@ -33,9 +33,12 @@ pub(crate) struct Captured {
     /// Set if a socket of the service has sent it, and not the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) service: Option<ServicePacket>,
+    /// Its real headers from that of IP on, if the switch has seen it.
+    #[serde(skip)]
+    pub(crate) headers: Option<Box<[u8]>>,
 }
 
-/// What is known of the packets of a service's own sockets in a simulation.
+/// What is known of the packets of a service's own sockets.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct ServicePacket {
     pub(crate) from_host: NodeIndex,
@@ -92,7 +95,7 @@ impl Capture {
         data: &[u8],
         dropped: Option<Key>,
     ) {
-        self.push(Captured { at_ns, from, to, data: data.into(), dropped, service: None });
+        self.push(Captured { at_ns, from, to, data: data.into(), dropped, service: None, headers: None });
     }
 
     pub(crate) fn push(&mut self, packet: Captured) {

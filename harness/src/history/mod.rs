@@ -7,6 +7,7 @@
 //! | `down-once` | each monitor fires at most once, and does fire when the process has ended |
 //! | `names` | at the end, connected nodes agree on the owner of each global name, and the owner's node runs |
 //! | `linearizable` | the operations on a register are linearizable |
+//! | `jepsen` | the operations that programs print are linearizable |
 //! | `no-panic` | no process panics |
 //!
 //! A run is invalid if a checker cannot judge it: the history has more than 200,000 events, `order` or `delivery` meets
@@ -24,6 +25,7 @@ mod downs;
 mod entities;
 mod event;
 mod finished;
+mod jepsen;
 mod linearizable;
 mod logs;
 mod masked;
@@ -44,6 +46,7 @@ pub(crate) use entities::{Cause, EntityEvent, EntityHistory, EventOutcome, Timed
 pub use event::{Event, EventKind, MessageEvent, RegisterOperation};
 pub(crate) use event::{SERVICE_FAILED, STATE_ENTERED, STATE_LEFT};
 pub(crate) use finished::{BEGUN, DONE, FINISHED, check as check_finished};
+pub(crate) use jepsen::PrintedOperations;
 pub(crate) use linearizable::{ClientEvent, Linearizability, Progress};
 pub(crate) use logs::{Entered, Logs, PRINTED, current_node, enter, enter_for_good, line_time, subscriber};
 pub(crate) use masked::masked;

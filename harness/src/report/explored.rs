@@ -192,8 +192,12 @@ fn never_judged(source: &Source) -> usize {
 
 fn totals(out: &mut Output<'_>, exploration: &Exploration) {
     let Exploration { first_seed, end_seed, findings, situations, .. } = exploration;
-    let simulated = time(exploration.virtual_ms);
-    let speed = format!("{} a second, {simulated} simulated", rate(exploration));
+    let is_real = exploration.virtual_ms == 0 && exploration.runs.total > exploration.runs.unjudged;
+    let speed = if is_real {
+        "in real time".to_owned()
+    } else {
+        format!("{} a second, {} simulated", rate(exploration), time(exploration.virtual_ms))
+    };
     entry(out, "seeds", Style::new().bold(), &format!("{first_seed}..{end_seed}"));
     entry(out, "runs", Style::new().bold(), &format!("{}; {speed}", runs(exploration.runs)));
     entry(out, "faults", Style::new().bold(), &faults(&exploration.faults));

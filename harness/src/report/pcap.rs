@@ -71,8 +71,12 @@ fn padded(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The data with headers of IPv4, and of UDP or TCP. Their checksums are zero, which Wireshark does not mind.
-fn packet(Captured { from, to, data, service, .. }: &Captured) -> Vec<u8> {
+/// The data with headers of IPv4, and of UDP or TCP. Unless they are real, their checksums are zero, which Wireshark does not mind.
+fn packet(Captured { from, to, data, service, headers, .. }: &Captured) -> Vec<u8> {
+    if let Some(headers) = headers {
+        return [&**headers, data].concat();
+    }
+
     let mut inner = [from.port(), to.port()].map(u16::to_be_bytes).concat();
     let protocol = match service.and_then(|service| service.tcp) {
         Some(header) => {
@@ -134,6 +138,7 @@ mod tests {
             data: Box::new([1, 2, 3]),
             dropped,
             service: None,
+            headers: None,
         }
     }
 

@@ -71,6 +71,7 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
                 let launcher = Arc::new(LocalLauncher::new(context.clone()));
                 Arc::new(ProcessBackend::new(context, launcher, programs))
             }),
+            World::Namespace => in_namespaces(options, programs, &mut report),
             World::Docker => in_containers(options, programs, &mut report),
         };
         if let Err(error) = played {
@@ -87,6 +88,28 @@ pub fn run(scenario: Arc<Scenario>, world: World, options: &RunOptions) -> RunRe
     report.judge();
     report.duration = begun.elapsed();
     report
+}
+
+#[cfg(target_os = "linux")]
+fn in_namespaces(options: &RunOptions, programs: Programs, report: &mut RunReport) -> io::Result<()> {
+    let launcher = Arc::new(world::NamespaceLauncher::open(report.scenario.clone(), options.seed)?);
+    let played = match launcher.check(programs.of(regatta_scenario::model::Build::Current)) {
+        Ok(()) => in_real_time(options, report, |context| {
+            launcher.begin(&context);
+            Arc::new(ProcessBackend::new(context, launcher.clone(), programs))
+        }),
+        Err(why) => {
+            report.add(Outcome::Unsupported, "world", why);
+            Ok(())
+        }
+    };
+    report.notes.extend(launcher.close());
+    played
+}
+
+#[cfg(not(target_os = "linux"))]
+fn in_namespaces(_: &RunOptions, _: Programs, _: &mut RunReport) -> io::Result<()> {
+    unreachable!("such a run is unsupported")
 }
 
 /// The time of the run begins when its first containers are up.
@@ -300,6 +323,7 @@ fn context(
             poll_every: poll_every(options),
             time_factor: options.time_factor.map_or(1, |factor| factor.get()),
             in_containers: report.world == World::Docker,
+            in_namespaces: report.world == World::Namespace,
         },
         keys: Arc::default(),
         logs: Some(Logs::new(recorder.clone())),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_scenario::document::{Finding, Outcome};
-use regatta_scenario::draft::{Chosen, Draft};
+use regatta_scenario::draft::{Chosen, Draft, Part};
 use regatta_scenario::{Scenario, World};
 use thiserror::Error;
 
@@ -15,6 +15,10 @@ use crate::run::{self, FaultOrigin, RunOptions, RunReport, STANDSTILL, STANDSTIL
 
 /// The most runs of a search by default.
 pub const RUNS_DEFAULT: usize = 1000;
+/// The same in real time, where a run takes about as long as a thousand simulated ones.
+const REAL_RUNS_DEFAULT: usize = 12;
+/// How often a run in real time is tried before it counts as one that does not fail.
+const REAL_TRIES: usize = 3;
 
 /// A reduced scenario.
 #[derive(Debug, Clone)]
@@ -70,7 +74,12 @@ impl Shrunk {
     }
 }
 
-/// Reduces a run that fails in the world `sim` with the seed of the options. Calls `report` after each run, and makes at most
+/// The most runs of the search for this scenario by default.
+pub(crate) fn runs_default(scenario: &Scenario) -> usize {
+    if scenario.searched_in() == World::Sim { RUNS_DEFAULT } else { REAL_RUNS_DEFAULT }
+}
+
+/// Reduces a run that fails in [its world](Scenario::searched_in) with the seed of the options. Calls `report` after each run, and makes at most
 /// `runs_max`. `options.stop` ends the search early, with the smallest scenario so far.
 ///
 /// # Errors
@@ -81,7 +90,13 @@ pub fn shrink(
     runs_max: usize,
     report: &mut dyn FnMut(&Progress),
 ) -> Result<Shrunk, ShrinkError> {
-    let first = run::run(scenario.clone(), World::Sim, &RunOptions { explain: true, ..options.clone() });
+    let world = scenario.searched_in();
+    let tries = if world == World::Sim { 1 } else { REAL_TRIES };
+    let once = || run::run(scenario.clone(), world, &RunOptions { explain: true, ..options.clone() });
+    let (mut first, mut runs) = (once(), 1);
+    while first.outcome == Outcome::Pass && runs < tries {
+        (first, runs) = (once(), runs + 1);
+    }
     if first.outcome == Outcome::Interrupted {
         return Err(ShrinkError::Interrupted);
     }
@@ -102,7 +117,7 @@ pub fn shrink(
         file: &scenario.file,
         options: &RunOptions { standstill_max, ..options.clone() },
         runs_max,
-        runs: 1,
+        runs,
         tried: HashSet::new(),
         warnings_max: None,
         wanted,
@@ -111,7 +126,10 @@ pub fn shrink(
         best: whole.clone(),
         report,
     };
-    let explicit = search.takes(whole);
+    let explicit = (0..tries).any(|_| {
+        search.tried.clear();
+        search.takes(whole.clone())
+    });
     if !explicit && !search.takes(plain) {
         return Err(match search.ended() {
             Ended::Interrupted => ShrinkError::Interrupted,
@@ -120,6 +138,10 @@ pub fn shrink(
         });
     }
     let before = Size::of(&search.best);
+    if world != World::Sim {
+        // The runs are few, and the faults are most of what a reader has to understand.
+        search.parts(Part::Strike);
+    }
     let universal = is_universal(&finding, scenario);
     let expectation = finding.what.strip_prefix("expectation `").and_then(|rest| rest.strip_suffix('`'));
     let needs_control = is_despite_faults(&finding, scenario);

@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use regatta_scenario::World;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::draft::{Draft, Part};
 
@@ -131,7 +130,7 @@ impl Search<'_> {
     }
 
     /// Removes parts of one kind.
-    fn parts(&mut self, part: Part) {
+    pub(super) fn parts(&mut self, part: Part) {
         let from = self.best.clone();
         ddmin(from.count(part), |kept| self.takes(from.keep(part, kept)));
     }
@@ -191,7 +190,7 @@ impl Search<'_> {
             return None;
         }
         let scenario = Arc::new(loaded.cells.swap_remove(0));
-        let report = run::run(scenario, World::Sim, self.options);
+        let report = run::run(scenario.clone(), scenario.searched_in(), self.options);
         self.runs += 1;
         let best = Size::of(&self.best);
         (self.report)(&Progress { runs: self.runs, runs_max: self.runs_max, best });

@@ -55,6 +55,28 @@ pub(crate) enum ContainerChange {
     Keep,
 }
 
+/// What the nodes, over all their starts, and the switch between them have used so far.
+#[derive(Debug, Default)]
+pub(crate) struct RunUsage {
+    pub(crate) nodes: BTreeMap<NodeIndex, Usage>,
+    pub(crate) switch: SwitchUsage,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Usage {
+    /// Processor time.
+    pub(crate) time: Duration,
+    pub(crate) memory_kib: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SwitchUsage {
+    /// Processor time.
+    pub(crate) time: Duration,
+    /// The frames that it had no room for.
+    pub(crate) overflowed: u64,
+}
+
 /// A function that a backend calls for as long as it exists.
 pub(crate) type Hook = Weak<dyn Fn() + Send + Sync>;
 
@@ -109,6 +131,11 @@ pub(crate) trait Backend: Send + Sync {
     /// The last datagrams in a network for all nodes.
     fn captured(&self) -> Capture {
         Capture::default()
+    }
+
+    /// What the nodes have used, if the backend can tell them apart.
+    fn usage(&self) -> Option<RunUsage> {
+        None
     }
 
     /// The logs of nodes in other OS processes, by name.

@@ -20,6 +20,10 @@ use crate::fault::network::Network;
 pub(crate) enum NodeCommand {
     /// Start the process of the scenario with this index.
     Start { process: usize },
+    /// Wait until the node's programs are ready.
+    Ready,
+    /// Run the command of the step with this index. Replies its output.
+    Run { step: usize, within: Duration },
     /// Dial an address.
     Dial { addr: SocketAddr },
     /// Look up a name. Replies an `Option<Pid>`.

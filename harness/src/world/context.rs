@@ -92,6 +92,9 @@ pub(crate) struct RunSettings {
     /// Whether each node has a container, and with it the network interfaces to itself.
     #[serde(default)]
     pub(crate) in_containers: bool,
+    /// Whether each node has namespaces. The switch between them then applies the rules of the network, and captures.
+    #[serde(default)]
+    pub(crate) in_namespaces: bool,
 }
 
 /// The secrets of connections, as lines of the NSS key log format.

@@ -6,6 +6,7 @@
 //! |---|---|---|---|
 //! | `inproc` | a tokio runtime each, in this OS process | UDP on loopback | real |
 //! | `process` | an OS process each | UDP on loopback | real |
+//! | `namespace` | namespaces of Linux each | a switch in the harness | real |
 //! | `docker` | a container each | UDP on a bridge, or on an overlay between hosts | real |
 //! | `sim` | all in one thread | virtual | virtual |
 //!
@@ -34,6 +35,8 @@ mod docker;
 mod error;
 mod identities;
 mod inproc;
+#[cfg(target_os = "linux")]
+mod namespace;
 mod previous;
 mod process;
 mod pulse;
@@ -44,7 +47,7 @@ mod udp;
 mod view;
 mod view_parts;
 
-pub(crate) use backend::{Backend, ContainerChange, LastWords, NodeHandle};
+pub(crate) use backend::{Backend, ContainerChange, LastWords, NodeHandle, RunUsage};
 pub(crate) use busy::Busy;
 pub(crate) use cluster::{Cluster, KeptNode, index_of};
 pub(crate) use command::{NodeCommand, SendCommand};
@@ -54,6 +57,8 @@ pub(crate) use docker::DockerRun;
 pub use docker::{DockerOptions, HostClock};
 pub(crate) use error::{Cause, NodeError};
 pub(crate) use inproc::InprocBackend;
+#[cfg(target_os = "linux")]
+pub(crate) use namespace::NamespaceLauncher;
 pub use previous::{PreviousBuild, PreviousBuildError};
 pub(crate) use process::{LocalLauncher, ProcessBackend, Programs, run_node_if_asked};
 pub(crate) use pulse::Pulse;

@@ -13,6 +13,8 @@ pub fn unsupported(scenario: &Scenario, world: World) -> Vec<String> {
     let reason = |need: &Capability| {
         if needs_container(*need) {
             format!("{need} needs containers, which the `{world}` world does not have; use `docker`")
+        } else if needs_namespaces(*need) {
+            format!("{need} needs the world `namespace`")
         } else if needs_simulated_disk(*need) {
             format!("{need} needs the world `sim`, on Linux with a dynamically linked glibc")
         } else {
@@ -66,6 +68,7 @@ fn only_on_linux(scenario: &Scenario, world: World) -> Option<&'static str> {
         World::Docker => {
             Some("the `docker` world needs Linux, because its containers run this program; use `process`")
         }
+        World::Namespace => Some("the `namespace` world needs Linux; run it in a virtual machine"),
         _ if scenario.nodes.iter().any(|node| node.pin) => {
             Some("`pin` needs Linux, which can keep a thread on one core; remove it to run here")
         }
@@ -90,6 +93,7 @@ fn supports(scenario: &Scenario, world: World, need: Capability) -> bool {
             world != World::Sim || !scenario.loads.iter().any(seeks_limit_of_processor)
         }
         ("key", "during_write" | "after_write") => world == World::Sim,
+        _ if needs_namespaces(need) => world == World::Namespace,
         _ if needs_simulated_disk(need) => world == World::Sim && system::HAS_SOCKETS,
         _ => world == World::Docker || !needs_container(need),
     }
@@ -105,6 +109,10 @@ fn seeks_limit_of_processor(load: &Load) -> bool {
 
 fn needs_simulated_disk(need: Capability) -> bool {
     need.0 == "fault kind" && DiskFault::from_name(need.1).is_some()
+}
+
+fn needs_namespaces(need: Capability) -> bool {
+    matches!((need.0, need.1), ("key", "command") | ("verb", "run"))
 }
 
 fn needs_container(need: Capability) -> bool {

@@ -122,7 +122,8 @@ fn bind(
     }
     let socket = bind_socket(addr, node.tcp).map_err(|error| format!("{addr}: {error}"))?;
     let random = Random::apart(context.settings.seed, &format!("wire {} {}", node.name, launch.before));
-    let capture = context.settings.records.then(|| Capture::new(CAPTURE_BYTES));
+    let captures = context.settings.records && !context.settings.in_namespaces;
+    let capture = captures.then(|| Capture::new(CAPTURE_BYTES));
     let started = context.shared.recorder.started;
     let tap = Tap::new(launch.index, socket.local_addr()?, node.tcp, random, started, capture);
     Ok((builder.start(FaultSocket::new(socket, tap.clone()))?, Some(tap)))

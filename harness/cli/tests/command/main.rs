@@ -20,6 +20,8 @@ mod init;
 mod linear;
 mod manual;
 mod missing;
+#[cfg(all(target_os = "linux", not(regatta_portable)))]
+mod namespaces;
 mod new;
 mod node;
 mod process;

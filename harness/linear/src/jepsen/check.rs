@@ -177,9 +177,11 @@ fn history<I, T>(
     let mut open = BTreeMap::new();
     for entry in entries {
         let Entry { process, f, .. } = entry;
-        history.at(Stamp::Line(entry.line));
+        history.at(entry.origin.as_ref().map_or(Stamp::Line(entry.line), |(_, at)| Stamp::Time(*at)));
         if entry.kind == Kind::Invoke {
-            let operation = history.invoke(format!("process {process}"), input(entry)?);
+            let client = entry.origin.as_ref().map(|(client, _)| client.to_string());
+            let operation =
+                history.invoke(client.unwrap_or_else(|| format!("process {process}")), input(entry)?);
             if let Some((_, earlier)) = open.insert(process, (operation, entry)) {
                 let message =
                     format!("process {process} has not ended its operation of line {}", earlier.line);

@@ -8,6 +8,8 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
 use regatta_text::diagnostic::{Lines, Problem};
 
@@ -39,14 +41,21 @@ pub(super) struct Entry {
     /// Its bytes in the text that it was read from.
     pub(super) span: Range<usize>,
     pub(super) line: usize,
+    /// The name of its client and its time, if it was [appended](Log::append).
+    pub(super) origin: Option<(Arc<str>, Duration)>,
 }
 
 /// The `:type` of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+#[non_exhaustive]
+pub enum Kind {
+    /// An operation begins.
     Invoke,
+    /// It has taken effect.
     Ok,
+    /// It has not, and never will.
     Fail,
+    /// It may take effect at any time.
     Info,
 }
 
@@ -75,6 +84,25 @@ impl Log {
     #[must_use]
     pub fn operations(&self) -> usize {
         self.of_clients().filter(|entry| entry.kind == Kind::Invoke).count()
+    }
+
+    /// The process and the type of each entry of a client.
+    pub fn entries(&self) -> impl Iterator<Item = (i64, Kind)> {
+        self.entries.iter().filter_map(|entry| match entry.process {
+            Value::Integer(process) => Some((process, entry.kind)),
+            _ => None,
+        })
+    }
+
+    /// Adds the entries of another history, as those of `process` at this time. A violation then has the name `client` and the
+    /// time, in place of the process and the line. That joins the histories of programs which number their processes alike.
+    pub fn append(&mut self, other: Self, client: &str, process: i64, at: Duration) {
+        let time = Some(Value::Integer(i64::try_from(at.as_nanos()).unwrap_or(i64::MAX)));
+        for entry in other.entries.into_iter().filter(|entry| matches!(entry.process, Value::Integer(_))) {
+            let (process, line, origin) =
+                (Value::Integer(process), self.entries.len() + 1, Some((client.into(), at)));
+            self.entries.push(Entry { process, time: time.clone(), span: 0..0, line, origin, ..entry });
+        }
     }
 
     pub(super) fn of_clients(&self) -> impl Iterator<Item = &Entry> {
@@ -114,6 +142,7 @@ impl Entry {
             is_mismatch: false,
             span: 0..0,
             line: 0,
+            origin: None,
         }
     }
 
@@ -152,6 +181,7 @@ impl Entry {
             is_mismatch: field("mismatch") == Some(Value::Word("true".into())),
             span,
             line: 0,
+            origin: None,
         })
     }
 }

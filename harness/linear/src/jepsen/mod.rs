@@ -26,4 +26,4 @@ mod tests;
 
 pub use check::{ModelName, Options};
 pub use edn::Value;
-pub use log::Log;
+pub use log::{Kind, Log};

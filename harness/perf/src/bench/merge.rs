@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use regatta_scenario::document::{
-    self, Failures, Figures, Hindrances, Interval, Percentiles, ScenarioResult, Stretch, Timeline, read_log,
-    read_lost,
+    self, Failures, Figures, Hindrances, Interval, NodeUsage, Percentiles, ScenarioResult, Stretch, Timeline,
+    read_log, read_lost,
 };
 
-use super::{FAILED, HINDERED, LoadResult, Moment, Spread};
+use super::{CORES, FAILED, HINDERED, LoadResult, MEMORY_KIB, Moment, Spread};
 
 /// Points of a distribution per halving of the share above.
 const POINTS_PER_HALVING: u32 = 4;
@@ -77,6 +77,10 @@ fn spreads(rounds: &[Round<'_>]) -> BTreeMap<String, Spread> {
     let hindrances: Vec<_> = rounds.iter().map(|(.., figures)| Hindrances::read(&figures.log)).collect();
     for (kind, count) in hindrances.iter().flat_map(Hindrances::by_count) {
         values.entry(format!("{HINDERED}{kind}")).or_default().push(count as f64);
+    }
+    for usage in rounds.iter().flat_map(|(.., figures)| NodeUsage::read(&figures.log)) {
+        values.entry(format!("{CORES}{}", usage.node)).or_default().push(usage.cores);
+        values.entry(format!("{MEMORY_KIB}{}", usage.node)).or_default().push(usage.memory_kib as f64);
     }
     for (_, counts) in
         values.iter_mut().filter(|(name, _)| name.starts_with(FAILED) || name.starts_with(HINDERED))

@@ -142,6 +142,9 @@ impl Spread {
 const FAILED: &str = "failed: ";
 /// The same for a kind of hindrance.
 const HINDERED: &str = "hindered: ";
+/// The same for the processor time and the memory of a node.
+const CORES: &str = "cores: ";
+const MEMORY_KIB: &str = "memory_kib: ";
 
 /// The response times of one interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -189,6 +192,14 @@ impl LoadResult {
     /// Each way in which the generator has hindered requests, with its counts in the rounds.
     pub(crate) fn hindrances(&self) -> impl Iterator<Item = (&str, &Spread)> {
         self.figures.iter().filter_map(|(name, counts)| Some((name.strip_prefix(HINDERED)?, counts)))
+    }
+
+    /// Each node whose usage is known, with its cores and its memory in the rounds.
+    pub(crate) fn usage(&self) -> impl Iterator<Item = (&str, &Spread, &Spread)> {
+        self.figures.iter().filter_map(|(name, cores)| {
+            let node = name.strip_prefix(CORES)?;
+            Some((node, cores, self.figures.get(&format!("{MEMORY_KIB}{node}"))?))
+        })
     }
 
     /// The share of the requests that each round has lost, from 0 to 1. All rounds count with the median number of requests.

@@ -27,7 +27,7 @@ impl Benchmark {
         summary.extend(self.origin.warnings(&self.health.problems()));
         summary
             .extend(self.failures.iter().map(|why| Note::new(Status::Bad, format!("not measured: {why}"))));
-        let sections = [losses, self.latency(), self.throughput(), self.costs()];
+        let sections = [losses, self.latency(), self.throughput(), self.usage(), self.costs()];
         let comparison = self.comparison.as_ref().map(|it| comparison(it, &self.loads));
         let sections = sections.into_iter().filter(|section| !section.rows.is_empty());
         let sections = sections.chain(comparison).chain([self.tests()]);
@@ -163,6 +163,16 @@ impl Benchmark {
         let has_faults = |load: &&LoadResult| load.over_time.len() > 1 && !load.faults.is_empty();
         section.charts.extend(self.loads(false).filter(has_faults).map(over_time_chart));
         section
+    }
+
+    fn usage(&self) -> Section {
+        let rows = self.loads.iter().flat_map(|load| {
+            load.usage().map(move |(node, cores, memory_kib)| {
+                let mebibytes = figure_or_dash(Some(memory_kib.median / 1024.0).filter(|it| *it > 0.0));
+                Row::new([load.title(), node.to_owned(), figure(cores.median), range(Some(cores)), mebibytes])
+            })
+        });
+        Section::new("Nodes under load", &["load", "node", "cores", "of each round", "memory, MiB"], 2, rows)
     }
 
     fn costs(&self) -> Section {

@@ -25,6 +25,11 @@ impl Hindrances {
         self.0.add(kind, 1);
     }
 
+    /// Counts several of one kind.
+    pub fn add_many(&mut self, kind: &str, count: u64) {
+        self.0.add(kind, count);
+    }
+
     /// Adds the counts of another sender or trial.
     pub fn add_all(&mut self, other: &Self) {
         self.0.add_all(&other.0);

@@ -16,6 +16,7 @@ mod processes;
 mod response_times;
 mod stall;
 mod timeline;
+mod usage;
 
 use std::collections::BTreeMap;
 
@@ -32,6 +33,7 @@ pub use processes::{ProcessExit, ProcessWait};
 pub use response_times::{Interval, Percentiles, merge, read_log, read_lost, write_log, write_lost};
 pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
+pub use usage::NodeUsage;
 
 use crate::vocabulary::Vocabulary;
 use format::Format;

@@ -53,10 +53,10 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// One cell of a scenario, for one seed in the world `sim`. Leaves out the matrix, gates, snapshots, and the tags
+    /// One cell of a scenario, for one seed in the world of its search. Leaves out the matrix, gates, snapshots, and the tags
     /// that exclude long runs.
     pub fn of(scenario: &Scenario, seed: u64) -> Self {
-        let mut draft = Self::with_steps(scenario, seed, World::Sim, &[]);
+        let mut draft = Self::with_steps(scenario, seed, scenario.searched_in(), &[]);
         draft.tree.retain("tags", |tag| ![Some(LONG_TAG), Some(HEAVY_TAG)].contains(&tag.as_text()));
         draft
     }

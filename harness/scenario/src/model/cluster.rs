@@ -1,5 +1,6 @@
 //! What the cluster consists of: nodes, their credentials, and processes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use regatta_proto::access::Acl;
@@ -7,6 +8,7 @@ use regatta_proto::limits::Limits;
 use regatta_proto::route::TcpMode;
 use serde::{Deserialize, Serialize};
 
+use super::program::Program;
 use crate::words::words;
 
 /// How a node proves who it is.
@@ -153,6 +155,8 @@ pub struct Process {
     pub mailbox: Option<Mailbox>,
     /// The arguments of its behaviour.
     pub args: Option<serde_json::Value>,
+    /// The program that it is. Its behaviour is then [`PROGRAM_BEHAVIOUR`](super::PROGRAM_BEHAVIOUR).
+    pub program: Option<Arc<Program>>,
 }
 
 /// The limit of a mailbox.

@@ -13,6 +13,7 @@ mod expect;
 mod fault;
 mod load;
 mod nemesis;
+mod program;
 mod requests;
 mod scenario;
 mod step;
@@ -30,6 +31,10 @@ pub use load::{
     Load, LoadModel, PAYLOAD_BYTES_DEFAULT, Round, SCHEDULED_REQUESTS_MAX, SYSCALLS,
 };
 pub use nemesis::{Distribution, Nemesis, Strikes};
+pub use program::{
+    CommandLine, JEPSEN, NodeFact, NodeList, PROGRAM_BEHAVIOUR, Piece, Probe, ProbeKind, Program,
+    READY_WITHIN_DEFAULT, RunCommand, StopSignal, Template,
+};
 pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests};
 pub use scenario::{
     Capability, Constants, DISK_LATENCY_DEFAULT, FileSystem, HEAVY_TAG, LONG_TAG, Point, ProcessOrder,

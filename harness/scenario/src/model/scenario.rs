@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::{
     Action, Build, Cell, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis, NetworkShape, Node,
-    Process, Snapshot, Step, Trust,
+    Process, Program, Snapshot, Step, Trust,
 };
 use crate::diagnostic::suggestion;
 use crate::name_text;
@@ -157,10 +157,23 @@ impl Scenario {
         self.full_title().contains(text) || self.tags.iter().any(|tag| tag.contains(text))
     }
 
-    /// Whether it can run in a world: its file lists that, or it is `docker` and the file lists `process`.
+    /// Whether it can run in a world: its file lists that, or it is `docker` or `namespace` and the file lists `process`.
     #[must_use]
     pub fn runs_in(&self, world: World) -> bool {
-        self.worlds.contains(&world) || world == World::Docker && self.worlds.contains(&World::Process)
+        let encloses_processes = matches!(world, World::Docker | World::Namespace);
+        self.worlds.contains(&world) || encloses_processes && self.worlds.contains(&World::Process)
+    }
+
+    /// The world in which `explore` and `shrink` run it: `sim`, unless its file lists `namespace` and not `sim`.
+    #[must_use]
+    pub fn searched_in(&self) -> World {
+        let is_real = self.worlds.contains(&World::Namespace) && !self.worlds.contains(&World::Sim);
+        if is_real { World::Namespace } else { World::Sim }
+    }
+
+    /// The programs among its processes.
+    pub fn programs(&self) -> impl Iterator<Item = (&Process, &Program)> {
+        self.processes.iter().filter_map(|process| Some((process, process.program.as_deref()?)))
     }
 
     /// Whether it is excluded from ordinary runs in this world. In `sim`, time passes quickly: a scenario that also runs
@@ -298,6 +311,8 @@ words! {
         Sim = "sim",
         /// One container per node, UDP on a network of Docker, real time.
         Docker = "docker",
+        /// Linux namespaces for each node, all its packets through the harness, real time.
+        Namespace = "namespace",
     }
 }
 

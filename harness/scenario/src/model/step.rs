@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::Build;
 use super::expect::View;
 use super::fault::{Fault, Target};
+use super::program::RunCommand;
 use crate::condition::Condition;
 use crate::words::words;
 
@@ -239,6 +240,8 @@ pub enum Action {
     Snapshot(View),
     /// Lets time pass; `within` does not apply.
     Sleep(Duration),
+    /// Runs a command on nodes. Done when it has succeeded on each. Its last output becomes `steps.<id>.reply`.
+    Run(RunCommand),
 }
 
 impl Action {

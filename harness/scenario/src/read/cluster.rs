@@ -1,15 +1,18 @@
 //! `[trust]`, `[[node]]`, `[[process]]` and `[network]`: what the cluster consists of.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use regatta_proto::access::Acl;
 use regatta_proto::id::NodeName;
+use serde_json::json;
 
 use super::choice::Choice;
-use super::declared::{Instance, numbered};
+use super::declared::{Instance, numbered, program_name};
 use super::fields::Fields;
 use super::limits::{GROUP_NODES_MAX, MAILBOX_MESSAGES_MAX, NODE_LIMIT_BYTES, PROCESS_COUNT_MAX};
-use crate::model::{Connect, Mailbox, Node, NodeLimits, Process, Target, Trust};
+use super::program::program;
+use crate::model::{Connect, Mailbox, Node, NodeLimits, PROGRAM_BEHAVIOUR, Process, Target, Trust};
 
 const CREDENTIALS: &[Choice<Trust>] = &[
     Choice::keys("ca", "The authority that issues the certificate, made for the run.", |f, key| {
@@ -67,6 +70,9 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
     if let Some(name) = &name.value {
         check_name(f, name, count.max(count_max));
     }
+    let names = &f.context.names;
+    let members = name.value.as_ref().and_then(|group| names.nodes.get(group));
+    let has_programs = members.into_iter().flatten().any(|node| names.with_programs.contains(node));
     let words = [("first", Connect::First), ("none", Connect::To(Vec::new()))];
     let mut node = Node {
         name: String::new(),
@@ -80,8 +86,8 @@ pub(super) fn nodes(f: &Fields<'_>) -> Vec<Node> {
             .or_default(),
         cluster: f
             .flag("cluster")
-            .about("`false` for a machine whose service has only sockets of its own.")
-            .or(true),
+            .about("`false` for a machine whose service has only sockets of its own; the default if it runs a command.")
+            .or(!has_programs),
         threads: f
             .flag("threads")
             .about("Whether the threads and runtimes of its service are simulated in `sim`.")
@@ -180,7 +186,8 @@ fn mailbox(f: &Fields<'_>) -> Mailbox {
 /// The processes of a `[[process]]` table.
 pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let on = f.groups("on").not_empty().required();
-    let behaviour = f.behaviour("behaviour").required();
+    let is_program = f.has("command");
+    let behaviour = behaviour(f);
     let label = f.text("label", "receiver").optional();
     let name = f.name("name", "echo").optional();
     let global = f.name("global", "svc/echo").optional();
@@ -189,7 +196,9 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
     let count = f.integer("count", 1..=PROCESS_COUNT_MAX).optional();
     let args = f.args(&behaviour);
     f.ranges("vary", &behaviour);
-    let base = label.as_ref().or(global.as_ref()).or(name.as_ref()).unwrap_or(&behaviour);
+    let program = (is_program || f.describing).then(|| Arc::new(program(f, args.as_ref())));
+    let base = label.as_deref().or(global.as_deref()).or(name.as_deref());
+    let base = base.or(program_name(f.table)).unwrap_or(&behaviour);
     let nth = |name: &Option<String>, index| name.as_ref().map(|name| numbered(name, count, index));
     let one = |Instance { label, node, index }| Process {
         label,
@@ -200,6 +209,27 @@ pub(super) fn processes(f: &Fields<'_>) -> Vec<Process> {
         group: group.clone(),
         mailbox,
         args: args.clone(),
+        program: program.clone(),
     };
     f.context.names.instances(&on, base, count).into_iter().map(one).collect()
+}
+
+/// A process has either a behaviour or a command.
+fn behaviour(f: &Fields<'_>) -> String {
+    if f.has("command") {
+        f.allow(["behaviour"]);
+        if f.has("behaviour") {
+            f.report("behaviour", "a process has a `behaviour` or a `command`, not both", None);
+        }
+        return PROGRAM_BEHAVIOUR.to_owned();
+    }
+
+    let behaviour = f.behaviour("behaviour");
+    if f.describing {
+        let either = json!({ "oneOf": [{ "required": ["behaviour"] }, { "required": ["command"] }] });
+        f.description.borrow_mut().rules.push(either);
+        return behaviour.or_default();
+    }
+    f.allow(["command"]);
+    behaviour.required()
 }

@@ -18,6 +18,8 @@ pub(super) struct Names {
     pub(super) nodes: BTreeMap<String, Vec<String>>,
     /// All nodes, in order.
     pub(super) all_nodes: Vec<String>,
+    /// Those with a process that is a command.
+    pub(super) with_programs: BTreeSet<String>,
     /// Entries of `[trust]`.
     pub(super) trusts: BTreeSet<String>,
     /// Those that a node uses.
@@ -111,7 +113,8 @@ impl Names {
     }
 
     fn processes_of(&mut self, table: &Table, locals: &mut BTreeSet<(String, String)>, problems: &Problems) {
-        let Some((key, label)) = label(table, "behaviour") else { return };
+        let of_program = program_name(table).map(|name| ("command", name));
+        let Some((key, label)) = label(table, "behaviour").or(of_program) else { return };
         let count = table.integer("count").map(|count| count.min(PROCESS_COUNT_MAX));
         let on: Vec<&str> = table.texts("on").collect();
         self.others_of(table);
@@ -119,6 +122,7 @@ impl Names {
             if self.nodes.contains_key(&label) || !self.labels.insert(label.clone()) {
                 return problems.report(label_twice(&label, table, key));
             }
+            self.with_programs.extend(of_program.map(|_| node.clone()));
             self.globals.extend(table.text("global").map(|global| numbered(global, count, index)));
             if let Some(name) = table.text("name").map(|name| numbered(name, count, index))
                 && !locals.insert((node.clone(), name.clone()))
@@ -185,6 +189,11 @@ pub(crate) fn numbered(name: &str, count: Option<u64>, index: u64) -> String {
 /// What the file calls a process, and the key that says so.
 fn label<'t>(process: &'t Table, last: &'static str) -> Option<(&'static str, &'t str)> {
     ["label", "global", "name", last].into_iter().find_map(|key| Some((key, process.text(key)?)))
+}
+
+/// The name of the file that the `command` of a process starts.
+pub(super) fn program_name(process: &Table) -> Option<&str> {
+    process.texts("command").next()?.rsplit('/').next()
 }
 
 fn label_twice(label: &str, process: &Table, key: &str) -> Problem {

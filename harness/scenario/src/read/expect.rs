@@ -3,11 +3,20 @@
 use super::choice::Choice;
 use super::fields::Fields;
 use super::schema;
-use crate::model::{Expectation, Rule, Snapshot};
+use crate::model::{Expectation, JEPSEN, Rule, Snapshot};
 
 /// The checkers of recorded histories that every build has.
-const CHECKERS: [&str; 8] =
-    ["order", "delivery", "down-once", "names", "linearizable", "no-panic", "finished", "answers-again"];
+const CHECKERS: [&str; 9] = [
+    "order",
+    "delivery",
+    "down-once",
+    "names",
+    "linearizable",
+    "no-panic",
+    "finished",
+    "answers-again",
+    JEPSEN,
+];
 
 /// When a condition must hold.
 const RULES: &[Choice<Rule>] = &[

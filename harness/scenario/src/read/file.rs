@@ -69,11 +69,9 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .about("How long the checks must hold for the calm phase to end, once the clients have answers.")
             .optional(),
         tolerate: f.words("tolerate").about("What does not keep the run from passing.").or_default(),
-        worlds: f
-            .words("worlds")
-            .about("Where it can run; the first is the default.")
-            .not_empty()
-            .or(vec![World::Inproc]),
+        worlds: f.words("worlds").about("Where it can run; the first is the default.").not_empty().or(vec![
+            if f.context.names.with_programs.is_empty() { World::Inproc } else { World::Namespace },
+        ]),
         process_order: f
             .word("process_order")
             .about("Which of a node's ready processes runs next in `sim`.")

@@ -13,8 +13,8 @@
 //! | `declared`, `matrix`, `size` | the names that a file declares; its cells; how large they are, written out |
 //! | `group_sizes` | the smallest and the largest groups that `vary` allows |
 //! | `fields` | reads one table |
-//! | `values`, `choice`, `names` | plain values, alternatives, references to declared names |
-//! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `requests`, `step` | one kind of table each |
+//! | `values`, `choice`, `names`, `template` | plain values, alternatives, references to declared names, placeholders |
+//! | `behaviour`, `cluster`, `expect`, `fault`, `load`, `program`, `requests`, `step` | one kind of table each |
 //! | `points`, `totals`, `verdicts` | across tables: what is never reached, is too much for a run, or cannot fail |
 //! | `file` | the whole file |
 //! | `text`, `format` | from text to scenarios; the JSON schema |
@@ -38,10 +38,12 @@ pub(crate) mod matrix;
 mod names;
 mod points;
 mod portable;
+mod program;
 mod requests;
 mod schema;
 mod size;
 mod step;
+mod template;
 mod text;
 mod totals;
 mod values;
@@ -58,6 +60,8 @@ pub use text::{Loaded, check, load, load_fault, load_stored, load_str, read_text
 
 #[cfg(test)]
 mod finding_tests;
+#[cfg(test)]
+mod program_tests;
 #[cfg(test)]
 mod size_tests;
 #[cfg(test)]

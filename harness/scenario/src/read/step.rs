@@ -4,6 +4,7 @@ use super::choice::Choice;
 use super::fault::fault;
 use super::fields::Fields;
 use super::limits::{MESSAGES_MAX, SENDERS_MAX};
+use super::program::run;
 use crate::model::{
     Action, Actor, AttachList, AttachQuery, Dial, DialResult, Heal, PAYLOAD_BYTES_MIN, STEP_WITHIN_DEFAULT,
     ScopedName, Spawn, SpawnResult, Step,
@@ -129,6 +130,7 @@ pub(super) const VERBS: &[Choice<Action>] = &[
         f.text("id", "registry-after-heal").required();
         Action::Snapshot(f.word(key).required())
     }),
+    Choice::table("run", "Runs a command on nodes, and checks its result.", |f| Action::Run(run(f))),
     Choice::keys("sleep", "Lets time pass; an `await` is nearly always better.", |f, key| {
         Action::Sleep(f.duration(key).required())
     }),

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::Fields;
-use crate::model::{Action, Build, GateRule, INSTRUCTIONS, Load, LoadModel, Rule, SYSCALLS, Scenario};
+use crate::model::{
+    Action, Build, GateRule, INSTRUCTIONS, JEPSEN, Load, LoadModel, Rule, SYSCALLS, Scenario,
+};
 
 /// Reports gates on figures that their load does not have, and a checker whose events no process records.
 pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
@@ -34,6 +36,7 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
     }
 
     check_times_of_floods(f, scenario);
+    check_printed_histories(f, scenario);
 
     // A user's own behaviour may record operations too.
     let records = |behaviour: &str| behaviour == "client" || vocabulary.behaviours.contains(behaviour);
@@ -47,6 +50,23 @@ pub(super) fn check(f: &Fields<'_>, scenario: &Scenario) {
             let message =
                 "this expectation cannot fail: `linearizable` judges what `client`s do, and there is none";
             f.nth("expect", index).flaw("history", message, "add a process with `behaviour = \"client\"`");
+        }
+    }
+}
+
+fn check_printed_histories(f: &Fields<'_>, scenario: &Scenario) {
+    let is_replaced = f.context.vocabulary.checkers.contains(JEPSEN);
+    if is_replaced || scenario.programs().any(|(_, program)| program.prints_history) {
+        return;
+    }
+    for (index, expectation) in scenario.expectations.iter().enumerate() {
+        if matches!(&expectation.rule, Rule::History(checker) if checker == JEPSEN) {
+            let message = "this expectation cannot fail: no program prints a history";
+            f.nth("expect", index).flaw(
+                "history",
+                message,
+                "give the client's process `history = \"jepsen\"`",
+            );
         }
     }
 }

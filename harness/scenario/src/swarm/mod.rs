@@ -36,7 +36,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::draft::{Draft, Part};
-use crate::model::{self, DiskFault, FaultFamily, Scenario, StartMode, Tolerance};
+use crate::model::{self, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
 use crate::random::Random;
 use crate::read::units::written;
 use crate::tree::{self, Node, Table};
@@ -68,6 +68,7 @@ pub struct Swarm {
     clients: Clients,
     /// Whether the file sets `calm`, which no seed shortens.
     has_calm: bool,
+    is_simulated: bool,
     disk_faults: Vec<DiskFault>,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,
@@ -95,6 +96,7 @@ impl Swarm {
             behaviours: scenario.processes.iter().map(|process| process.behaviour.clone()).collect(),
             clients: Clients::default(),
             has_calm: scenario.calm.is_some(),
+            is_simulated: scenario.searched_in() == World::Sim,
             disk_faults: scenario.disk_faults.clone(),
             moments: Vec::new(),
             aims: Aims::default(),
@@ -196,7 +198,9 @@ impl Swarm {
 
         let tree = draft.tree_mut();
         tree.set("seed", seed);
-        timing::draw(tree, &families, &mut random);
+        if self.is_simulated {
+            timing::draw(tree, &families, &mut random);
+        }
         let first_nodes = self.draw_nodes(tree, &mut random);
         let length = Length::draw(&mut random);
         if !self.has_calm {

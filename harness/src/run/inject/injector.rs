@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use regatta_scenario::Scenario;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
     DiskFault, Effect, Fault, FaultKind, NodeFault, PartitionShape, Sides, Target,
 };
-use regatta_scenario::{Scenario, World};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -16,7 +16,7 @@ use crate::disk::files::Crash;
 use crate::fault::network::{Key, Pairs, Rule};
 use crate::history::EventKind;
 use crate::run::session::{FaultOrigin, FaultRecord, Session, StepError, finding};
-use crate::world::{ContainerChange, NodeCommand, NodeError, Task, index_of};
+use crate::world::{ContainerChange, NodeCommand, NodeError, Task, index_of, runs_programs};
 
 /// The validity of the certificate that the fault `expire` issues. Peers need a heartbeat to accept it.
 const EXPIRES_AFTER: Duration = Duration::from_secs(2);
@@ -224,7 +224,7 @@ impl FaultInjector {
     pub(crate) async fn end_fault_points(&self) -> Result<(), NodeError> {
         let Session { scenario, shared, cluster, world, .. } = &*self.session;
         shared.instruments.end_fault_points();
-        if matches!(world, World::Process | World::Docker) && scenario.fault_points > 0.0 {
+        if runs_programs(*world) && scenario.fault_points > 0.0 {
             for node in cluster.nodes() {
                 cluster.tell(&node.name, NodeCommand::EndFaultPoints).await?;
             }

@@ -90,7 +90,8 @@ impl ScenarioRunner {
         let session = &self.session;
         let running: Vec<String> = self.unpaused_nodes().map(|node| node.name).collect();
         let is_client = |process: &&Process| {
-            session.options.behaviours.linearizability.contains_key(&process.behaviour)
+            let prints_history = process.program.as_ref().is_some_and(|program| program.prints_history);
+            (prints_history || session.options.behaviours.linearizability.contains_key(&process.behaviour))
                 && running.contains(&process.on)
         };
         let clients: Vec<&Process> = session.scenario.processes.iter().filter(is_client).collect();

@@ -14,6 +14,7 @@ use tokio::sync::MutexGuard;
 
 use super::runner::ScenarioRunner;
 use super::turns::take_turn;
+use super::usage::Meter;
 use crate::history::EventKind;
 use crate::load::merge_nodes;
 use crate::run::session::{StepError, finding};
@@ -83,15 +84,18 @@ impl ScenarioRunner {
             senders.push((node, NodeCommand::Load { load: index, to, label }));
         }
 
-        let mut figures = None;
+        let (mut figures, mut meter) = (None, Meter::default());
         for _ in 0..load.slices.max(1) {
             let _turn = self.take_turn().await?;
             let asked = senders.iter().map(|(node, command)| node.ask::<Option<Figures>>(command.clone()));
-            figures = join_all(asked).await.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
+            let measured = meter.during(&self.session.cluster, async { join_all(asked).await }).await;
+            figures = measured.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
         }
         // What follows up to the next load, or to the end, is a turn too.
         drop(self.take_turn().await?);
-        Ok(merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?)
+        let mut figures = merge_nodes(&load.id, figures.ok_or("the node restarted between two slices")?)?;
+        meter.add_to(&mut figures, &self.session.scenario)?;
+        Ok(figures)
     }
 
     /// Waits for the run's next turn if it takes turns with others. Concurrent loads have one after the

@@ -13,6 +13,7 @@ mod stops;
 mod traffic;
 mod turns;
 mod upgrade;
+mod usage;
 
 pub(crate) use prompt::break_at;
 pub use prompt::{END, find_step};

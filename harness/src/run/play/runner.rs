@@ -292,11 +292,15 @@ impl ScenarioRunner {
         let Session { scenario, cluster, points, .. } = &*self.session;
         let nodes = scenario.nodes.iter().filter(|node| node.start == StartMode::Auto);
         if let Err(error) = cluster.start_all(nodes.map(|node| node.name.as_str())).await {
-            // The verdict names a node that has ended.
-            if error.cause != Cause::Gone
-                || cluster.nodes().iter().all(|node| node.control.last_words().is_none())
-            {
-                self.session.find(finding(Outcome::Internal, "start", error.to_string()));
+            // The verdict names a node or a program that has ended.
+            let has_ended = cluster.nodes().iter().any(|node| node.control.last_words().is_some());
+            let outcome = match error.cause {
+                Cause::Gone if has_ended => None,
+                Cause::Refused => failed_service(&self.session).is_none().then_some(Outcome::Fail),
+                _ => Some(Outcome::Internal),
+            };
+            if let Some(outcome) = outcome {
+                self.session.find(finding(outcome, "start", error.to_string()));
             }
             return;
         }

@@ -8,7 +8,7 @@ use regatta::Pid;
 use regatta_scenario::Words;
 use regatta_scenario::document::Outcome;
 use regatta_scenario::model::{
-    Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, ScopedName, Step,
+    Action, Actor, Address, AttachList, AttachQuery, ConfirmResult, Dial, Heal, RunCommand, ScopedName, Step,
 };
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -30,6 +30,8 @@ pub(super) const OK: Done = (StepOutcome::Ok, Value::Null);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 /// Checks in a row that must find the cluster idle for a `barrier`.
 const IDLE_CHECKS: u32 = 3;
+/// How long a node may take to say that its command was late.
+const REPLY_WITHIN: Duration = Duration::from_secs(2);
 
 impl ScenarioRunner {
     /// Does a step.
@@ -73,6 +75,7 @@ impl ScenarioRunner {
                     attach::run(attach::console(&self.session, to), line, expect, step.within).await?,
                 ));
             }
+            Action::Run(run) => return self.run_command(index, run, step.within).await,
             action => {
                 let done = timeout(step.within, self.act(index, action, step.within)).await;
                 return done
@@ -171,11 +174,24 @@ impl ScenarioRunner {
             | Action::Upgrade { .. }
             | Action::Await { .. }
             | Action::Snapshot(_)
+            | Action::Run(_)
             | Action::Attach { .. } => {
                 unreachable!("done by `step`")
             }
         }
         Ok(OK)
+    }
+
+    /// Does the step `run`. Each node has `within` for it.
+    async fn run_command(&self, step: usize, run: &RunCommand, within: Duration) -> Result<Done, StepError> {
+        let mut output = Value::Null;
+        for node in self.session.targets(&run.on)? {
+            let asked = self.session.cluster.unpaused(&node)?.ask(NodeCommand::Run { step, within });
+            // The node knows best why it is late, unless a fault has paused it since.
+            let late = |_| format!("`{node}` has not answered, and the command may have had an effect");
+            output = timeout(within.saturating_add(REPLY_WITHIN), asked).await.map_err(late)??;
+        }
+        Ok((StepOutcome::Ok, output))
     }
 
     /// Sends a command to the node of a process.

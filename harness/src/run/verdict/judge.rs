@@ -218,7 +218,7 @@ pub(crate) fn judge_exits(session: &Session) {
 
 /// The first service that has ended with an error.
 pub(crate) fn failed_service(session: &Session) -> Option<Finding> {
-    if session.options.behaviours.services.is_empty() {
+    if session.options.behaviours.services.is_empty() && session.scenario.programs().next().is_none() {
         return None;
     }
     let is_error =

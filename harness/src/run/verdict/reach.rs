@@ -1,4 +1,4 @@
-//! Whether the faults of packets could reach the service. Outside of `sim`, they meet only the packets of the cluster.
+//! Whether the faults of packets could reach the service. Outside of `sim` and `namespace`, they meet only the packets of the cluster.
 
 use regatta_scenario::World;
 use regatta_scenario::condition::Condition;
@@ -22,12 +22,15 @@ const OF_THE_CLUSTER: [&str; 9] = [
 
 /// A run whose service uses only sockets of its own is invalid if it has such a fault. One that also uses the cluster gets a note.
 pub(super) fn judge(session: &Session) {
+    let reaches_all = matches!(session.world, World::Sim | World::Namespace);
     let observed = session.shared.instruments.observed.lock();
-    let Some(node) = observed.own_sockets.first().filter(|_| session.world != World::Sim).cloned() else {
+    let Some(node) = observed.own_sockets.first().filter(|_| !reaches_all).cloned() else {
         return;
     };
     drop(observed);
-    let why = format!("`{node}` has sockets of its own, and faults of packets reach those only in `sim`");
+    let why = format!(
+        "`{node}` has sockets of its own, and faults of packets reach those only in `sim` and `namespace`"
+    );
 
     // Before the first fault, a file only waits for its cluster to form.
     let scenario = &session.scenario;

@@ -21,6 +21,7 @@ use super::gauges::Sampler;
 use crate::behaviour::{Setup, Workers, start_control};
 use crate::fault::network::{Network, NodeIndex};
 use crate::load::{self, RequestNumbers, Requester, Slices, SocketCounts, Source};
+use crate::program::NodePrograms;
 use crate::world::backend::Boxed;
 use crate::world::clock::NodeClock;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -69,6 +70,7 @@ pub(crate) struct Agent {
     pub(super) context: Arc<RunContext>,
     /// What the node's processes start with, but for label and arguments.
     pub(crate) setup: Setup,
+    pub(crate) programs: NodePrograms,
     clock: Arc<NodeClock>,
     pub(super) platform: Arc<dyn NodePlatform>,
     /// The slices of loads that have not measured all of them.
@@ -114,6 +116,7 @@ impl Agent {
             control_pid,
             context: context.clone(),
             setup,
+            programs: NodePrograms::default(),
             clock,
             platform,
             slices: Slices::default(),
@@ -155,7 +158,12 @@ impl Agent {
     pub(crate) async fn perform(self: Arc<Self>, command: NodeCommand) -> NodeReply {
         let runtime = self.node.runtime();
         match command {
-            NodeCommand::Start { process } => reply(self.start(process)?),
+            NodeCommand::Start { process } => reply(self.start(process).await?),
+            NodeCommand::Ready => {
+                let ready = Box::pin(self.programs.ready(self.context.settings.time_factor)).await;
+                reply(ready.map_err(|why| NodeError::with_cause(Cause::Refused, why))?)
+            }
+            NodeCommand::Run { step, within } => reply(Box::pin(self.run_command(step, within)).await?),
             NodeCommand::Dial { addr } => reply(self.dial(addr).await?),
             NodeCommand::Whereis(name) => reply(self.whereis(&name)),
             NodeCommand::Spawn { caller, spawn, within } => reply(self.spawn(caller, spawn, within).await?),

@@ -5,18 +5,19 @@ use std::time::Duration;
 
 use regatta::cluster::SpawnError;
 use regatta::{ExitReason, Pid, Reference, SendError, SpawnRemote};
-use regatta_scenario::model::{ScopedName, Spawn};
+use regatta_scenario::model::{Action, ScopedName, Spawn};
 use tokio::sync::oneshot;
 
 use super::dispatch::Agent;
 use crate::behaviour::message::{self, Kind};
 use crate::behaviour::{Setup, SpawnArgs};
 use crate::history::EventKind;
+use crate::program::run_step;
 use crate::world::error::{Cause, NodeError};
 
 impl Agent {
     /// Starts a process of the scenario, with its names and its group.
-    pub(super) fn start(&self, process: usize) -> Result<(), NodeError> {
+    pub(super) async fn start(&self, process: usize) -> Result<(), NodeError> {
         let process = &self.context.scenario.processes[process];
         let failed = |error: &dyn Display| {
             NodeError::new(format!("process `{}` did not start: {error}", process.label))
@@ -24,8 +25,13 @@ impl Agent {
         let runtime = self.node.runtime();
         let setup = self.setup_of(&process.label, process.args.as_ref());
         let setup = Setup { mailbox: process.mailbox, ..setup };
-        let pid = self.context.behaviours.start(&process.behaviour, runtime, setup);
-        let pid = pid.ok_or_else(|| failed(&format!("there is no behaviour `{}`", process.behaviour)))?;
+        let pid = if let Some(program) = &process.program {
+            let started = Box::pin(self.programs.start(program.clone(), runtime, setup)).await;
+            started.map_err(|why| NodeError { cause: Cause::Refused, ..failed(&why) })?
+        } else {
+            let pid = self.context.behaviours.start(&process.behaviour, runtime, setup);
+            pid.ok_or_else(|| failed(&format!("there is no behaviour `{}`", process.behaviour)))?
+        };
         let local = process.name.clone().map(ScopedName::Local);
         for name in local.into_iter().chain(process.global.clone().map(ScopedName::Global)) {
             self.register(pid, &name).map_err(|error| failed(&error))?;
@@ -34,6 +40,15 @@ impl Agent {
             runtime.join_group(group, pid).map_err(|error| failed(&error))?;
         }
         Ok(())
+    }
+
+    /// Runs the command of a step, and returns its output.
+    pub(super) async fn run_command(&self, step: usize, within: Duration) -> Result<String, NodeError> {
+        let Some(Action::Run(run)) = self.context.scenario.steps.get(step).map(|step| &step.action) else {
+            return Err(NodeError::new("the step has no command"));
+        };
+        let output = run_step(run, within, &self.setup).await;
+        output.map_err(|why| NodeError::new(format!("on `{}`, {why}", self.setup.node)))
     }
 
     /// Starts a process from a factory.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use regatta::Identity;
 use regatta_scenario::model::{Build, Connect};
 
@@ -40,17 +40,36 @@ impl Cluster {
         Ok(())
     }
 
-    /// Starts several nodes in order, and then lets all dial at the same moment.
+    /// Starts several nodes in order, and then lets all dial at the same moment. The next group starts only when the programs
+    /// before it are ready. Those of one group may need each other for that.
     ///
     /// # Errors
-    /// Like [`start`](Self::start). The nodes before the one that failed run.
+    /// Like [`start`](Self::start), or a program is not ready. The nodes before the one that failed run.
     pub(crate) async fn start_all(&self, names: impl Iterator<Item = &str>) -> Result<(), NodeError> {
-        let mut started = Vec::new();
+        let scenario = &self.context.scenario;
+        let group = |name: &str| &scenario.nodes[index_of(scenario, name)].group;
+        let mut started: Vec<Started<'_>> = Vec::new();
         for name in names {
+            let is_next_group = started.last().is_some_and(|last| group(&last.handle.name) != group(name));
+            if is_next_group && started.iter().any(|node| self.has_probes(&node.handle)) {
+                self.finish_starts(std::mem::take(&mut started)).await?;
+            }
             started.push(self.launch(name, self.locks[name].lock().await).await?);
         }
+        self.finish_starts(started).await
+    }
+
+    /// Lets the nodes dial, and waits until their programs are ready. Faults can strike during that wait.
+    async fn finish_starts(&self, started: Vec<Started<'_>>) -> Result<(), NodeError> {
+        let probed = started.iter().map(|node| &node.handle).filter(|node| self.has_probes(node));
+        let probed: Vec<NodeHandle> = probed.cloned().collect();
         join_all(started.into_iter().map(|started| self.dial_targets(started))).await;
-        Ok(())
+        try_join_all(probed.iter().map(|node| node.ask::<()>(NodeCommand::Ready))).await.map(drop)
+    }
+
+    fn has_probes(&self, node: &NodeHandle) -> bool {
+        let mut programs = self.context.scenario.programs();
+        programs.any(|(process, program)| process.on == node.name && program.ready.is_some())
     }
 
     async fn launch<'a>(

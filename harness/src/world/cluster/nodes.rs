@@ -13,7 +13,7 @@ use regatta_scenario::model::Build;
 
 use crate::fault::emulator::Counts;
 use crate::fault::network::{Key, Network, NodeIndex, own_rules};
-use crate::world::backend::{Alarm, Backend, Capture, Hook, NodeHandle};
+use crate::world::backend::{Alarm, Backend, Capture, Hook, NodeHandle, RunUsage};
 use crate::world::busy::{self, Busy};
 use crate::world::command::NodeCommand;
 use crate::world::context::RunContext;
@@ -208,6 +208,11 @@ impl Cluster {
     /// See [`Backend::logs`].
     pub(crate) fn logs(&self) -> BTreeMap<String, String> {
         self.backend.logs()
+    }
+
+    /// See [`Backend::usage`].
+    pub(crate) fn usage(&self) -> Option<RunUsage> {
+        self.backend.usage()
     }
 
     /// The views of the running nodes.

@@ -13,9 +13,10 @@ use super::child::{ChildProcess, Nodes};
 use super::launcher::Launcher;
 use super::monotonic::monotonic_ns;
 use super::protocol::{NodeSpec, STARTED, ToNode};
-use crate::fault::network::Network;
+use crate::fault::emulator::Counts;
+use crate::fault::network::{Key, Network};
 use crate::platform;
-use crate::world::backend::{Backend, Boxed, NodeControl, NodeHandle, NodeLaunch};
+use crate::world::backend::{Backend, Boxed, Capture, NodeControl, NodeHandle, NodeLaunch, RunUsage};
 use crate::world::context::RunContext;
 use crate::world::error::StartError;
 
@@ -125,8 +126,23 @@ impl Backend for ProcessBackend {
     }
 
     fn set_network(&self, network: &Network) -> bool {
-        self.nodes.network.lock().clone_from(network);
-        false
+        let has_switch = self.launcher.set_network(network);
+        if !has_switch {
+            self.nodes.network.lock().clone_from(network);
+        }
+        has_switch
+    }
+
+    fn counts(&self) -> BTreeMap<Key, Counts> {
+        self.launcher.counts()
+    }
+
+    fn captured(&self) -> Capture {
+        self.launcher.captured()
+    }
+
+    fn usage(&self) -> Option<RunUsage> {
+        self.launcher.usage()
     }
 
     fn logs(&self) -> BTreeMap<String, String> {

@@ -156,7 +156,7 @@ impl ChildProcess {
         while let Ok(bytes @ 1..) = stderr.read(&mut buffer) {
             let log = &mut self.state.lock().log;
             if log.len() + bytes > LOG_BYTES_MAX {
-                log.drain(..log.len() / 2);
+                log.splice(..log.len() / 2, *b"[earlier lines are left out]\n");
             }
             log.extend_from_slice(&buffer[..bytes]);
         }
@@ -351,6 +351,10 @@ impl NodeControl for ChildProcess {
     }
 
     fn captured(self: Arc<Self>, within: Duration) -> Boxed<Capture> {
+        // The switch has them, and asking a paused node would let its programs run.
+        if self.context.settings.in_namespaces {
+            return Box::pin(std::future::ready(Capture::default()));
+        }
         Box::pin(async move { self.fetch(within, |number| ToNode::Captured { number }).await })
     }
 

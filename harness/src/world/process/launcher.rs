@@ -1,6 +1,7 @@
-//! How the program of a node is started, and reached other than through its pipes. The worlds `process` and `docker` differ
-//! only in this.
+//! How the program of a node is started, and reached other than through its pipes. The worlds `process`, `namespace`
+//! and `docker` differ only in this.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Child;
@@ -9,8 +10,9 @@ use std::sync::Arc;
 use futures_util::future::ready;
 use rustix::process::Signal;
 
-use crate::fault::network::NodeIndex;
-use crate::world::backend::{Boxed, ContainerChange, NodeLaunch};
+use crate::fault::emulator::Counts;
+use crate::fault::network::{Key, Network, NodeIndex};
+use crate::world::backend::{Boxed, Capture, ContainerChange, NodeLaunch, RunUsage};
 use crate::world::error::{NodeError, StartError};
 
 /// Starts the programs of nodes.
@@ -25,6 +27,24 @@ pub(crate) trait Launcher: Send + Sync {
         program: &Path,
         identity: &Path,
     ) -> Boxed<Result<Launched, StartError>>;
+
+    /// As [`Backend::set_network`](crate::world::Backend::set_network). This and the next three are for a launcher with a
+    /// switch between its nodes.
+    fn set_network(&self, _network: &Network) -> bool {
+        false
+    }
+
+    fn counts(&self) -> BTreeMap<Key, Counts> {
+        BTreeMap::new()
+    }
+
+    fn captured(&self) -> Capture {
+        Capture::default()
+    }
+
+    fn usage(&self) -> Option<RunUsage> {
+        None
+    }
 }
 
 /// A program that runs, and waits to be told which node it is. Paths and addresses are those that it sees.
@@ -42,9 +62,9 @@ pub(crate) struct Launched {
     pub(crate) clock_ahead_ns: i64,
 }
 
-/// What holds a node's program and the processes that it starts: a process group, or a container.
+/// What holds a node's program and the processes that it starts: a process group, namespaces, or a container.
 pub(crate) trait Enclosure: Send + Sync {
-    /// Sends `KILL`, `STOP` or `CONT` at once; to a process group also `TERM`. It has arrived when the future ends, unless the
+    /// Sends `KILL`, `STOP` or `CONT` at once; except to a container also `TERM`. It has arrived when the future ends, unless the
     /// program has ended before.
     fn signal(&self, signal: Signal) -> Boxed<()>;
 

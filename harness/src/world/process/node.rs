@@ -32,6 +32,7 @@ use crate::fault::socket::Tap;
 use crate::history::{Recorder, enter_for_good, subscriber};
 use crate::instrument::ThreadObserver;
 use crate::platform;
+use crate::program::freeze_all;
 use crate::world::backend::NodeLaunch;
 use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -258,6 +259,9 @@ async fn serve(
                 ToNode::Registry(entries) => context.shared.registry.import(&entries),
                 ToNode::Tally { label, counts } => context.shared.tallies.mirror(&label, counts),
                 ToNode::Hold { number } => {
+                    if context.settings.in_namespaces {
+                        freeze_all();
+                    }
                     reporter.reply(number, reply(()));
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();
@@ -301,6 +305,7 @@ impl Reporter<'_> {
     fn report(&mut self) {
         let RunContext { shared, keys, .. } = self.context;
         let counts = self.node.tap.as_ref().map(|tap| tap.counts()).unwrap_or_default();
+        self.node.agent.programs.drain();
         let report = Report {
             events: shared.recorder.take(),
             entities: shared.recorder.entities.take(),

@@ -39,6 +39,7 @@ impl Network {
                 data: data.into(),
                 dropped: delays.err(),
                 service,
+                headers: None,
             });
         }
         arrivals

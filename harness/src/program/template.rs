@@ -1,0 +1,65 @@
+//! Fills in the placeholders of a text.
+
+use std::ffi::OsString;
+
+use regatta_scenario::model::{NodeFact, Piece, Template};
+use regatta_scenario::random::Random;
+use regatta_text::files;
+
+use crate::behaviour::Setup;
+
+/// The seeds of programs are below this, so that they fit into an integer of any language.
+const SEEDS: u64 = 1 << 31;
+
+/// The text for the process of this setup.
+///
+/// # Errors
+/// A variable is not set, or a folder cannot be found.
+pub(super) fn fill(template: &Template, setup: &Setup) -> Result<OsString, String> {
+    fill_for(&setup.node, template, setup)
+}
+
+fn fill_for(node: &str, template: &Template, setup: &Setup) -> Result<OsString, String> {
+    let mut text = OsString::new();
+    for piece in &template.0 {
+        match piece {
+            Piece::Text(plain) => text.push(plain),
+            Piece::Node(other, fact) => text.push(about(other.as_deref().unwrap_or(node), *fact, setup)?),
+            Piece::Project => {
+                let here = std::env::current_dir()
+                    .map_err(|error| format!("the current folder is gone: {error}"))?;
+                let project = files::project();
+                text.push(if project.as_os_str().is_empty() { here } else { project });
+            }
+            Piece::Seed => {
+                let purpose = format!("program {} {}", setup.label, setup.starts_before);
+                text.push(Random::apart(setup.seed, &purpose).below(SEEDS).to_string());
+            }
+            Piece::Variable(name) => {
+                let missing = || format!("the file needs the environment variable `{name}`; set it");
+                text.push(std::env::var_os(name).ok_or_else(missing)?);
+            }
+            Piece::List(list) => {
+                for (index, node) in list.of.iter().enumerate() {
+                    text.push(if index == 0 { "" } else { &list.join });
+                    text.push(fill_for(node, &list.each, setup)?);
+                }
+            }
+        }
+    }
+    Ok(text)
+}
+
+fn about(node: &str, fact: NodeFact, setup: &Setup) -> Result<OsString, String> {
+    let host = setup.shared.hosts().iter().find(|host| host.name == node);
+    let host = host.ok_or_else(|| format!("the run has no node `{node}`"))?;
+    Ok(match fact {
+        NodeFact::Name => node.into(),
+        NodeFact::Number => host.number.to_string().into(),
+        NodeFact::Ip => host.ip.to_string().into(),
+        NodeFact::Data => {
+            let path = setup.shared.folders.path(node);
+            path.map_err(|error| format!("`{node}` gets no data folder: {error}"))?.into()
+        }
+    })
+}

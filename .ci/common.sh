@@ -40,6 +40,24 @@ enter_own_cluster() {
     cd "$root/examples/own-cluster"
 }
 
+# Goes to a copy of the examples with programs, outside of this workspace. Its folder `bin` has `regatta`, and leads the PATH.
+enter_programs() {
+    need_regatta
+    need /usr/bin/python3 python3
+    programs=$(mktemp -d)
+    trap 'rm -rf "$programs"' EXIT
+    cp -r examples/programs/. "$programs"
+    cd "$programs"
+    install -Ds "$root/target/debug/regatta" bin/regatta
+    chmod -R a+rwX .
+    PATH=$programs/bin:/usr/bin:$PATH
+}
+
+# Runs a command without root.
+as_user() {
+    if [ "$(id -u)" = 0 ]; then HOME=$PWD setpriv --reuid=65534 --regid=65534 --clear-groups "$@"; else "$@"; fi
+}
+
 # With the variables of the caller, which tell rustup where the compiler is, and Cargo how the workspace was built.
 as_root() {
     if [ "$(id -u)" = 0 ]; then "$@"; else sudo -E env "PATH=$PATH" "HOME=$HOME" "$@"; fi

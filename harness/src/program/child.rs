@@ -6,10 +6,12 @@ use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
+use futures_util::future::join;
 use parking_lot::Mutex;
 use regatta_scenario::model::CommandLine;
 use regatta_text::name_text;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -30,13 +32,9 @@ const OUTPUT_WITHIN: Duration = Duration::from_millis(200);
 pub(super) struct Child {
     /// Its first word, for messages.
     pub(super) name: String,
-    pub(super) group: Group,
+    group: Pid,
     process: tokio::process::Child,
 }
-
-/// A command's process, and those that it starts unless they leave.
-#[derive(Clone, Copy)]
-pub(super) struct Group(Pid);
 
 /// The end of a command's output.
 #[derive(Default)]
@@ -68,10 +66,26 @@ impl Child {
             _ => format!("`{name}` cannot be started: {error}"),
         })?;
         let pid = process.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-        Ok(Self { name, group: Group(pid.expect("nothing has waited for it yet")), process })
+        Ok(Self { name, group: pid.expect("nothing has waited for it yet"), process })
     }
 
-    /// Passes on each line of the two outputs, with its line break, until the command has exited.
+    /// Passes on each line of the two outputs, with its line break, until they are closed.
+    pub(super) fn output<O: FnMut(&str), E: FnMut(&str)>(
+        &mut self,
+        on_stdout: O,
+        on_stderr: E,
+    ) -> impl Future<Output = ()> + use<O, E> {
+        let (stdout, stderr) = (self.process.stdout.take(), self.process.stderr.take());
+        join(read(stdout, on_stdout), read(stderr, on_stderr)).map(drop)
+    }
+
+    /// # Errors
+    /// Its status is not known.
+    pub(super) async fn exit(&mut self) -> Result<ExitStatus, String> {
+        self.process.wait().await.map_err(|error| format!("the status of `{}` is lost: {error}", self.name))
+    }
+
+    /// Passes on its [`output`](Self::output) until it has exited.
     ///
     /// # Errors
     /// Its status is not known.
@@ -80,39 +94,29 @@ impl Child {
         on_stdout: impl FnMut(&str),
         on_stderr: impl FnMut(&str),
     ) -> Result<ExitStatus, String> {
-        let (stdout, stderr) = (self.process.stdout.take(), self.process.stderr.take());
-        let mut output = pin!(async { tokio::join!(read(stdout, on_stdout), read(stderr, on_stderr)) });
-        let status = tokio::select! {
-            status = self.process.wait() => {
+        let mut output = pin!(self.output(on_stdout, on_stderr));
+        tokio::select! {
+            status = self.exit() => {
                 let _is_kept_open = timeout(OUTPUT_WITHIN, output).await;
                 status
             }
-            _ = &mut output => self.process.wait().await,
-        };
-        status.map_err(|error| format!("the status of `{}` is lost: {error}", self.name))
+            () = &mut output => self.exit().await,
+        }
     }
 
-    /// Like [`finish`](Self::finish), and writes all output to the node's log.
-    pub(super) async fn finish_logged(self, last: &LastLines, setup: &Setup) -> Result<ExitStatus, String> {
-        let log = |line: &str| {
-            let at = setup.shared.recorder.now().as_secs_f64();
-            let entry = format!("{at:10.6} {}: {}\n", setup.label, line.trim_end());
-            let _harness_is_gone = std::io::stderr().write_all(entry.as_bytes());
-            last.push(line);
-        };
-        self.finish(log, log).await
+    pub(super) fn signal(&self, signal: Signal) {
+        let _ended = kill_process_group(self.group, signal);
+    }
+
+    /// Whether its process, or one that it has started, is still in its group.
+    pub(super) fn has_processes(&self) -> bool {
+        test_kill_process_group(self.group).is_ok()
     }
 }
 
 impl Drop for Child {
     fn drop(&mut self) {
-        self.group.signal(Signal::KILL);
-    }
-}
-
-impl Group {
-    pub(super) fn signal(self, signal: Signal) {
-        let _ended = kill_process_group(self.0, signal);
+        self.signal(Signal::KILL);
     }
 }
 
@@ -123,6 +127,14 @@ impl LastLines {
         if lines.len() > LAST_LINES {
             lines.pop_front();
         }
+    }
+
+    /// Like [`push`](Self::push), and writes the line to the node's log.
+    pub(super) fn log(&self, line: &str, setup: &Setup) {
+        let at = setup.shared.recorder.now().as_secs_f64();
+        let entry = format!("{at:10.6} {}: {}\n", setup.label, line.trim_end());
+        let _harness_is_gone = std::io::stderr().write_all(entry.as_bytes());
+        self.push(line);
     }
 
     /// A message, and below it the lines.

@@ -93,17 +93,29 @@ impl HistoryReader {
             && let Some((bytes, written)) = receive(&self.socket, &mut state.buffer)
         {
             state.last = state.last.max(written.duration_since(started).unwrap_or_default());
-            if !state.has_failed
-                && let Err(why) = self.take(state, bytes)
-            {
-                state.has_failed = true;
-                self.setup.record(SERVICE_FAILED, &format!("`{}` {why}", self.setup.label));
-            }
+            self.take(state, bytes);
+        }
+    }
+
+    /// Records the rest after the client's exit. Its last line may lack the line break.
+    pub(super) fn finish(&self) {
+        self.drain();
+        let state = &mut *self.state.lock();
+        state.buffer[0] = b'\n';
+        self.take(state, 1);
+    }
+
+    fn take(&self, state: &mut State, bytes: usize) {
+        if !state.has_failed
+            && let Err(why) = self.take_lines(state, bytes)
+        {
+            state.has_failed = true;
+            self.setup.record(SERVICE_FAILED, &format!("`{}` {why}", self.setup.label));
         }
     }
 
     /// Records the lines that the write in the buffer completes.
-    fn take(&self, state: &mut State, bytes: usize) -> Result<(), String> {
+    fn take_lines(&self, state: &mut State, bytes: usize) -> Result<(), String> {
         let mut invoked = BTreeSet::new();
         for part in state.buffer[..bytes].split_inclusive(|byte| *byte == b'\n') {
             state.partial.extend(part);

@@ -2,13 +2,15 @@
 
 use std::future::pending;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::FutureExt as _;
+use futures_util::future::{join_all, try_join, try_join_all};
 use parking_lot::Mutex;
 use regatta::{Pid, Runtime};
 use regatta_scenario::model::{Program, StopSignal};
@@ -18,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::child::{Child, LastLines};
 use super::history::HistoryReader;
-use super::probe::{ask, ask_until};
+use super::probe::{NoAnswer, ask, ask_until};
 use super::template::fill;
 use crate::behaviour::{Inbox, Setup};
 use crate::history::SERVICE_FAILED;
@@ -27,6 +29,11 @@ use crate::history::SERVICE_FAILED;
 const PROBE_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two looks at the states. Each may start a command, which costs more than the idle service.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+const LOOK_FOR_END_EVERY: Duration = Duration::from_millis(10);
+/// How long the output is read after the exit. The failure is recorded only then, and a crash of the node must not come first.
+const LAST_LINES_WITHIN: Duration = Duration::from_millis(2);
+const OF_A_CRASH: [i32; 5] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGFPE];
 
 /// The programs of one start of a node.
 #[derive(Default)]
@@ -39,6 +46,14 @@ struct Started {
     last_lines: LastLines,
     /// How it has failed.
     failure: watch::Sender<Option<String>>,
+}
+
+/// How a program has ended without failing.
+enum End {
+    /// It was told to.
+    Stopped,
+    /// It is a client, and has done its work.
+    Finished,
 }
 
 impl NodePrograms {
@@ -95,58 +110,88 @@ impl NodePrograms {
 }
 
 impl Started {
-    async fn run(&self, child: Child, stopping: impl Future<Output = ()>) {
-        let (name, group) = (child.name.clone(), child.group);
+    async fn run(&self, mut child: Child, stopping: impl Future<Output = ()>) {
+        let log = |line: &str| self.last_lines.log(line, &self.setup);
+        let mut output = pin!(child.output(log, log).then(|()| pending::<()>()));
         let mut stopping = pin!(stopping);
-        let mut exit = pin!(async {
-            tokio::select! {
-                status = child.finish_logged(&self.last_lines, &self.setup) => status,
-                never = self.observe() => never,
-            }
-        });
+        let end = tokio::select! {
+            end = self.until_end(&mut child, &mut stopping) => end,
+            () = &mut output => unreachable!("it is pending"),
+            why = self.observe() => Err(why),
+        };
+        let _all_that_is_there = timeout(LAST_LINES_WITHIN, output).await;
 
-        let status = tokio::select! {
-            status = &mut exit => Some(status),
-            () = &mut stopping => None,
-            () = self.clients_rest() => None,
-        };
-        let Some(status) = status else {
-            group.signal(match self.program.stop_signal {
-                StopSignal::Terminate => Signal::TERM,
-                StopSignal::Interrupt => Signal::INT,
-                StopSignal::Quit => Signal::QUIT,
-            });
-            // Many programs end with the signal as their status.
-            let _any_status = exit.await;
-            return;
-        };
-
-        let failure = match status {
-            // A client may finish its work.
-            Ok(status) if status.success() && self.program.prints_history => return stopping.await,
-            Ok(status) if status.success() => {
-                format!("`{name}` has ended by itself; if it goes into the background, keep it from doing so")
+        match end {
+            Ok(End::Stopped) => {}
+            // A step `stop` would otherwise say that its shutdown was not tested.
+            Ok(End::Finished) => stopping.await,
+            Err(why) => {
+                let failure = self.last_lines.below(why);
+                self.setup.record(SERVICE_FAILED, &failure);
+                self.failure.send_replace(Some(failure));
             }
-            Ok(status) => format!("`{name}` has ended with {status}"),
-            Err(why) => why,
-        };
-        let failure = self.last_lines.below(failure);
-        self.setup.record(SERVICE_FAILED, &failure);
-        self.failure.send_replace(Some(failure));
+        }
     }
 
-    /// Follows the program's history and states. It never returns.
-    async fn observe<T>(&self) -> T {
+    /// # Errors
+    /// How the program has failed.
+    async fn until_end(&self, child: &mut Child, stopping: impl Future<Output = ()>) -> Result<End, String> {
+        let status = tokio::select! {
+            biased;
+            status = child.exit() => status?,
+            () = stopping => return self.stop(child).await,
+            () = self.clients_rest() => return self.stop(child).await,
+        };
+
+        let name = &child.name;
+        match &self.history {
+            _ if !status.success() => Err(format!("`{name}` has ended with {status}")),
+            Some(history) => {
+                history.finish();
+                Ok(End::Finished)
+            }
+            None => Err(format!(
+                "`{name}` has ended by itself; if it goes into the background, keep it from doing so"
+            )),
+        }
+    }
+
+    async fn stop(&self, child: &mut Child) -> Result<End, String> {
+        child.signal(match self.program.stop_signal {
+            StopSignal::Terminate => Signal::TERM,
+            StopSignal::Interrupt => Signal::INT,
+            StopSignal::Quit => Signal::QUIT,
+        });
+        // Programs report a clean shutdown with all sorts of codes, or end by the signal itself.
+        let status = child.exit().await?;
+        if status.signal().is_some_and(|signal| OF_A_CRASH.contains(&signal)) {
+            return Err(format!("`{}` has crashed in its shutdown, with {status}", child.name));
+        }
+
+        // A script that has started the service ends before it.
+        while child.has_processes() {
+            sleep(LOOK_FOR_END_EVERY).await;
+        }
+        Ok(End::Stopped)
+    }
+
+    /// Follows the program's history and states. Returns only if a probe cannot be asked at all, with the reason.
+    async fn observe(&self) -> String {
         let states = self.program.states.iter().map(async |(state, probe)| {
             loop {
-                let holds = matches!(timeout(PROBE_WITHIN, ask(probe, &self.setup)).await, Ok(Ok(_)));
-                self.setup.report_state(state, holds);
+                let answer = timeout(PROBE_WITHIN, ask(probe, &self.setup)).await;
+                if let Ok(Err(NoAnswer::Broken(why))) = answer {
+                    return Err::<(), _>(format!("the state `{state}` cannot be probed: {why}"));
+                }
+                self.setup.report_state(state, matches!(answer, Ok(Ok(_))));
                 sleep(LOOK_EVERY).await;
             }
         });
-        let history = self.history.iter().map(HistoryReader::follow);
-        let _: (Vec<()>, _) = tokio::join!(join_all(states), join_all(history));
-        pending().await
+        let history = join_all(self.history.iter().map(HistoryReader::follow)).map(Ok);
+        match try_join(try_join_all(states), history).await {
+            Ok(_) => pending().await,
+            Err(why) => why,
+        }
     }
 
     /// Returns when the program is a client, and the clients have to stop for an audit.
@@ -168,7 +213,7 @@ impl Started {
         tokio::select! {
             Some(failure) = failed => Err(failure),
             answer = ask_until(probe, patience, within, &self.setup) => answer.map(drop).map_err(|why| {
-                self.last_lines.below(format!("`{}` is not ready {why}\nthe end of its output:", self.setup.label))
+                self.last_lines.below(format!("`{}` is not ready, and is given up {why}\nthe end of its output:", self.setup.label))
             }),
         }
     }
@@ -185,7 +230,8 @@ async fn set_up(program: &Program, setup: &Setup) -> Result<(), String> {
     for line in &program.setup {
         let (child, last) = (Child::start(line, Stdio::piped(), setup)?, LastLines::default());
         let name = child.name.clone();
-        let status = child.finish_logged(&last, setup).await?;
+        let log = |line: &str| last.log(line, setup);
+        let status = child.finish(log, log).await?;
         if !status.success() {
             return Err(last.below(format!("its set-up `{name}` has ended with {status}")));
         }

@@ -4,6 +4,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use regatta_scenario::model::{CommandLine, Probe, ProbeKind, RunCommand};
+use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
@@ -17,20 +18,34 @@ const AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// So much of a command's output is its answer.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
+/// Why a probe has not succeeded.
+#[derive(Debug, Error)]
+pub(super) enum NoAnswer {
+    /// That may change.
+    #[error("{0}")]
+    Failed(String),
+    /// It cannot be asked, so that says nothing about the program.
+    #[error("{0}")]
+    Broken(String),
+}
+
 /// Returns the answer.
 ///
 /// # Errors
 /// Why the probe has failed.
-pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, String> {
+pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, NoAnswer> {
     let answer = match &probe.kind {
         ProbeKind::Port(port) => {
             let address = setup.host().port(*port);
-            TcpStream::connect(address).await.map_err(|error| format!("{address}: {error}"))?;
+            TcpStream::connect(address)
+                .await
+                .map_err(|error| NoAnswer::Failed(format!("{address}: {error}")))?;
             String::new()
         }
         ProbeKind::Http { port, path } => {
             let address = setup.host().port(*port);
-            let failed = |why: &dyn std::fmt::Display| format!("GET http://{address}{path}: {why}");
+            let failed =
+                |why: &dyn std::fmt::Display| NoAnswer::Failed(format!("GET http://{address}{path}: {why}"));
             let response = Request::new("GET", path).send(address).await.map_err(|error| failed(&error))?;
             if !(200..300).contains(&response.status()) {
                 return Err(failed(&format!("status {}", response.status())));
@@ -40,14 +55,15 @@ pub(super) async fn ask(probe: &Probe, setup: &Setup) -> Result<String, String> 
         ProbeKind::Command(line) => output(line, setup).await?,
     };
 
-    let wanted = probe.contains.as_ref().map(|text| fill(text, setup)).transpose()?.unwrap_or_default();
-    let wanted = wanted.to_string_lossy();
+    let wanted =
+        probe.contains.as_ref().map(|text| fill(text, setup)).transpose().map_err(NoAnswer::Broken)?;
+    let wanted = wanted.as_deref().unwrap_or_default().to_string_lossy();
     if answer.contains(&*wanted) {
         return Ok(answer);
     }
     let last = LastLines::default();
     answer.lines().for_each(|line| last.push(line));
-    Err(last.below(format!("the answer lacks {wanted:?}")))
+    Err(NoAnswer::Failed(last.below(format!("the answer lacks {wanted:?}"))))
 }
 
 /// Asks until the probe succeeds, each time for at most `patience`, and returns the answer.
@@ -64,15 +80,16 @@ pub(super) async fn ask_until(
     let succeeds = async {
         loop {
             match timeout(patience, ask(probe, setup)).await {
-                Ok(Ok(answer)) => return answer,
-                Ok(Err(why)) => failure = why,
+                Ok(Ok(answer)) => return Ok(answer),
+                Ok(Err(NoAnswer::Broken(why))) => return Err(format!("at once: {why}")),
+                Ok(Err(NoAnswer::Failed(why))) => failure = why,
                 Err(_) => failure = format!("no answer in {} s", patience.as_secs_f64()),
             }
             sleep(AGAIN_AFTER).await;
         }
     };
     let answer = timeout(within, succeeds).await;
-    answer.map_err(|_| format!("after {} s: {failure}", within.as_secs_f64()))
+    answer.map_err(|_| format!("after {} s: {failure}", within.as_secs_f64()))?
 }
 
 /// Does the step `run` on this node, and returns the output without the white space around it.
@@ -81,18 +98,18 @@ pub(super) async fn ask_until(
 /// Why the step has failed.
 pub(crate) async fn run_step(run: &RunCommand, within: Duration, setup: &Setup) -> Result<String, String> {
     let answer = if run.retry {
-        ask_until(&run.probe, within, within, setup).await.map_err(|why| format!("it still fails {why}"))?
+        ask_until(&run.probe, within, within, setup).await.map_err(|why| format!("it is given up {why}"))?
     } else {
         let late = |_| {
             format!("the command was killed after {} s, and may have had an effect", within.as_secs_f64())
         };
-        timeout(within, ask(&run.probe, setup)).await.map_err(late)??
+        timeout(within, ask(&run.probe, setup)).await.map_err(late)?.map_err(|why| why.to_string())?
     };
     Ok(answer.trim().to_owned())
 }
 
-async fn output(line: &CommandLine, setup: &Setup) -> Result<String, String> {
-    let child = Child::start(line, Stdio::piped(), setup)?;
+async fn output(line: &CommandLine, setup: &Setup) -> Result<String, NoAnswer> {
+    let child = Child::start(line, Stdio::piped(), setup).map_err(NoAnswer::Broken)?;
     let name = child.name.clone();
     let (mut answer, last) = (String::new(), LastLines::default());
     let on_stdout = |line: &str| {
@@ -102,13 +119,13 @@ async fn output(line: &CommandLine, setup: &Setup) -> Result<String, String> {
         }
     };
 
-    let status = child.finish(on_stdout, |line| last.push(line)).await?;
+    let status = child.finish(on_stdout, |line| last.push(line)).await.map_err(NoAnswer::Broken)?;
     if !status.success() {
-        Err(last.below(format!("`{name}` has ended with {status}")))
+        Err(NoAnswer::Failed(last.below(format!("`{name}` has ended with {status}"))))
     } else if answer.len() > ANSWER_BYTES_MAX {
-        Err(format!(
-            "`{name}` has succeeded, but printed more than {ANSWER_BYTES_MAX} bytes; let it print less"
-        ))
+        Err(NoAnswer::Broken(format!(
+            "`{name}` has printed more than {ANSWER_BYTES_MAX} bytes; let it print less"
+        )))
     } else {
         Ok(answer)
     }

@@ -117,6 +117,7 @@ fn a_program_that_does_not_run_as_it_should_fails_the_run_with_its_last_words() 
     for (keys, with) in [
         ("command = ['sh', '-c', 'echo no config >&2; exit 7']", &["exit status: 7", "no config"][..]),
         ("command = ['true']\nready = { port = 1 }", &["`true` has ended by itself"]),
+        ("command = ['sleep', '99']\nstates.x = { command = ['no-such-tool'] }", &["cannot be probed"]),
         ("command = ['no-such-program']", &["`no-such-program` is not found"]),
         ("command = ['sleep', '{{env.NO_SUCH_VARIABLE}}']", &["needs the environment variable"]),
         (
@@ -129,6 +130,31 @@ fn a_program_that_does_not_run_as_it_should_fails_the_run_with_its_last_words() 
     ] {
         fails(&(one_program(keys) + waits), with);
     }
+}
+
+#[test]
+fn stop_waits_for_the_service_below_a_script_and_notices_its_crash() {
+    let stop = "ready = { command = ['test', '-e', 'up'] }\n[[step]]\nstop = { node = 'n' }\n";
+    let service = |handler: &str| format!(r#"trap "{handler}" TERM; touch up; while :; do sleep 0.02; done"#);
+
+    let script = format!("sh -c '{}'; :", service("sleep 0.5; touch {{project}}/clean; exit"));
+    let folder = passes(&one_program(&format!("command = ['sh', '-c', '''{script}''']\n{stop}")));
+    assert!(folder.path().join("clean").exists());
+
+    let crashes = service("kill -ABRT $$");
+    fails(
+        &one_program(&format!("command = ['sh', '-c', '{crashes}']\n{stop}")),
+        &["crashed in its shutdown"],
+    );
+}
+
+#[test]
+fn a_program_must_be_ready_again_after_a_crash() {
+    let ready = "ready = { command = ['sh', '-c', 'test $(wc -l <starts) = 1'], within = '1s' }";
+    let program = one_program(&format!("command = ['sh', '-c', 'echo >>starts; sleep 99']\n{ready}"));
+    // Otherwise a probe could come before the second start has written its line.
+    let crash = shell("n", "echo >>starts") + "[[step]]\nfault = { crash = 'n' }";
+    fails(&format!("calm = '1s'\n{program}{crash}"), &["is not ready"]);
 }
 
 #[test]
@@ -158,7 +184,7 @@ fn write_and_read(value: u32) -> String {
         r#"
 about = "x"
 node = [{{ name = "a" }}, {{ name = "b" }}]
-step = [{{ run = {{ on = "b", command = ["test", "-e", "done"], retry = true }} }}]
+step = [{{ run = {{ on = "b", command = ["test", "-e", "done"], retry = true }} }}, {{ sleep = "500ms" }}]
 expect = [{{ id = "it", history = "jepsen" }}]
 
 [[process]]
@@ -171,7 +197,7 @@ ready = {{ command = ["test", "-e", "done"] }}
 [[process]]
 on = "b"
 label = "reader"
-command = ["sh", "-c", "echo 0 :invoke :read nil; echo 0 :ok :read {value}; touch done"]
+command = ["sh", "-c", "echo 0 :invoke :read nil; printf '0 :ok :read {value}'; touch done"]
 history = "jepsen"
 "#
     )

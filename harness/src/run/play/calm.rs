@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::runner::ScenarioRunner;
 use crate::history::{ANSWERS_AGAIN, is_about_answers, outcomes, unanswered};
 use crate::run::session::finding;
-use crate::run::verdict::is_judged;
+use crate::run::verdict::{failed_service, is_judged};
 
 /// How long the end state must hold without a break, unless the file says. A damaged connection may end this late, at its idle
 /// timeout.
@@ -26,6 +26,12 @@ impl ScenarioRunner {
         let session = &self.session;
         if let Err(error) = self.injector.heal_all().await {
             return session.find(finding(Outcome::Internal, "calm", error.message));
+        }
+
+        if let Err(error) = session.cluster.await_restarted().await
+            && failed_service(session).is_none()
+        {
+            return session.find(finding(Outcome::Fail, "calm", error.message));
         }
 
         let begun_ns = session.shared.recorder.now_ns();

@@ -11,7 +11,7 @@ use crate::disk::files::Crash;
 use crate::fault::network::NodeIndex;
 use crate::world::backend::{NodeHandle, NodeLaunch};
 use crate::world::command::NodeCommand;
-use crate::world::error::NodeError;
+use crate::world::error::{Cause, NodeError};
 
 /// A node that runs and has yet to dial.
 struct Started<'a> {
@@ -64,7 +64,20 @@ impl Cluster {
         let probed = started.iter().map(|node| &node.handle).filter(|node| self.has_probes(node));
         let probed: Vec<NodeHandle> = probed.cloned().collect();
         join_all(started.into_iter().map(|started| self.dial_targets(started))).await;
-        try_join_all(probed.iter().map(|node| node.ask::<()>(NodeCommand::Ready))).await.map(drop)
+        await_ready(&probed).await
+    }
+
+    /// Waits until the programs of the nodes that have restarted are ready. The end of a crash has not waited for that.
+    ///
+    /// # Errors
+    /// One is not ready in its time.
+    pub(crate) async fn await_restarted(&self) -> Result<(), NodeError> {
+        let has_restarted =
+            |node: &NodeHandle| self.state.lock().launches[&index_of(&self.context.scenario, &node.name)] > 1;
+        let mut nodes = self.nodes();
+        nodes
+            .retain(|node| self.has_probes(node) && has_restarted(node) && self.unpaused(&node.name).is_ok());
+        await_ready(&nodes).await
     }
 
     fn has_probes(&self, node: &NodeHandle) -> bool {
@@ -206,7 +219,7 @@ impl Cluster {
 
         self.state.lock().builds.insert(name.to_owned(), build);
         if has_run {
-            self.dial_targets(self.launch(name, lock).await?).await;
+            self.finish_starts(vec![self.launch(name, lock).await?]).await?;
         }
         Ok(has_run)
     }
@@ -295,4 +308,13 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+/// A node that a fault ends meanwhile has done nothing wrong. One that ends by itself is named by the verdict.
+async fn await_ready(nodes: &[NodeHandle]) -> Result<(), NodeError> {
+    let ready = nodes.iter().map(async |node| match node.ask::<()>(NodeCommand::Ready).await {
+        Err(error) if error.cause == Cause::Gone => Ok(()),
+        ready => ready,
+    });
+    try_join_all(ready).await.map(drop)
 }

@@ -1,19 +1,20 @@
 //! The folder of a run, with the nodes' data and their list of hosts. A harness that is killed leaves it to the next run.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-
-use tempfile::TempDir;
 
 const PREFIX: &str = "regatta-nodes-";
 /// Written once the lock is held, so that no run removes a folder that is just being made.
 const HOSTS: &str = "hosts";
+const DATA: &str = "data";
+/// The files of a scenario may hold secrets.
+const ONLY_THE_OWNER: u32 = 0o700;
 
 /// It is removed when it is dropped.
 pub(super) struct RunFolder {
-    folder: TempDir,
+    path: PathBuf,
     /// Says that the run lives. The kernel releases it.
     _lock: File,
 }
@@ -28,20 +29,29 @@ impl RunFolder {
             }
         }
 
-        let folder = tempfile::Builder::new().prefix(PREFIX).tempdir()?;
+        let folder = tempfile::Builder::new()
+            .prefix(PREFIX)
+            .permissions(Permissions::from_mode(ONLY_THE_OWNER))
+            .tempdir()?;
         let lock = File::open(folder.path())?;
         lock.lock()?;
         fs::write(folder.path().join(HOSTS), hosts)?;
-        Ok(Self { folder, _lock: lock })
+        Ok(Self { path: folder.keep(), _lock: lock })
     }
 
     pub(super) fn hosts(&self) -> PathBuf {
-        self.folder.path().join(HOSTS)
+        self.path.join(HOSTS)
     }
 
     /// The folder that holds the data folders of the nodes.
     pub(super) fn data(&self) -> PathBuf {
-        self.folder.path().join("data")
+        self.path.join(DATA)
+    }
+}
+
+impl Drop for RunFolder {
+    fn drop(&mut self) {
+        let _left_to_the_next_run = remove(&self.path);
     }
 }
 
@@ -50,7 +60,25 @@ fn remove_if_left(folder: &Path) -> io::Result<()> {
     if about.is_dir() && about.uid() == rustix::process::geteuid().as_raw() && folder.join(HOSTS).is_file() {
         let lock = File::open(folder)?;
         lock.try_lock()?;
-        fs::remove_dir_all(folder)?;
+        remove(folder)?;
     }
     Ok(())
+}
+
+/// Removes the data first, so that the folder stays recognisable if this is interrupted.
+fn remove(folder: &Path) -> io::Result<()> {
+    let data = folder.join(DATA);
+    if data.exists() && fs::remove_dir_all(&data).is_err() {
+        make_writable(&data)?;
+        fs::remove_dir_all(&data)?;
+    }
+    fs::remove_dir_all(folder)
+}
+
+/// Some programs protect their folders from writes, as Go does with its modules.
+fn make_writable(folder: &Path) -> io::Result<()> {
+    fs::set_permissions(folder, Permissions::from_mode(ONLY_THE_OWNER))?;
+    let entries = fs::read_dir(folder)?.flatten();
+    let mut folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    folders.try_for_each(|entry| make_writable(&entry.path()))
 }

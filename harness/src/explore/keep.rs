@@ -173,6 +173,9 @@ impl Case<'_> {
         let wanted = gist(&self.discovery.finding);
         let further = (1..REPEATS).take_while(|_| !self.options.is_stopped()).map(|_| run());
         let (mut runs, mut returns, mut kept) = (0, 0, self.example.report.clone());
+        // Its source has none of the added faults.
+        kept.iter_mut()
+            .for_each(|report| self.file.clone_into(&mut Arc::make_mut(&mut report.scenario).file));
         for report in
             [first.clone()].into_iter().chain(further).filter(|it| it.outcome != Outcome::Interrupted)
         {
@@ -184,8 +187,8 @@ impl Case<'_> {
         }
 
         let count = format!("it came back in {returns} of {} of its file", plural(runs, "run"));
-        let notes: Vec<String> = [count].into_iter().chain(self.discovery.note.take()).collect();
-        self.discovery.note = Some(notes.join("; "));
+        let notes = (runs > 0).then_some(count).into_iter().chain(self.discovery.note.take());
+        self.discovery.note = notes.reduce(|first, second| format!("{first}; {second}"));
         kept.unwrap_or(first)
     }
 

@@ -10,18 +10,33 @@ const OWN_PID: u32 = 2;
 const STOPPED_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_micros(200);
 
-/// Stops every other process of the node's namespace, and waits for that. Does nothing outside such a namespace.
-pub(crate) fn freeze_all() {
-    if std::process::id() != OWN_PID || std::os::unix::process::parent_id() != 1 {
-        return;
-    }
-    // SAFETY: a plain system call. It reaches the processes of this namespace, except the first and the caller.
-    unsafe { libc::kill(-1, libc::SIGSTOP) };
+/// Every other process of the node's namespace is stopped, until this is dropped.
+pub(crate) struct Frozen(());
 
-    let begun = Instant::now();
-    while has_running_thread() && begun.elapsed() < STOPPED_WITHIN {
-        std::thread::sleep(LOOK_EVERY);
+impl Frozen {
+    /// Stops them, and waits for that.
+    pub(crate) fn new() -> Self {
+        let begun = Instant::now();
+        let is_sent = signal_all(libc::SIGSTOP);
+        while is_sent && has_running_thread() && begun.elapsed() < STOPPED_WITHIN {
+            std::thread::sleep(LOOK_EVERY);
+        }
+        Self(())
     }
+}
+
+impl Drop for Frozen {
+    /// A busy node may hear of a pause only when the harness has ended it already.
+    fn drop(&mut self) {
+        signal_all(libc::SIGCONT);
+    }
+}
+
+/// Outside of a node's namespace, this would reach all processes of the user. So it does nothing there, and returns `false`.
+fn signal_all(signal: i32) -> bool {
+    let is_node = std::process::id() == OWN_PID && std::os::unix::process::parent_id() == 1;
+    // SAFETY: a plain system call. It reaches the processes of this namespace, except the first and the caller.
+    is_node && unsafe { libc::kill(-1, signal) } == 0
 }
 
 fn has_running_thread() -> bool {

@@ -16,6 +16,6 @@ mod life;
 mod probe;
 mod template;
 
-pub(crate) use freeze::freeze_all;
+pub(crate) use freeze::Frozen;
 pub(crate) use life::NodePrograms;
 pub(crate) use probe::run_step;

@@ -112,6 +112,16 @@ stop_signal = "INT"
 }
 
 #[test]
+fn a_node_goes_on_after_pauses_that_overlap() {
+    let steps =
+        "[[step]]\nfault = { pause = 'n' }\n[[step]]\nfault = { pause = 'n' }\n[[step]]\nheal = 'all'\n";
+    passes(&(one_program("command = ['sleep', '99']") + steps + &shell("n", "true")));
+    passes(&format!(
+        "about = 'x'\nworlds = ['process']\nnode = [{{ name = 'n' }}]\n{steps}[[step]]\nbarrier = true"
+    ));
+}
+
+#[test]
 fn a_program_that_does_not_run_as_it_should_fails_the_run_with_its_last_words() {
     let waits = "[[step]]\nsleep = '2s'";
     for (keys, with) in [

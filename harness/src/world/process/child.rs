@@ -364,7 +364,10 @@ impl NodeControl for ChildProcess {
 
     fn pause(self: Arc<Self>, paused: bool) -> Boxed<()> {
         Box::pin(async move {
-            self.state.lock().paused = paused;
+            // A second `Hold` would hold the node again when it goes on, and for ever.
+            if std::mem::replace(&mut self.state.lock().paused, paused) == paused {
+                return;
+            }
             if paused {
                 self.hold().await;
                 self.enclosure.signal(Signal::STOP).await;

@@ -32,7 +32,7 @@ use crate::fault::socket::Tap;
 use crate::history::{Recorder, enter_for_good, subscriber};
 use crate::instrument::ThreadObserver;
 use crate::platform;
-use crate::program::freeze_all;
+use crate::program::Frozen;
 use crate::world::backend::NodeLaunch;
 use crate::world::busy;
 use crate::world::command::{NodeCommand, NodeReply, reply};
@@ -259,9 +259,7 @@ async fn serve(
                 ToNode::Registry(entries) => context.shared.registry.import(&entries),
                 ToNode::Tally { label, counts } => context.shared.tallies.mirror(&label, counts),
                 ToNode::Hold { number } => {
-                    if context.settings.in_namespaces {
-                        freeze_all();
-                    }
+                    let _frozen = context.settings.in_namespaces.then(Frozen::new);
                     reporter.reply(number, reply(()));
                     // This is the node's only thread: nothing of it runs until the harness continues it.
                     let _ended = resumed.recv();

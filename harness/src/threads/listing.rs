@@ -103,7 +103,7 @@ fn frames(backtrace: &str) -> Vec<String> {
             match frames.last_mut().filter(|_| is_shown) {
                 Some(_) if is_hidden => drop(frames.pop()),
                 Some(frame) => {
-                    _ = write!(frame, " at {}", place.rsplit_once(':').map_or(place, |(line, _)| line))
+                    _ = write!(frame, " at {}", place.rsplit_once(':').map_or(place, |(line, _)| line));
                 }
                 None => {}
             }

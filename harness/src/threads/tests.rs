@@ -66,7 +66,8 @@ fn threads_that_never_rest_let_time_pass() {
     for why in [Some(Interruption::Yielded), Some(Interruption::Exhausted), None] {
         let scheduler = &mut Scheduler::new(Random::new(1));
         let group = scheduler.add_group(Preemption::at_wakes());
-        [(); 2].map(|()| scheduler.add_thread(group));
+        scheduler.add_thread(group);
+        scheduler.add_thread(group);
 
         let mut turns_at = |now_ns| {
             scheduler.advance_to(now_ns);

@@ -107,7 +107,7 @@ impl Machine {
     /// One that has ended keeps its time, and has no memory.
     pub(super) fn usage(&self) -> Usage {
         let runs = self.links.lock().is_some();
-        let now = runs.then(|| usage::below(self.waiter, self.has_own_work)).unwrap_or_default();
+        let now = if runs { usage::below(self.waiter, self.has_own_work) } else { Usage::default() };
         // The time of a process is gone once the node has waited for it.
         let mut time = self.time.lock();
         *time = now.time.max(*time);

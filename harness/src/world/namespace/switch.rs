@@ -125,7 +125,7 @@ impl Switch {
     fn run(&self) {
         platform::wake_early();
         while let Some((ports, pause)) = self.deliver_what_is_due() {
-            let sockets = ports.iter().map(|(_, port)| &**port).chain([&self.wake]);
+            let sockets = ports.values().map(|port| &**port).chain([&self.wake]);
             let mut events: Vec<_> = sockets.map(|socket| PollFd::new(socket, PollFlags::IN)).collect();
             let _interrupted =
                 poll(&mut events, pause.and_then(|pause| Timespec::try_from(pause).ok()).as_ref());
@@ -147,7 +147,7 @@ impl Switch {
     }
 
     /// Returns the ports, and the time until the next frame is due; `None` if the run is over.
-    fn deliver_what_is_due(&self) -> Option<(Vec<(NodeIndex, Port)>, Option<Duration>)> {
+    fn deliver_what_is_due(&self) -> Option<(BTreeMap<NodeIndex, Port>, Option<Duration>)> {
         let mut state = self.state.lock();
         let now = state.started.elapsed();
         while let Some(first) = state.delayed.first_entry().filter(|first| first.key().0 <= now) {
@@ -158,7 +158,7 @@ impl Switch {
 
         let pause =
             state.delayed.first_key_value().map(|((due, _), _)| due.saturating_sub(state.started.elapsed()));
-        (!state.is_over).then(|| (state.ports.clone().into_iter().collect(), pause))
+        (!state.is_over).then(|| (state.ports.clone(), pause))
     }
 }
 

@@ -353,5 +353,5 @@ async fn joiner(_: regatta_harness::behaviour::Inbox, setup: Setup) {
         }
     });
     let _worker = JoinsAtEnd(Some(worker), ends);
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }

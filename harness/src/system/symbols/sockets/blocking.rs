@@ -98,8 +98,8 @@ pub(super) fn transfer(
 /// Each part can be read.
 #[inline]
 pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: AddressIn) -> Answer {
-    // SAFETY: as the caller says.
     let send = |parts: &[iovec]| {
+        // SAFETY: as the caller says.
         transfer(number, Direction::Out, flags, |call| unsafe {
             call.send(number, parts, flags, to).or_else(|| call.send_to_pipe(number, parts, flags))
         })
@@ -113,8 +113,8 @@ pub(super) unsafe fn send(number: c_int, parts: &[iovec], flags: c_int, to: Addr
 /// Each part can be written.
 #[inline]
 pub(super) unsafe fn receive(number: c_int, parts: &[iovec], flags: c_int, from: AddressOut) -> Answer {
-    // SAFETY: as the caller says.
     let receive = |parts: &[iovec]| {
+        // SAFETY: as the caller says.
         transfer(number, Direction::In, flags, |call| unsafe { call.receive(number, parts, flags, from) })
     };
     let first = receive(parts);

@@ -105,6 +105,8 @@ pub(crate) async fn run_step(run: &RunCommand, within: Duration, setup: &Setup) 
         };
         timeout(within, ask(&run.probe, setup)).await.map_err(late)?.map_err(|why| why.to_string())?
     };
+    let last = LastLines::default();
+    answer.lines().for_each(|line| last.log(line, setup));
     Ok(answer.trim().to_owned())
 }
 

@@ -74,7 +74,7 @@ fn a_path_that_is_not_there_and_a_wrong_flag_are_usage_errors() {
 fn the_reference_names_every_key_word_behaviour_and_field() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let page = |name| std::fs::read_to_string(docs.join(name)).expect("the reference is there");
-    let text = page("SCENARIOS.md") + &page("CONDITIONS.md");
+    let text = page("SCENARIOS.md") + &page("CONDITIONS.md") + &page("PROGRAMS.md");
     let variables = ["nodes", "names", "received", "steps", "downs", "faults", "loads"];
     let fields = variables.iter().flat_map(|variable| regatta_scenario::condition::fields(variable));
     let mut words: BTreeSet<String> = fields.chain(scenario::behaviours()).map(str::to_owned).collect();

@@ -267,6 +267,9 @@ std::arch::global_asm!(
 static mut POINTS: u64 = 0;
 
 fn main() {
+    if std::env::args().any(|argument| argument == "describe") {
+        return println!("{}", include_str!("info.json"));
+    }
     let points = || unsafe { (&raw const POINTS).read_volatile() };
     let passes = |work: fn(u64)| {
         let before = points();

@@ -36,6 +36,7 @@ impl RunFolder {
         let lock = File::open(folder.path())?;
         lock.lock()?;
         fs::write(folder.path().join(HOSTS), hosts)?;
+        fs::create_dir(folder.path().join(DATA))?;
         Ok(Self { path: folder.keep(), _lock: lock })
     }
 

@@ -1,6 +1,7 @@
 //! The backend `process`: starts the processes, and knows all of them.
 
 use std::collections::BTreeMap;
+use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +69,10 @@ impl ProcessBackend {
     async fn start(&self, launch: NodeLaunch, identity: Identity) -> Result<NodeHandle, StartError> {
         let context = &self.context;
         let name = context.scenario.nodes[launch.index].name.clone();
-        let folder = tempfile::Builder::new().prefix("regatta-").tempdir()?;
+        // The next run removes what a killed harness has left in the folder of a run in namespaces.
+        let place =
+            if context.settings.in_namespaces { context.shared.folders.root()? } else { env::temp_dir() };
+        let folder = tempfile::Builder::new().prefix("regatta-").tempdir_in(place)?;
         identity.save(folder.path())?;
         let launched = self.launcher.start(launch, self.programs.of(launch.build), folder.path()).await?;
         let (child, started) = {

@@ -12,8 +12,13 @@ use std::env;
 use std::time::Duration;
 
 use deadpool_postgres::{Manager, Pool};
+use mimalloc::MiMalloc;
 use tokio::net::TcpListener;
 use tokio_postgres::NoTls;
+
+/// The allocator of the template, so that neither shop has an advantage.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Of each node.
 const CONNECTIONS: usize = 8;

@@ -1,5 +1,7 @@
 //! The tables of the comparison of the shops, from `results/shop.json`.
 
+use std::collections::BTreeMap;
+
 use regatta_benches::{Ratio, geometric_mean};
 use serde::Deserialize;
 use serde_json::Value;
@@ -13,6 +15,9 @@ pub(crate) struct Shops {
     pub(crate) rounds: usize,
     seconds: u64,
     in_flight: u64,
+    /// The orders a second of the light load, by delay. A run in the format `regatta.shop/1` has no such load.
+    #[serde(default)]
+    light_rates: BTreeMap<u64, u64>,
     trials: Vec<Trial>,
 }
 
@@ -43,6 +48,28 @@ const MEASURES: [Measure; 6] = [
     Measure { title: "the part of that in PostgreSQL", pointers: &["/uniform/postgres_us"], is_rate: false },
 ];
 
+const LIGHT_MEASURES: [Measure; 3] = [
+    Measure { title: "a whole order, light load, p99", pointers: &["/light/p99_us"], is_rate: false },
+    Measure {
+        title: "processor time of an order, light load",
+        pointers: &["/light/nodes_us", "/light/postgres_us"],
+        is_rate: false,
+    },
+    Measure { title: "the part of that in PostgreSQL", pointers: &["/light/postgres_us"], is_rate: false },
+];
+
+/// A row of counts. Counts repeat, so the row shows the highest count of any trial and node, and no interval.
+struct Count {
+    title: &'static str,
+    pointer: &'static str,
+}
+
+const COUNTS: [Count; 3] = [
+    Count { title: "statements a second of three idle nodes", pointer: "/idle/statements_per_s" },
+    Count { title: "connections of a node, idle", pointer: "/idle/connections" },
+    Count { title: "connections of a node, saturated", pointer: "/uniform/connections" },
+];
+
 impl Shops {
     pub(crate) fn stored() -> Self {
         serde_json::from_str(&crate::read("results/shop.json")).expect("scripts/compare-shop has written it")
@@ -55,14 +82,29 @@ impl Shops {
             "shop-method" => Some(format!(
                 "{rounds} rounds, each rate over {seconds} s with {in_flight} orders under way, on {machine}, with PostgreSQL {postgres}.\n"
             )),
-            "shop-near" => Some(self.table(0, &MEASURES)),
-            "shop-far" => Some(self.table(1, &MEASURES)),
+            "shop-near" => Some(self.full_table(0)),
+            "shop-far" => Some(self.full_table(1)),
             "shop-headline" => Some(self.table(1, &MEASURES[..4])),
             _ => None,
         }
     }
 
+    /// With the light load and the counts, as far as the run has them at this delay.
+    fn full_table(&self, delay_ms: u64) -> String {
+        let table = self.table(delay_ms, &MEASURES);
+        let Some(rate) = self.light_rates.get(&delay_ms) else { return table };
+
+        let light = self.rows(delay_ms, &LIGHT_MEASURES);
+        let counts: String = COUNTS.iter().filter_map(|count| self.count_row(delay_ms, count)).collect();
+        format!("{table}{light}{counts}\nThe light load is {rate} orders a second for each shop.\n")
+    }
+
     fn table(&self, delay_ms: u64, measures: &[Measure]) -> String {
+        let rows = self.rows(delay_ms, measures);
+        format!("|  | Regatta | by hand | by hand, in batches |\n|---|---:|---:|---:|\n{rows}")
+    }
+
+    fn rows(&self, delay_ms: u64, measures: &[Measure]) -> String {
         let row = |measure: &Measure| {
             let ours = self.figures("template", delay_ms, measure);
             let [plain, batched] = ["by-hand", "in-batches"].map(|shop| {
@@ -71,8 +113,20 @@ impl Shops {
             });
             format!("| {} | {} | {plain} | {batched} |\n", measure.title, measure.mean(&ours))
         };
-        let rows: String = measures.iter().map(row).collect();
-        format!("|  | Regatta | by hand | by hand, in batches |\n|---|---:|---:|---:|\n{rows}")
+        measures.iter().map(row).collect()
+    }
+
+    /// `None` if no trial at this delay has the count.
+    fn count_row(&self, delay_ms: u64, count: &Count) -> Option<String> {
+        let highest = |shop: &str| {
+            let trials = self.trials.iter().filter(|trial| trial.shop == shop && trial.delay_ms == delay_ms);
+            let figures = trials.filter_map(|trial| trial.figures.pointer(count.pointer));
+            figures.flat_map(numbers).reduce(f64::max)
+        };
+        let ours = highest("template")?;
+        let plain = highest("by-hand")?;
+        let batched = highest("in-batches")?;
+        Some(format!("| {} | {ours:.0} | {plain:.0} | {batched:.0} |\n", count.title))
     }
 
     /// One for each round.
@@ -93,6 +147,14 @@ impl Measure {
         } else {
             format!("{} ms", short(mean / 1e3))
         }
+    }
+}
+
+/// A figure is one number, or a list with a number for each node.
+fn numbers(figure: &Value) -> Vec<f64> {
+    match figure {
+        Value::Array(of_nodes) => of_nodes.iter().flat_map(numbers).collect(),
+        _ => vec![figure.as_f64().expect("a count")],
     }
 }
 

@@ -11,14 +11,15 @@ use regatta_scenario::{World, load_str};
 use serde_json::json;
 
 use crate::nodes::{Nodes, Receipts};
+use crate::open::{self, Schedule, Times};
 
 /// Each has one order at a time, so there are several times as many as orders are under way.
 pub const CUSTOMERS: u64 = 4_000;
 pub const ITEMS: u64 = 1_000;
 /// The pieces of each item and the coins of each customer, which no trial uses up.
-const PLENTY: u32 = 1_000_000_000;
+pub const PLENTY: u32 = 1_000_000_000;
 
-/// Runs one load against the nodes. `request` is a function below, and `keys` are further keys of the load.
+/// Runs one closed load against the nodes. `request` is a function below, and `keys` are further keys of the load.
 pub fn load(nodes: &Nodes, id: &str, request: &str, keys: &str) -> Result<Figures> {
     let (fronts, receipts) = (nodes.fronts.clone(), nodes.receipts.clone());
     let connect = move |setup: &Setup| Shop {
@@ -27,14 +28,26 @@ pub fn load(nodes: &Nodes, id: &str, request: &str, keys: &str) -> Result<Figure
         load: setup.label.as_str().into(),
     };
     let mut behaviours = Behaviours::default();
-    behaviours.add_request("supply", connect.clone(), Shop::supply);
-    behaviours.add_request("add", connect.clone(), Shop::add);
-    behaviours.add_request("checkout", connect.clone(), Shop::checkout);
-    behaviours.add_request("order", connect, Shop::order);
+    behaviours.add_request("supply", connect.clone(), |shop, request| shop.supply(request.into()));
+    behaviours.add_request("add", connect.clone(), |shop, request| shop.add(request.into()));
+    behaviours.add_request("checkout", connect.clone(), |shop, request| shop.checkout(request.into()));
+    behaviours.add_request("order", connect, |shop, request| shop.order(request.into()));
+    run_load(behaviours, id, request, keys)
+}
 
+/// Runs an open load of orders with uniform keys.
+pub fn order_openly(nodes: &Nodes, id: &str, schedule: &Schedule) -> Result<Times> {
+    let shop =
+        Shop { fronts: Pool::new(nodes.fronts.clone()), receipts: nodes.receipts.clone(), load: id.into() };
+    open::run(schedule, |number, key| shop.clone().order(Turn { number, key }))
+}
+
+/// Runs one closed load of a function in `behaviours`, and fails if a request is lost.
+pub fn run_load(behaviours: Behaviours, id: &str, request: &str, keys: &str) -> Result<Figures> {
+    // Each request has a timeout of its own, so that of the scenario only has to outlast the longest load.
     let text = format!(
         r#"about = "One load of the comparison."
-        timeout = "5min"
+        timeout = "1440min"
         node = [{{ name = "customers", cluster = false }}]
         step = [{{ load = "{id}" }}]
         load = [{{ id = "{id}", from = "customers", request = "{request}", model = "closed", {keys} }}]"#
@@ -49,6 +62,21 @@ pub fn load(nodes: &Nodes, id: &str, request: &str, keys: &str) -> Result<Figure
     Ok(figures)
 }
 
+/// One request of a load.
+#[derive(Clone, Copy)]
+struct Turn {
+    /// It is unique in the load, and decides the customer.
+    number: u64,
+    /// It decides the item.
+    key: u64,
+}
+
+impl From<LoadRequest> for Turn {
+    fn from(request: LoadRequest) -> Self {
+        Self { number: request.number, key: request.key }
+    }
+}
+
 #[derive(Clone)]
 struct Shop {
     fronts: Pool,
@@ -59,7 +87,7 @@ struct Shop {
 
 impl Shop {
     /// Fills the wallets, and then the stock.
-    async fn supply(self, request: LoadRequest) -> Result<()> {
+    async fn supply(self, request: Turn) -> Result<()> {
         let post = match request.number.checked_sub(CUSTOMERS) {
             None => Request::new("POST", format!("/wallets/{}", customer(request)))
                 .json(&json!({ "coins": PLENTY })),
@@ -70,25 +98,25 @@ impl Shop {
         self.send(post, "supply", request).await
     }
 
-    async fn add(self, request: LoadRequest) -> Result<()> {
+    async fn add(self, request: Turn) -> Result<()> {
         let post = Request::new("POST", format!("/carts/{}", customer(request)));
         self.send(post.json(&json!({ "item": format!("item-{}", request.key) })), "add", request).await
     }
 
     /// Ends when the receipt has been sent.
-    async fn checkout(self, request: LoadRequest) -> Result<()> {
+    async fn checkout(self, request: Turn) -> Result<()> {
         let receipt = self.receipts.next_for(customer(request));
         let post = Request::new("POST", format!("/carts/{}/checkout", customer(request)));
         self.send(post, "checkout", request).await?;
         Ok(receipt.await?)
     }
 
-    async fn order(self, request: LoadRequest) -> Result<()> {
+    async fn order(self, request: Turn) -> Result<()> {
         self.clone().add(request).await?;
         self.checkout(request).await
     }
 
-    async fn send(&self, post: Request, step: &str, request: LoadRequest) -> Result<()> {
+    async fn send(&self, post: Request, step: &str, request: Turn) -> Result<()> {
         let key = format!("{}-{step}-{}", self.load, request.number);
         let answer = self.fronts.send(&post.header("Idempotency-Key", key)).await?;
         ensure!(answer.status < 300, "status {} to `{step}`", answer.status);
@@ -96,6 +124,6 @@ impl Shop {
     }
 }
 
-fn customer(request: LoadRequest) -> String {
+fn customer(request: Turn) -> String {
     format!("customer-{}", request.number % CUSTOMERS)
 }

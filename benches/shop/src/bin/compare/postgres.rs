@@ -1,6 +1,7 @@
 //! A PostgreSQL of this run, on loopback, with its default settings.
 
 use std::fs;
+use std::io::{BufWriter, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
@@ -71,6 +72,31 @@ impl Postgres {
         let output = psql.args(["-XAt", "-c", statement]).arg(url(self.address, database)).output()?;
         ensure!(output.status.success(), "{statement}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    }
+
+    /// Inserts rows, which are in the text format of `COPY`. `target` is a table with its columns.
+    pub fn copy(
+        &self,
+        database: &str,
+        target: &str,
+        mut rows: impl Iterator<Item = String>,
+    ) -> anyhow::Result<()> {
+        let mut psql = Command::new(program("psql"));
+        psql.args(["-Xq", "-c", &format!("COPY {target} FROM STDIN")]).arg(url(self.address, database));
+        let mut psql = psql.stdin(Stdio::piped()).spawn()?;
+
+        let mut input = BufWriter::new(psql.stdin.take().expect("it is piped"));
+        let written = rows.try_for_each(|row| writeln!(input, "{row}")).and_then(|()| input.flush());
+        drop(input);
+        ensure!(psql.wait()?.success(), "cannot copy rows into {target}");
+        Ok(written?)
+    }
+
+    /// The name of the table that lists the orders.
+    pub fn list_of_orders(&self, database: &str) -> anyhow::Result<String> {
+        // The template's projection has a new table each time that it is built.
+        let newest = "SELECT relname FROM pg_class WHERE relkind = 'r' AND relname LIKE '%orders%' ORDER BY oid DESC LIMIT 1";
+        self.ask(database, newest)
     }
 }
 

@@ -55,10 +55,10 @@ struct Options {
     /// Run fewer and shorter rounds, in less than two minutes.
     #[arg(long)]
     quick: bool,
-    /// Measure what docs/PERFORMANCE.md shows besides the headline, with Regatta as the base.
+    /// Measure the other systems on plain loopback and at 100 Mbit/s, with Regatta as the base.
     #[arg(long, conflicts_with_all = ["systems", "base", "connections", "layouts", "measures"])]
     published: bool,
-    /// Measure what the README shows: UDP and TCP at MTU 1,500, with Regatta over UDP as the base.
+    /// Measure what docs/PERFORMANCE.md shows: UDP and TCP at MTU 1,500, with Regatta over UDP as the base.
     #[arg(long, conflicts_with_all = ["published", "systems", "base", "connections", "layouts", "measures"])]
     headline: bool,
     /// Write the result as JSON; `-` is the standard output, and the table then goes to standard error.

@@ -28,7 +28,7 @@ impl Plan {
         }
     }
 
-    /// What `docs/PERFORMANCE.md` shows besides the [headline](Self::headline).
+    /// The wide comparison on plain loopback, and the systems with mutual TLS beside a flood at 100 Mbit/s.
     ///
     /// # Errors
     /// A system is not in this build, or not installed.

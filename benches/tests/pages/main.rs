@@ -10,7 +10,7 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::run::{ETHERNET, Failure, LOOPBACK, REGATTA, Run, SHAPED};
+use crate::run::{ETHERNET, Run};
 use crate::shop::Shops;
 
 fn path(in_project: &str) -> PathBuf {
@@ -62,40 +62,23 @@ fn the_chart_shows_the_stored_run() {
 }
 
 #[test]
-fn the_stored_run_has_ten_complete_rounds_of_the_peers_and_no_other_is_kept() {
-    let run = Run::stored();
-    assert!(run.rounds >= 10, "the stored run has {} rounds. Run scripts/compare", run.rounds);
-    for Failure { system } in &run.failures {
-        assert!(
-            system != REGATTA && tables::PEERS.iter().all(|(peer, _)| peer != system),
-            "a trial of {system} failed"
-        );
-    }
-
-    for setting in [LOOPBACK, SHAPED] {
+fn the_stored_run_has_ten_complete_rounds_of_both_paths() {
+    for run in [Run::stored(), Run::over_tcp()] {
+        assert!(run.rounds >= 10 && run.failures.is_empty(), "run scripts/compare headline");
         for (peer, _) in tables::PEERS {
-            for (measure, _) in tables::BUSY {
-                assert!(
-                    run.compare(setting, peer, measure).is_some(),
-                    "{peer} has no {measure} in {}",
-                    setting.0
-                );
+            for (measure, _) in tables::FLOOD_RATES {
+                assert!(run.compare(ETHERNET, peer, measure).is_some(), "{peer} has no {measure}");
             }
         }
-    }
-
-    let files = fs::read_dir(path("results/peers")).expect("the folder is there");
-    let mut names: Vec<_> = files.map(|file| file.expect("it is listed").file_name()).collect();
-    names.sort();
-    assert_eq!(names, ["cluster.json", "headline.json", "local.json"]);
-}
-
-#[test]
-fn the_headline_has_ten_complete_rounds_of_both_paths() {
-    for run in [Run::headline(), Run::over_tcp()] {
-        assert!(run.rounds >= 10 && run.failures.is_empty(), "run scripts/compare headline");
         for (measure, _) in tables::HEADLINE {
             assert!(run.compare(ETHERNET, "zenoh-tls", measure).is_some(), "there is no {measure}");
         }
     }
+}
+
+#[test]
+fn no_other_run_of_the_peers_is_kept() {
+    let files = fs::read_dir(path("results/peers")).expect("the folder is there");
+    let names: Vec<_> = files.map(|file| file.expect("it is listed").file_name()).collect();
+    assert_eq!(names, ["headline.json"]);
 }

@@ -2,31 +2,26 @@
 
 use regatta_benches::{Ratio, geometric_mean};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::read;
 
 pub(crate) const REGATTA: &str = "regatta";
 pub(crate) const REGATTA_TCP: &str = "regatta-tcp";
 
-/// Where the nodes run, and how many connections the near one has.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) struct Setting(pub(crate) &'static str, pub(crate) u32);
-
-pub(crate) const LOOPBACK: Setting = Setting("two-processes", 1);
-pub(crate) const ETHERNET: Setting = Setting("two-processes-mtu1500", 1);
-pub(crate) const SHAPED: Setting = Setting("two-processes-shaped", 1);
-pub(crate) const DISTANT: Setting = Setting("two-processes-distant", 1);
-pub(crate) const LOSSY: Setting = Setting("two-processes-lossy", 1);
-pub(crate) const MANY: Setting = Setting("two-processes", 32);
-/// Within one runtime.
-pub(crate) const LOCAL: Setting = Setting("", 0);
+// The layouts, which say where the nodes run.
+pub(crate) const ETHERNET: &str = "two-processes-mtu1500";
+pub(crate) const SHAPED: &str = "two-processes-shaped";
+pub(crate) const DISTANT: &str = "two-processes-distant";
+pub(crate) const LOSSY: &str = "two-processes-lossy";
 
 #[derive(Deserialize)]
 pub(crate) struct Run {
     pub(crate) rounds: usize,
     pub(crate) window_ms: u64,
     pub(crate) machine: Machine,
-    pub(crate) failures: Vec<Failure>,
+    /// The trials without a figure.
+    pub(crate) failures: Vec<IgnoredAny>,
     rows: Vec<Row>,
     extra: Vec<Row>,
 }
@@ -42,29 +37,14 @@ pub(crate) struct Machine {
     pub(crate) crates: Vec<String>,
 }
 
-/// A trial without a figure.
-#[derive(Deserialize)]
-pub(crate) struct Failure {
-    pub(crate) system: String,
-}
-
-#[derive(Deserialize)]
-struct Local {
-    rows: Vec<Row>,
-}
-
 /// A measure of one system.
 #[derive(Deserialize)]
-pub(crate) struct Row {
+struct Row {
     system: String,
-    #[serde(default)]
     layout: String,
-    #[serde(default)]
-    connections: u32,
-    #[serde(alias = "probe")]
     measure: String,
     unit: String,
-    /// By round; `None` where the trial failed. A minor system has only the first rounds.
+    /// By round; `None` where the trial failed.
     values: Vec<Option<f64>>,
 }
 
@@ -89,21 +69,14 @@ pub(crate) struct Comparison {
 }
 
 impl Run {
-    pub(crate) fn stored() -> Self {
-        let mut run: Self = serde_json::from_str(&read("results/peers/cluster.json")).expect("it is a run");
-        let local: Local = serde_json::from_str(&read("results/peers/local.json")).expect("it is a run");
-        run.rows.extend(local.rows);
-        run
-    }
-
     /// The run with both of Regatta's paths, at MTU 1,500.
-    pub(crate) fn headline() -> Self {
+    pub(crate) fn stored() -> Self {
         serde_json::from_str(&read("results/peers/headline.json")).expect("it is a run")
     }
 
     /// That run with the TCP path as the one that the others are compared with.
     pub(crate) fn over_tcp() -> Self {
-        let mut run = Self::headline();
+        let mut run = Self::stored();
         for rows in [&mut run.rows, &mut run.extra] {
             rows.retain(|row| row.system != REGATTA);
             for row in rows.iter_mut().filter(|row| row.system == REGATTA_TCP) {
@@ -113,59 +86,44 @@ impl Run {
         run
     }
 
-    pub(crate) fn row(&self, setting: Setting, system: &str, measure: &str) -> Option<&Row> {
-        find(&self.rows, setting, system, measure)
+    fn row(&self, layout: &str, system: &str, measure: &str) -> Option<&Row> {
+        find(&self.rows, layout, system, measure)
     }
 
-    /// The mean of the first `rounds` with its unit, and the number of those that failed.
-    pub(crate) fn figure(
-        &self,
-        setting: Setting,
-        system: &str,
-        measure: &str,
-        rounds: usize,
-    ) -> Option<String> {
-        let row = self.row(setting, system, measure)?;
-        let values = &row.values[..rounds.min(row.rounds())];
-        let present: Vec<f64> = values.iter().flatten().copied().collect();
+    /// The mean of the rounds, with its unit.
+    pub(crate) fn figure(&self, layout: &str, system: &str, measure: &str) -> Option<String> {
+        let row = self.row(layout, system, measure)?;
+        let values: Vec<f64> = row.values.iter().flatten().copied().collect();
 
-        let bound = if self.is_lower_bound(setting, system, measure) { "≥ " } else { "" };
-        let figure = row.with_unit(geometric_mean(&present)?);
-        match values.len() - present.len() {
-            0 => Some(format!("{bound}{figure}")),
-            failed => Some(format!("{bound}{figure}, {failed} failed")),
-        }
+        let bound = if self.is_lower_bound(layout, system, measure) { "≥ " } else { "" };
+        let figure = row.with_unit(geometric_mean(&values)?);
+        Some(format!("{bound}{figure}"))
     }
 
-    pub(crate) fn compare(&self, setting: Setting, system: &str, measure: &str) -> Option<Comparison> {
-        let ours = self.row(setting, REGATTA, measure)?;
-        let ratio = Ratio::of(&ours.values, &self.row(setting, system, measure)?.values)?;
+    pub(crate) fn compare(&self, layout: &str, system: &str, measure: &str) -> Option<Comparison> {
+        let ours = self.row(layout, REGATTA, measure)?;
+        let ratio = Ratio::of(&ours.values, &self.row(layout, system, measure)?.values)?;
         let advantage = if ours.is_better_when_lower() { ratio.inverse() } else { ratio };
 
         let (leader, verdict) =
             if advantage.mean > 1.0 { (REGATTA, Verdict::Ahead) } else { (system, Verdict::Behind) };
         // A time that may be longer than it was measured wins nothing.
-        let is_decided = ratio.is_decided() && !self.is_lower_bound(setting, leader, measure);
+        let is_decided = ratio.is_decided() && !self.is_lower_bound(layout, leader, measure);
         Some(Comparison { ratio, advantage, verdict: if is_decided { verdict } else { Verdict::Undecided } })
     }
 
     /// Whether a quantile includes requests that were still unanswered when a trial ended.
-    fn is_lower_bound(&self, setting: Setting, system: &str, measure: &str) -> bool {
+    fn is_lower_bound(&self, layout: &str, system: &str, measure: &str) -> bool {
         let load = measure.strip_suffix("_p50_us").or(measure.strip_suffix("_p99_us"));
         let unanswered =
-            load.and_then(|load| find(&self.extra, setting, system, &format!("{load}_unanswered")));
+            load.and_then(|load| find(&self.extra, layout, system, &format!("{load}_unanswered")));
         unanswered.is_some_and(|row| row.values.iter().flatten().any(|share| *share > 0.0))
     }
 }
 
 impl Row {
-    /// The rounds in which it was measured.
-    pub(crate) fn rounds(&self) -> usize {
-        self.values.len()
-    }
-
     fn is_better_when_lower(&self) -> bool {
-        self.unit == "us" || self.unit.starts_with("bytes")
+        self.unit == "us"
     }
 
     fn with_unit(&self, figure: f64) -> String {
@@ -176,7 +134,6 @@ impl Row {
             ("us", us) => format!("{us:.0} µs"),
             ("MiB/s", mib) if mib < 100.0 => format!("{mib:.1} MiB/s"),
             ("MiB/s", mib) => format!("{mib:.0} MiB/s"),
-            (_, bytes) if self.is_better_when_lower() => format!("{bytes:.0} B"),
             (_, rate) if rate >= 999_500.0 => format!("{:.2} M/s", rate / 1e6),
             (_, rate) if rate >= 10_000.0 => format!("{:.0} k/s", rate / 1e3),
             (_, rate) => format!("{:.1} k/s", rate / 1e3),
@@ -184,9 +141,8 @@ impl Row {
     }
 }
 
-fn find<'a>(rows: &'a [Row], setting: Setting, system: &str, measure: &str) -> Option<&'a Row> {
-    let wanted = (setting.0, setting.1, system, measure);
-    rows.iter().find(|row| (&*row.layout, row.connections, &*row.system, &*row.measure) == wanted)
+fn find<'a>(rows: &'a [Row], layout: &str, system: &str, measure: &str) -> Option<&'a Row> {
+    rows.iter().find(|row| row.layout == layout && row.system == system && row.measure == measure)
 }
 
 /// A ratio with two significant digits, or with three between 1 and 2.
@@ -211,7 +167,7 @@ mod tests {
 
     fn row(system: &str, measure: &str, values: &[f64]) -> Row {
         let row = json!({
-            "system": system, "layout": LOOPBACK.0, "connections": 1, "measure": measure, "unit": "us", "values": values,
+            "system": system, "layout": ETHERNET, "measure": measure, "unit": "us", "values": values,
         });
         serde_json::from_value(row).expect("it is a row")
     }
@@ -225,7 +181,7 @@ mod tests {
     }
 
     fn verdict(run: &Run) -> Verdict {
-        run.compare(LOOPBACK, "peer", P99).expect("both have figures").verdict
+        run.compare(ETHERNET, "peer", P99).expect("both have figures").verdict
     }
 
     #[test]
@@ -239,19 +195,10 @@ mod tests {
     fn a_time_with_unanswered_requests_is_a_bound_that_can_lose_but_not_win() {
         let mut run = run(&[50.0; 3], &[100.0; 3]);
         run.extra.push(row("peer", "beside_1kib_unanswered", &[0.0, 0.1, 0.0]));
-        assert_eq!(run.figure(LOOPBACK, "peer", P99, 3).as_deref(), Some("≥ 100 µs"));
+        assert_eq!(run.figure(ETHERNET, "peer", P99).as_deref(), Some("≥ 100 µs"));
         assert_eq!(verdict(&run), Verdict::Ahead);
 
         run.extra.push(row(REGATTA, "beside_1kib_unanswered", &[0.0, 0.1, 0.0]));
         assert_eq!(verdict(&run), Verdict::Undecided);
-    }
-
-    #[test]
-    fn a_system_with_fewer_rounds_is_compared_with_the_same_rounds_of_regatta() {
-        let run = run(&[20.0, 80.0, 900.0], &[40.0, 160.0]);
-
-        assert_eq!(run.figure(LOOPBACK, REGATTA, P99, 2).as_deref(), Some("40 µs"));
-        assert_eq!(run.figure(LOOPBACK, "peer", P99, 2).as_deref(), Some("80 µs"));
-        assert_eq!(short(run.compare(LOOPBACK, "peer", P99).expect("both have figures").ratio.mean), "0.50");
     }
 }

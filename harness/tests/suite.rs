@@ -144,6 +144,7 @@ fn main() -> ExitCode {
         a_crash_keeps_links_and_modes_and_changes_nothing_outside_of_the_folder,
         what_a_crash_has_kept_unsynced_is_lost_by_a_later_power_cut,
         a_fault_strikes_within_the_sync_that_it_is_aimed_at,
+        a_fault_can_wait_for_the_sync_of_a_file_that_has_grown,
         a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages,
         power_cuts_lose_nothing_and_say_so_where_a_sync_may_be_unseen,
         a_failed_run_says_what_each_file_has_lost_and_keeps_the_files,

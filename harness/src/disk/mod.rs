@@ -25,4 +25,4 @@ mod writes;
 
 pub(crate) use folders::{DataFolders, temporary_folder, without_temporary_names};
 pub(crate) use simulated::sync_times;
-pub(crate) use writes::{Waiting, Write, Writes};
+pub(crate) use writes::{Waiting, Write, WriteCounts, Writes};

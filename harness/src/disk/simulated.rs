@@ -141,7 +141,7 @@ impl Mount {
         let tell = |moment| {
             self.now(|state| {
                 if let Some((node, writes)) = &state.watcher {
-                    writes.note(&Write { node, file, moment, is_within_call: false });
+                    writes.note(&Write { node, file, moment, is_within_call: false, has_grown: false });
                 }
                 Ok(())
             })

@@ -6,6 +6,7 @@ use std::fmt;
 use parking_lot::Mutex;
 use regatta_scenario::model::{DiskFault, WriteMoment};
 use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
 
 /// How many names of files are kept. A service may make any number of files with random names.
 const FILES_MAX: usize = 16;
@@ -15,6 +16,7 @@ const FILES_MAX: usize = 16;
 pub(crate) struct Writes {
     watchers: Mutex<Vec<Watcher>>,
     files: Mutex<BTreeSet<String>>,
+    counts: Mutex<WriteCounts>,
     /// The faults in force by node, each with whether it has refused a call.
     faults: Mutex<BTreeMap<String, BTreeMap<DiskFault, bool>>>,
     /// The faults that have refused any call of the run.
@@ -28,6 +30,16 @@ pub(crate) struct Write<'a> {
     pub(crate) moment: WriteMoment,
     /// Whether the node is within a call that does not yield, so that a task of the harness would come too late.
     pub(crate) is_within_call: bool,
+    /// Whether it is the sync of a real file that is longer than at its last sync.
+    pub(crate) has_grown: bool,
+}
+
+/// How many writes have begun.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct WriteCounts {
+    pub(crate) all: u64,
+    /// The syncs of real files that had grown.
+    pub(crate) of_grown_files: u64,
 }
 
 /// Whether a watcher wants to be told of further writes.
@@ -50,7 +62,19 @@ impl Writes {
         self.files.lock().clone()
     }
 
+    pub(crate) fn counts(&self) -> WriteCounts {
+        *self.counts.lock()
+    }
+
     pub(super) fn note(&self, write: &Write<'_>) {
+        if write.moment == WriteMoment::During {
+            let mut counts = self.counts.lock();
+            counts.all += 1;
+            if write.has_grown {
+                counts.of_grown_files += 1;
+            }
+        }
+
         let mut files = self.files.lock();
         if files.len() < FILES_MAX && !files.contains(write.file) {
             let mut pattern: Vec<char> =

@@ -114,6 +114,7 @@ impl Rehearsal {
         });
         self.swarm.learn_aims(states.collect(), artifacts.written.clone());
         self.swarm.learn_real_files(&artifacts.disks.nodes_with_files);
+        self.swarm.learn_growth(artifacts.writes.all, artifacts.writes.of_grown_files);
         self.has_real_files = !artifacts.disks.nodes_with_files.is_empty();
 
         let clients = artifacts.events.iter().filter_map(|event| match &event.kind {

@@ -162,7 +162,7 @@ impl Draft {
                 match fault.table.get("at").filter(|_| may_be_within_sync) {
                     Some(before_wait) => strike.set("at", before_wait.node.clone()),
                     // The time is that at which the fault began, after its wait.
-                    None => strike.remove(&["during_write", "after_write", "skip_writes"]),
+                    None => strike.remove(&["during_write", "after_write", "skip_writes", "if_grown"]),
                 }
                 strike
             };

@@ -42,6 +42,8 @@ pub struct WriteAim {
     pub moment: WriteMoment,
     /// How many such writes it lets pass first.
     pub skip: u64,
+    /// Whether it waits for the sync of a real file that is longer than at its last sync.
+    pub if_grown: bool,
 }
 
 impl WriteAim {

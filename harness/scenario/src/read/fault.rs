@@ -134,10 +134,14 @@ pub(super) fn fault(f: &Fields<'_>) -> Fault {
 
 fn write_aim(f: &Fields<'_>) -> Option<WriteAim> {
     let skip = f.integer("skip_writes", 0..=FAULT_NUMBER_MAX).about("How many such writes pass first.").or(0);
+    let if_grown = f
+        .flag("if_grown")
+        .about("Whether only the sync of a real file that has grown since its last sync counts.")
+        .or(false);
     let read = |key, moment, about| {
         let file = f.text(key, "*").about(about).optional()?;
         f.needs("key", key);
-        Some(WriteAim { file: Some(file).filter(|file| file != "*"), moment, skip })
+        Some(WriteAim { file: Some(file).filter(|file| file != "*"), moment, skip, if_grown })
     };
     let during =
         read("during_write", WriteMoment::During, "Waits until a node writes this file, or any for `*`.");
@@ -151,7 +155,9 @@ fn write_aim(f: &Fields<'_>) -> Option<WriteAim> {
         );
     }
     if during.is_none() && after.is_none() {
-        f.ignores("skip_writes", "the fault has neither `during_write` nor `after_write`");
+        for key in ["skip_writes", "if_grown"] {
+            f.ignores(key, "the fault has neither `during_write` nor `after_write`");
+        }
     }
     during.or(after)
 }

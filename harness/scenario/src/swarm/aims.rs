@@ -27,6 +27,8 @@ pub(super) struct Aims {
     pub(super) files: Vec<String>,
     /// The groups of nodes that have real files. Empty unless faults of a disk are allowed.
     pub(super) groups_with_files: BTreeSet<String>,
+    /// Whether few writes are syncs of a file that has grown, so that the other aims would hardly ever meet one.
+    pub(super) is_growth_rare: bool,
 }
 
 impl Aims {
@@ -71,7 +73,7 @@ impl Aims {
     }
 
     /// A fault of a disk does nothing useful to a node of clients. One that strikes all nodes stays as it is.
-    fn spare_nodes_without_files(&self, fault: &mut Table) {
+    pub(super) fn spare_nodes_without_files(&self, fault: &mut Table) {
         let groups = || self.groups_with_files.iter().map(Node::text).collect::<Node>();
         for key in
             DiskFault::ALL.iter().map(|kind| kind.name()).filter(|_| !self.groups_with_files.is_empty())

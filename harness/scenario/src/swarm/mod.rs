@@ -14,6 +14,7 @@
 // | `arguments` | the arguments of one seed |
 // | `base` | what the files of all seeds share |
 // | `despite` | which expectations must hold under which faults |
+// | `growth` | the power cuts that wait for a file to grow |
 // | `length` | whether the run of one seed is short or long |
 // | `pace` | how often its clients ask |
 // | `sizes` | how many nodes it has |
@@ -24,6 +25,7 @@ mod aims;
 mod arguments;
 mod base;
 mod despite;
+mod growth;
 mod length;
 mod pace;
 mod sizes;
@@ -171,6 +173,12 @@ impl Swarm {
         self.aims.groups_with_files = nodes.map(|node| node.group.clone()).collect();
     }
 
+    /// Learns from that run how many `writes` it has made, and how many of them were syncs of a real file that had grown. If
+    /// those are the minority, some power cuts wait for them.
+    pub fn learn_growth(&mut self, writes: u64, of_grown_files: u64) {
+        self.aims.is_growth_rare = of_grown_files < writes.div_ceil(2);
+    }
+
     /// Learns from that run which behaviours are clients. The seeds then draw their pace.
     pub fn learn_clients(&mut self, behaviours: BTreeSet<String>) {
         let count = self.behaviours.iter().filter(|behaviour| behaviours.contains(*behaviour)).count();
@@ -214,6 +222,9 @@ impl Swarm {
         self.clients.draw_pace(tree, length, storm.span, &mut random);
         arguments::draw(tree, &mut random);
         storm.add_to(tree, &first_nodes);
+        if has_cuts {
+            growth::add_cuts(tree, &self.aims, &mut random);
+        }
         draft.text()
     }
 

@@ -286,3 +286,22 @@ fn faults_of_a_disk_are_added_only_where_they_are_allowed_and_spare_nodes_withou
     let aims: BTreeSet<_> = cuts.iter().filter_map(|cut| cut.aim.as_ref()?.file.as_deref()).collect();
     assert_eq!(aims, ["*/", "wal-*"].into());
 }
+
+#[test]
+fn power_cuts_wait_for_a_file_to_grow_only_where_that_is_rare() {
+    let runs_with_such_cuts = |of_grown_files, family| {
+        let file =
+            "about = 'x'\ndisk_faults = ['power-cut']\nnode = [{ name = 'n' }]\nstep = [{ sleep = '1s' }]";
+        let mut swarm = Swarm::new(&read(file));
+        swarm.learn_real_files(&["n".to_owned()].into());
+        swarm.learn_growth(100, of_grown_files);
+
+        let waits = |fault: &Fault| fault.aim.as_ref().is_some_and(|aim| aim.if_grown);
+        (0..100).filter(|seed| read(&swarm.text(*seed, &[family])).faults().any(waits)).count()
+    };
+
+    assert!((30..70).contains(&runs_with_such_cuts(2, FaultFamily::PowerCut)));
+    assert_eq!(runs_with_such_cuts(2, FaultFamily::Crash), 0);
+    // A log grows at each sync, and such cuts would let it confirm nothing.
+    assert_eq!(runs_with_such_cuts(98, FaultFamily::PowerCut), 0);
+}

@@ -140,6 +140,15 @@ enum Naming {
     Replace,
 }
 
+/// What a sync, a rename or a removal is about.
+#[derive(Clone, Copy)]
+struct Written<'a> {
+    /// The path within the node's folder.
+    name: &'a Path,
+    /// Whether it is a file that is synced, and is longer than at its last sync.
+    has_grown: bool,
+}
+
 impl Caller<'_> {
     fn write(&self, mut file: &fs::File, offset: Option<u64>, parts: &[&[u8]], flags: i32) -> Answer {
         let metadata = file.metadata().ok().filter(Metadata::is_file)?;
@@ -212,8 +221,9 @@ impl Caller<'_> {
         let name =
             |disk: &Disk, id| if disk.is_folder(id) { disk.name_of(id).join("") } else { disk.name_of(id) };
         let name = found.with(|disk, id| Ok(name(disk, id))).unwrap_or_default();
+        let has_grown = found.with(|disk, id| Ok(disk.has_grown(id))).unwrap_or_default();
 
-        self.make_durable(found, &name, || {
+        self.make_durable(found, Written { name: &name, has_grown }, || {
             let has_failed = found.with(|disk, id| {
                 let has_failed = found.has(DiskFault::SyncError) && disk.fail_sync(id, bytes)?;
                 if !has_failed {
@@ -229,7 +239,7 @@ impl Caller<'_> {
     fn make_durable(
         &self,
         found: &Found,
-        name: &Path,
+        written: Written<'_>,
         work: impl FnOnce() -> Result<(), Errno>,
     ) -> Result<(), Errno> {
         let times = (self.slow_syncs.times)();
@@ -241,11 +251,11 @@ impl Caller<'_> {
         };
 
         // A fault can strike a sleeping thread as it strikes any other.
-        self.announce(found, name, WriteMoment::During, times.is_none())?;
+        self.announce(found, written, WriteMoment::During, times.is_none())?;
         sleep(0)?;
         work()?;
         sleep(1)?;
-        self.announce(found, name, WriteMoment::After, false)
+        self.announce(found, written, WriteMoment::After, false)
     }
 
     fn sync_all(&self) -> Result<(), Errno> {
@@ -255,7 +265,7 @@ impl Caller<'_> {
             return Ok(());
         };
         let Some(root) = Found::by(|name, disk| disk.root().filter(|_| name == node)) else { return Ok(()) };
-        self.make_durable(&root, Path::new(""), || {
+        self.make_durable(&root, Written { name: Path::new(""), has_grown: false }, || {
             root.with(|disk, _| disk.sync_all());
             Ok(())
         })
@@ -331,8 +341,13 @@ impl Caller<'_> {
 
         // The removal of a file that is not there is no write.
         let is_write = naming == Naming::Replace && (exists || paths.len() > 1);
+        let written = Written { name: &name, has_grown: false };
         let announce = |moment| {
-            if is_write { self.announce(last, &name, moment, moment == WriteMoment::During) } else { Ok(()) }
+            if is_write {
+                self.announce(last, written, moment, moment == WriteMoment::During)
+            } else {
+                Ok(())
+            }
         };
         Some(announce(WriteMoment::During).and_then(|()| {
             let result = (self.perform)(None)?;
@@ -345,7 +360,7 @@ impl Caller<'_> {
     fn announce(
         &self,
         found: &Found,
-        name: &Path,
+        Written { name, has_grown }: Written<'_>,
         moment: WriteMoment,
         is_within_call: bool,
     ) -> Result<(), Errno> {
@@ -354,7 +369,7 @@ impl Caller<'_> {
             return Ok(());
         };
         let file = if name.as_os_str().is_empty() { "./".into() } else { name.to_string_lossy() };
-        found.files.writes.note(&Write { node: &found.node, file: &file, moment, is_within_call });
+        found.files.writes.note(&Write { node: &found.node, file: &file, moment, is_within_call, has_grown });
         if life.is_over() && life.fails_change() { Err(Errno::IO) } else { Ok(()) }
     }
 }

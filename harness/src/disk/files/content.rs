@@ -44,6 +44,10 @@ impl Content {
         &self.visible
     }
 
+    pub(super) const fn durable_len(&self) -> u64 {
+        self.durable.len
+    }
+
     pub(super) fn write(&mut self, mut offset: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let start = (offset % PAGE) as usize;

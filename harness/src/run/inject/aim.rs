@@ -41,6 +41,11 @@ impl FaultInjector {
         let Some(aim) = fault.aim.clone() else { return Ok(Due { fault: fault.clone(), turn: None }) };
         let file =
             aim.file.as_ref().map_or_else(|| "a file".to_owned(), |file| format!("`{}`", name_text(file)));
+        let what_counts = if aim.if_grown {
+            "with `if_grown`, a write is the sync of a real file that has grown since its last sync"
+        } else {
+            "a write is a sync, a rename or a removal"
+        };
 
         let (found, due) = oneshot::channel();
         let mut found = Some(found);
@@ -50,7 +55,8 @@ impl FaultInjector {
         self.session.shared.folders.writes.watch(move |write| {
             let is_awaited = found.as_ref().is_some_and(|found| !found.is_closed());
             let Some(injector) = injector.upgrade().filter(|_| is_awaited) else { return Waiting::Ends };
-            if !aim.meets(write.file, write.moment) || !is_meant(&injector.session, &fault, write.node) {
+            let is_met = aim.meets(write.file, write.moment) && (write.has_grown || !aim.if_grown);
+            if !is_met || !is_meant(&injector.session, &fault, write.node) {
                 return Waiting::GoesOn;
             }
             if to_skip > 0 {
@@ -70,8 +76,7 @@ impl FaultInjector {
         timeout(within, due).await.ok().and_then(Result::ok).unwrap_or_else(|| {
             let seconds = within.as_secs_f64();
             Err(format!(
-                "none of the fault's nodes has written {file} of its data folder within {seconds} s; \
-                 a write is a sync, a rename or a removal"
+                "none of the fault's nodes has written {file} of its data folder within {seconds} s; {what_counts}"
             )
             .into())
         })

@@ -65,7 +65,7 @@ impl FaultInjector {
                 let aimed = tokio::select! {
                     biased;
                     // First, because it may have interrupted a node.
-                    aimed = self.when_due(&due.fault, origin, plan.time_to_wait()) => aimed,
+                    aimed = self.when_due(&due.fault, origin, plan.time_to_wait(&due.fault)) => aimed,
                     () = &mut ends => return,
                 };
                 // A strike whose write has not come is better made late than left out.
@@ -119,8 +119,12 @@ impl<'a> Plan<'a> {
         Self { strikes: &nemesis.strikes, started: Instant::now(), random, next: 0, active }
     }
 
-    /// How long a strike may wait for a write without making the next one late.
-    fn time_to_wait(&self) -> Duration {
+    /// How long a strike may wait for a write. Only one that waits for a file to grow may make the next strike late, because no
+    /// schedule can foresee when that happens.
+    fn time_to_wait(&self, fault: &Fault) -> Duration {
+        if fault.aim.as_ref().is_some_and(|aim| aim.if_grown) {
+            return WRITE_WITHIN;
+        }
         let Strikes::Listed(strikes) = self.strikes else { return WRITE_WITHIN };
         let until_next = |(after, _): &(Duration, Fault)| after.saturating_sub(self.started.elapsed());
         strikes.get(self.next).map_or(WRITE_WITHIN, until_next).min(WRITE_WITHIN)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use regatta::{Incarnation, Pid};
 use serde::{Deserialize, Serialize};
 
+use crate::disk::WriteCounts;
 use crate::disk::files::CrashedDisks;
 use crate::fault::capture::Captured;
 use crate::fault::emulator::Counts;
@@ -53,6 +54,8 @@ pub(crate) struct Artifacts {
     pub(crate) files: BTreeMap<String, String>,
     /// The first files that nodes have written, as far as faults can be aimed at them.
     pub(crate) written: BTreeSet<String>,
+    /// How many writes they have begun.
+    pub(crate) writes: WriteCounts,
     /// What crashes have left of real files.
     pub(crate) disks: CrashedDisks,
     /// Where the simulated threads are, if the run may have failed because a node has stopped answering.
@@ -107,6 +110,7 @@ impl Artifacts {
             captured,
             datagrams_forgotten,
             written: shared.folders.writes.files(),
+            writes: shared.folders.writes.counts(),
             ended,
             ..Self::default()
         }

@@ -181,6 +181,22 @@ pub(crate) fn a_fault_strikes_within_the_sync_that_it_is_aimed_at() {
     assert!(found.iter().all(|found| found.starts_with("1|2|has 12")), "{found:?}");
 }
 
+pub(crate) fn a_fault_can_wait_for_the_sync_of_a_file_that_has_grown() {
+    let crash = "crash = 'n', hold = '10ms', during_write = '*', if_grown = true";
+    let step = |keys: &str| script("grows once", "", &format!("{{ fault = {{ {crash}{keys} }} }}"));
+    assert_eq!(found(&step(""), 1), "1|has 12");
+    let output = step(", skip_writes = 1").suite("regatta run", 1);
+    assert!(output.contains("a real file that has grown"), "{output}");
+
+    // The file grows at 100 ms, so the first strike has to wait beyond the time of the second.
+    let strikes = Project::with_text(&format!(
+        "{NODE}\nprocess = [{{ on = 'n', behaviour = 'script', args = {{ name = 'grows once' }} }}]\n\
+         nemesis = [{{ strikes = [{{ at = '50ms', {crash} }}, {{ at = '60ms', {crash} }}] }}]\n\
+         step = [{{ sleep = '1s' }}]\nexpect = [{{ id = 'found', history = 'found' }}]"
+    ));
+    assert_eq!(found(&strikes, 1), "1|has 12");
+}
+
 pub(crate) fn a_full_disk_cuts_a_write_short_and_a_failed_sync_loses_its_pages() {
     let full = script("fills", "", "{ fault = { disk-full = 'n', hold = '700ms', restart = true } }");
     assert_eq!(found(&full, 1), "Err(StorageFull)|Ok(())|Err(StorageFull)|Err(StorageFull)|has 4096");

@@ -24,6 +24,7 @@ pub(super) fn add(behaviours: &mut Behaviours) {
             "links" => links(&setup, is_first)?,
             "unsynced" => unsynced(&setup, is_first)?,
             "three syncs" => three_syncs(&setup, is_first).await?,
+            "grows once" => grows_once(&setup, is_first).await?,
             "fills" => fills(&setup, is_first).await?,
             "retries" => retries(&setup, is_first).await?,
             "aborts" => gives_up(&setup, std::process::abort).await?,
@@ -160,6 +161,25 @@ async fn three_syncs(setup: &Setup, is_first: bool) -> io::Result<()> {
     sleep(Duration::from_millis(100)).await;
     for digit in ["1", "2", "3"] {
         let _ignored = file.write_all(digit.as_bytes()).and_then(|()| file.sync_data());
+        found(setup, digit);
+    }
+    Ok(())
+}
+
+/// Syncs three writes, of which only the second makes the file longer.
+async fn grows_once(setup: &Setup, is_first: bool) -> io::Result<()> {
+    let path = setup.data_path().join("pages");
+    if !is_first {
+        found(setup, format_args!("has {}", text_of(path)));
+        return Ok(());
+    }
+    let file = File::create(path)?;
+    file.write_all_at(b"x", 0)?;
+    file.sync_data()?;
+    sleep(Duration::from_millis(100)).await;
+
+    for (digit, offset) in [("1", 0), ("2", 1), ("3", 0)] {
+        let _ignored = file.write_all_at(digit.as_bytes(), offset).and_then(|()| file.sync_data());
         found(setup, digit);
     }
     Ok(())

@@ -85,6 +85,18 @@ impl Disk {
         Ok(())
     }
 
+    /// Whether a file is longer than at its last sync.
+    pub(in crate::disk::files) fn has_grown(&self, id: FileId) -> bool {
+        let Some(regular) = self.files[&id].regular() else { return false };
+        let len = if regular.is_compared {
+            // The model may be behind, and a comparison would read the whole file.
+            fs::metadata(self.path.join(self.name_of(id))).map_or(0, |metadata| metadata.len())
+        } else {
+            regular.content.visible().len
+        };
+        len > regular.content.durable_len()
+    }
+
     /// Syncs some bytes of a file, or the entries of a folder.
     pub(in crate::disk::files) fn sync(
         &mut self,

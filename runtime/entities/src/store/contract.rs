@@ -8,6 +8,7 @@ use std::sync::Arc;
 use regatta::Bytes;
 use thiserror::Error;
 
+use super::joint::JointStore;
 use super::outbox::{OutboxStore, Table};
 use super::roster::RosterStore;
 use super::sql::SqlStore;
@@ -55,6 +56,19 @@ pub trait Store: Send + Sync + 'static {
         max: u32,
     ) -> impl Future<Output = Result<Vec<String>, StoreError>> + Send;
 
+    /// The first `max` keys of these shards that are due within a range of times, each with its time. With it, a host asks only
+    /// when a timer is near. The default returns `None`, and the host then calls [`due`](Self::due) twice a second.
+    fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> impl Future<Output = Result<Option<Vec<Timer>>, StoreError>> + Send {
+        let _ = (kind, shards, due_us, max);
+        async { Ok(None) }
+    }
+
     /// The first `max` keys of these shards from `first` on, in the order of their bytes. Operators, scans and exports need this;
     /// the default refuses it.
     fn keys(
@@ -80,6 +94,11 @@ pub trait Store: Send + Sync + 'static {
 
     /// The store itself, if it can keep an [outbox](crate::EntitiesBuilder::outbox). By default it cannot.
     fn outbox(&self) -> Option<&dyn OutboxStore> {
+        None
+    }
+
+    /// The store itself, if one commit can serve several kinds. By default it cannot.
+    fn joint(&self) -> Option<&dyn JointStore> {
         None
     }
 
@@ -137,6 +156,15 @@ pub struct Change {
     pub record: Option<Bytes>,
     /// From when on [`Store::due`] returns the key, in microseconds since 1970. It is below 2<sup>63</sup>.
     pub due_us: Option<u64>,
+}
+
+/// A key, and the [time](Change::due_us) from which it is due.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Timer {
+    /// The key.
+    pub key: String,
+    /// In microseconds since 1970.
+    pub due_us: u64,
 }
 
 /// Why an operation of a store has failed. It may have taken effect all the same.
@@ -311,6 +339,16 @@ impl<S: Store> Store for Arc<S> {
         S::due(self, kind, shards, now_us, max).await
     }
 
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
+        S::timers(self, kind, shards, due_us, max).await
+    }
+
     async fn keys(
         &self,
         kind: &'static str,
@@ -335,6 +373,10 @@ impl<S: Store> Store for Arc<S> {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         S::sql(self)
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
+        S::joint(self)
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {

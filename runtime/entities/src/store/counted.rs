@@ -9,8 +9,8 @@ use futures_util::TryFutureExt;
 
 use super::erased::AnyStore;
 use super::{
-    Commit, Epoch, Opened, OutboxStore, RosterStore, Row, Span, Sql, SqlRow, SqlStore, Store, StoreError,
-    StoreFuture, Write,
+    Commit, Epoch, JointCommit, JointStore, Opened, OutboxStore, RosterStore, Row, Sharing, Span, Sql,
+    SqlRow, SqlStore, Store, StoreError, StoreFuture, Timer, Verdict, Write,
 };
 
 pub(crate) struct Counted<S> {
@@ -34,6 +34,10 @@ impl<S: Store> Counted<S> {
 
     fn inner_outbox(&self) -> &dyn OutboxStore {
         Store::outbox(&self.store).expect("`outbox` has checked that there is one")
+    }
+
+    fn inner_joint(&self) -> &dyn JointStore {
+        Store::joint(&self.store).expect("`joint` has checked that there is one")
     }
 
     fn inner_sql(&self) -> &dyn SqlStore {
@@ -68,6 +72,16 @@ impl<S: Store> AnyStore for Counted<S> {
         self.count(Store::due(&self.store, kind, shards, now_us, max))
     }
 
+    fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> StoreFuture<'_, Option<Vec<Timer>>> {
+        self.count(Store::timers(&self.store, kind, shards, due_us, max))
+    }
+
     fn keys<'a>(
         &'a self,
         kind: &'static str,
@@ -92,6 +106,10 @@ impl<S: Store> AnyStore for Counted<S> {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         Store::sql(&self.store).and(Some(self))
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
+        Store::joint(&self.store).and(Some(self))
     }
 
     /// The roster belongs to the node and not to a kind, so its failures are not counted here.
@@ -133,6 +151,17 @@ impl<S: Store> OutboxStore for Counted<S> {
 }
 
 #[warn(clippy::missing_trait_methods, reason = "a default would bypass the method of the store")]
+impl<S: Store> JointStore for Counted<S> {
+    fn commit_jointly(&self, commit: JointCommit) -> StoreFuture<'_, Verdict> {
+        self.count(self.inner_joint().commit_jointly(commit))
+    }
+
+    fn sharing(&self) -> &Sharing {
+        self.inner_joint().sharing()
+    }
+}
+
+#[warn(clippy::missing_trait_methods, reason = "a default would bypass the method of the store")]
 impl<S: Store> SqlStore for Counted<S> {
     fn transact(&self, guard: Sql, statements: Vec<Sql>) -> StoreFuture<'_, bool> {
         self.count(self.inner_sql().transact(guard, statements))
@@ -169,6 +198,7 @@ mod tests {
             store.commit("cart", Vec::new()).await.is_err(),
             store.due("cart", vec![0], 0, 1).await.is_err(),
             store.keys("cart", 0..1, "", 1).await.is_err(),
+            store.timers("cart", vec![0], 0..1, 1).await.is_err(),
             store.kinds().await.is_err(),
             outbox.enable("cart").await.is_err(),
             outbox.enabled().await.is_err(),
@@ -176,6 +206,7 @@ mod tests {
             outbox.read("cart", Vec::new(), 1).await.is_err(),
             outbox.last_events("cart", 0..1).await.is_err(),
             outbox.backlog(1).await.is_err(),
+            store.joint().expect("it has one").commit_jointly(JointCommit::default()).await.is_err(),
             sql.transact(any(), Vec::new()).await.is_err(),
             sql.transact_within(any(), Vec::new(), Duration::MAX).await.is_err(),
             sql.query(any(), 1).await.is_err(),

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use futures_util::future::BoxFuture;
 
-use super::contract::{Commit, Epoch, Opened, Store, StoreError};
-use super::{OutboxStore, RosterStore, SqlStore};
+use super::contract::{Commit, Epoch, Opened, Store, StoreError, Timer};
+use super::{JointStore, OutboxStore, RosterStore, SqlStore};
 
 type Outcome<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
@@ -15,6 +15,13 @@ pub(crate) trait AnyStore: Send + Sync {
     fn load<'a>(&'a self, kind: &'static str, shard: u32, key: &'a str) -> Outcome<'a, Option<Vec<u8>>>;
     fn commit(&self, kind: &'static str, commits: Vec<Commit>) -> Outcome<'_, Vec<u32>>;
     fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>>;
+    fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Outcome<'_, Option<Vec<Timer>>>;
     fn keys<'a>(
         &'a self,
         kind: &'static str,
@@ -26,6 +33,7 @@ pub(crate) trait AnyStore: Send + Sync {
     fn concerns(&self) -> Vec<String>;
     fn outbox(&self) -> Option<&dyn OutboxStore>;
     fn sql(&self) -> Option<&dyn SqlStore>;
+    fn joint(&self) -> Option<&dyn JointStore>;
     fn roster(&self) -> Option<&dyn RosterStore>;
 }
 
@@ -48,6 +56,16 @@ impl<S: Store> AnyStore for S {
 
     fn due(&self, kind: &'static str, shards: Vec<u32>, now_us: u64, max: u32) -> Outcome<'_, Vec<String>> {
         Box::pin(Store::due(self, kind, shards, now_us, max))
+    }
+
+    fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Outcome<'_, Option<Vec<Timer>>> {
+        Box::pin(Store::timers(self, kind, shards, due_us, max))
     }
 
     fn keys<'a>(
@@ -74,6 +92,10 @@ impl<S: Store> AnyStore for S {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         Store::sql(self)
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
+        Store::joint(self)
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {

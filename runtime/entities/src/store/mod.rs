@@ -9,12 +9,14 @@
 //! Leases choose the owner of a shard, and the [`Store`] makes that safe: each new owner raises the shard's [`Epoch`], and
 //! the store refuses commits under an earlier one.
 //!
-//! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. With a [`RosterStore`], the nodes
-//! can meet in the store too: pass a [`SharedStore`] to [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
+//! Messages, effects and the feed also need an [`OutboxStore`], and projections an [`SqlStore`]. A [`JointStore`] makes
+//! commits and messages cheaper. With a [`RosterStore`], the nodes can meet in the store too: pass a [`SharedStore`] to
+//! [`roster`](regatta::cluster::ClusterNodeBuilder::roster). The three stores are all of these.
 
 mod contract;
 pub(crate) mod counted;
 pub(crate) mod erased;
+mod joint;
 mod outbox;
 #[cfg(feature = "postgres")]
 mod postgres;
@@ -27,10 +29,12 @@ mod simulated;
 mod sql;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+pub(crate) mod upsert;
 mod values;
 
 pub(crate) use contract::Scope;
-pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
+pub use contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
+pub use joint::{Condition, JointCommit, JointStore, Part, Sharing, Verdict};
 pub use outbox::{OutboxStore, Row, Span, StoreFuture, Table, Write};
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;
@@ -48,6 +52,7 @@ pub use sqlite::Sqlite;
 /// The client of [`Postgres`], for its configuration.
 #[cfg(feature = "postgres")]
 pub use tokio_postgres;
+pub use upsert::Upsert;
 #[cfg(feature = "json")]
 pub use values::json::Json;
 pub use values::value::SqlValue;

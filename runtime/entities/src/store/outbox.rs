@@ -100,13 +100,15 @@ pub struct Write {
     pub key: Vec<u8>,
     /// Its new value, which may be empty. `None` deletes the row.
     pub value: Option<Bytes>,
+    /// Whether the row is known not to exist. A [`JointStore`] may refuse the commit if it does.
+    pub is_new: bool,
 }
 
 impl Write {
     /// A write whose fence is the shard of its row.
     #[must_use]
     pub const fn new(table: Table, kind: Arc<str>, shard: u32, key: Vec<u8>, value: Option<Bytes>) -> Self {
-        Self { fence: shard, table, kind, shard, key, value }
+        Self { fence: shard, table, kind, shard, key, value, is_new: false }
     }
 }
 

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use regatta::cluster::{Roster, RosterFuture, RosterRow, RosterWrite};
 
 use super::roster::admit;
-use super::{Commit, Epoch, Opened, OutboxStore, RosterStore, SqlStore, Store, StoreError, erased};
+use super::{
+    Commit, Epoch, JointStore, Opened, OutboxStore, RosterStore, SqlStore, Store, StoreError, Timer, erased,
+};
 
 /// A store of any type, so that code need not be generic over it. Clones share the store.
 ///
@@ -88,6 +90,16 @@ impl Store for SharedStore {
         self.store.due(kind, shards, now_us, max).await
     }
 
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
+        self.store.timers(kind, shards, due_us, max).await
+    }
+
     async fn keys(
         &self,
         kind: &'static str,
@@ -112,6 +124,10 @@ impl Store for SharedStore {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         self.store.sql()
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
+        self.store.joint()
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {

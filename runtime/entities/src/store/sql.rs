@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::contract::{Store, StoreError};
 use super::outbox::StoreFuture;
+use super::upsert::UpsertMark;
 use super::values::decode;
 use super::values::value::SqlValue;
 
@@ -37,12 +38,13 @@ pub struct Sql {
     pub text: Cow<'static, str>,
     /// Its parameters.
     pub values: Vec<SqlValue>,
+    pub(super) upsert: Option<UpsertMark>,
 }
 
 impl Sql {
     /// A statement. Never put a user's text into it: [`bind`](Self::bind) that.
     pub fn new(text: impl Into<Cow<'static, str>>) -> Self {
-        Self { text: text.into(), values: Vec::new() }
+        Self { text: text.into(), values: Vec::new(), upsert: None }
     }
 
     /// Adds the next parameter. [`SqlValue`] lists the types, which need no cast.

@@ -8,7 +8,7 @@ use regatta_entities::{Cause, Entities, EntitiesBuilder};
 
 use super::postgres::Server;
 use super::processes::Load;
-use super::stores::{keeps_records, keeps_the_contract, session};
+use super::stores::{commit, keeps_records, keeps_the_contract, put, session};
 use super::world::{
     Do, LONG, SHARDS, SHORT, Tally, alone, alone_with_clock, health, host, run, until, until_concern,
 };
@@ -75,6 +75,30 @@ fn pgbouncer_in_transaction_mode_works_and_keeps_none_of_our_settings() {
 #[ignore = "needs PostgreSQL and PgBouncer"]
 fn pgbouncer_in_session_mode_works_also_if_it_ignores_options() {
     works_behind_pgbouncer("pool_mode = session\nignore_startup_parameters = options");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL 14 with lz4, and PgBouncer"]
+fn a_large_record_is_compressed_with_lz4_unless_an_administrator_has_chosen() {
+    let server = Server::start();
+    let (_pooler, pooled) = Pooler::start(&server, "pool_mode = transaction");
+    run(async {
+        until(async || server.folder().join(".s.PGSQL.6432").exists()).await;
+        let method_of = async |url: &str, key: &str| {
+            let store = connect(url);
+            store.open("cart", 1).await.expect("it opens");
+            let epoch = store.claim("cart", 0).await.expect("a claim");
+            let large = commit(0, epoch, [put(key, &[7; 100_000], None)]);
+            assert_eq!(store.commit("cart", vec![large]).await, Ok(vec![0]));
+            server.sql(&format!(
+                "SELECT pg_column_compression(record) FROM regatta_entities WHERE key = '{key}'"
+            ))
+        };
+
+        assert_eq!([method_of(&server.url(), "own").await, method_of(&pooled, "pooled").await], ["lz4"; 2]);
+        server.sql("ALTER ROLE test SET default_toast_compression = pglz");
+        assert_eq!(method_of(&server.url(), "chosen").await, "pglz");
+    });
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! How the store gets its connections to a PostgreSQL that is far, slow, refusing or short of them.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::{TcpListener, ToSocketAddrs};
 use std::process::Command;
@@ -198,29 +199,57 @@ fn optional_connections_make_room_and_a_necessary_one_that_is_refused_names_the_
             admin.query("SELECT FROM pg_stat_activity WHERE usename = 'shop'", &[]).await.expect("SQL").len()
         };
 
-        // Two necessary connections, and two optional ones.
+        // Two necessary connections, and the optional ones for claims and for a crowd of readers.
         let store = store(&[server.folder()], "user=shop");
         store.mode().await.expect("it answers");
-        assert_eq!((read_feed(&store).await, store.backlog(9).await), (Ok(0), Ok(0)));
+        assert_eq!(
+            tokio::join!(read_feed(&store), read_feed(&store), store.backlog(9)),
+            (Ok(0), Ok(0), Ok(0))
+        );
         until(async || sessions().await == 4).await;
 
+        // The roster needs the last of three places.
+        server.sql("ALTER ROLE shop CONNECTION LIMIT 3");
+        assert_eq!(store.read_roster(0).await, Ok(vec![]));
         let epochs =
             [store.claim("cart", 0).await, store.claim("cart", 1).await].map(|it| it.expect("a claim"));
         let written = tokio::join!(write(&store, 0, epochs[0]), write(&store, 1, epochs[1]));
         assert_eq!(written, (Ok(vec![0]), Ok(vec![1])));
-        assert_eq!(store.read_roster(0).await, Ok(vec![]));
-        assert_eq!((read_feed(&store).await, store.backlog(9).await), (Ok(0), Ok(0)));
+        assert_eq!(
+            tokio::join!(read_feed(&store), read_feed(&store), store.backlog(9)),
+            (Ok(0), Ok(0), Ok(0))
+        );
 
         let query = async || store.query(Sql::new("SELECT 1 AS one FROM pg_sleep(0.1)"), 2).await;
-        let error = query().await.expect_err("it needs a fifth").to_string();
+        let error = query().await.expect_err("it needs a fourth").to_string();
         assert!(
             error.contains("too many connections for role") && error.contains("CONNECTION LIMIT"),
             "{error}"
         );
 
-        server.sql("ALTER ROLE shop CONNECTION LIMIT 5");
+        server.sql("ALTER ROLE shop CONNECTION LIMIT 4");
         until(async || query().await.is_ok()).await;
         assert!(join_all([query(), query(), query()]).await.iter().all(Result::is_ok));
+    });
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_node_at_rest_keeps_only_its_four_necessary_connections() {
+    let server = Server::start();
+    run(async {
+        let store = SharedStore::new(Postgres::new(&server.url()).expect("settings"));
+        let builder = ClusterNode::builder("n0", Runtime::new(), &identity()).roster(store.clone());
+        let node = builder.bind(([127, 0, 0, 1], 0).into()).expect("the node starts");
+        host(Entities::<Tally>::builder().shards(8).store(store.clone()).outbox(), &node).await;
+
+        let query = || Sql::new("SELECT 1 AS one FROM pg_sleep(1)").fetch::<BTreeMap<String, i64>>(&store);
+        assert!(join_all([query(), query()]).await.iter().all(Result::is_ok));
+        let sessions = || {
+            server.sql("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'regatta-entities'")
+        };
+        assert_ne!(sessions(), "4");
+        until(async || sessions() == "4").await;
     });
 }
 
@@ -228,14 +257,13 @@ fn optional_connections_make_room_and_a_necessary_one_that_is_refused_names_the_
 #[ignore = "needs PostgreSQL and PgBouncer"]
 fn a_full_pool_in_session_mode_fails_only_what_needs_another_connection_and_names_the_remedy() {
     let server = Server::start();
-    let (_pooler, url) = Pooler::start(&server, "pool_mode = session\ndefault_pool_size = 3");
+    let (_pooler, url) = Pooler::start(&server, "pool_mode = session\ndefault_pool_size = 2");
     run(async {
-        with_carts(&server).await;
+        let epoch = with_carts(&server).await.claim("cart", 0).await.expect("a claim");
         let neighbour = Postgres::new(&url).expect("settings");
         until(async || neighbour.kinds().await.is_ok()).await;
 
         let store = Postgres::new(&url).expect("settings");
-        let epoch = store.claim("cart", 0).await.expect("a claim");
         assert_eq!((read_feed(&store).await, store.backlog(9).await), (Ok(0), Ok(0)));
         let error = write(&store, 0, epoch).await.expect_err("the pool is full").to_string();
         assert!(error.contains("pool is full") && error.contains("`default_pool_size`"), "{error}");
@@ -267,7 +295,7 @@ fn more_claims_than_a_slow_server_ends_in_time_all_succeed_and_none_is_sent_twic
         };
         join_all((0..CLAIMS).map(claim)).await;
         assert_eq!(server.sql("SELECT sum(epoch) FROM regatta_shards"), CLAIMS.to_string());
-        assert_eq!(relay.dials(), 1);
+        assert_eq!(relay.dials(), 2, "the connection for commits, and the optional one for claims");
     });
 }
 

@@ -29,7 +29,7 @@ pub(super) struct Connection {
 pub(super) enum Need {
     /// Some operations fail without the connection.
     Necessary,
-    /// It only adds speed, and is given up when the server is short of connections.
+    /// It only adds speed, and is given up when it is idle or the server is short of connections.
     Optional,
 }
 
@@ -143,6 +143,19 @@ impl Connection {
         is_in_use
     }
 
+    /// Gives up a session that has not been used for a while. A query that still runs on it goes on.
+    pub(super) fn close_if_idle(&self) {
+        let mut state = self.state();
+        if matches!(state.phase, Phase::Open { used_at, .. } if used_at.elapsed() > IDLE_MAX) {
+            state.phase = Phase::Closed;
+        }
+    }
+
+    /// Whether it has a session, which may have ended.
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.state().phase, Phase::Open { .. })
+    }
+
     /// The state, with the outcome of a dial that has ended.
     fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
@@ -225,5 +238,5 @@ const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The store works without an optional connection, so it leaves a server in trouble alone.
 pub(super) const OPTIONAL_PAUSE: Duration = Duration::from_secs(60);
-/// A firewall can drop a connection in silence that has been idle for longer, and an optional one may be used rarely.
-const IDLE_MAX: Duration = Duration::from_secs(30);
+/// An optional connection that is unused for longer is closed, which leaves the server's room to other nodes.
+const IDLE_MAX: Duration = Duration::from_secs(10);

@@ -145,7 +145,8 @@ impl Database {
 
         let admitted = timeout(PATIENCE, self.identity.admit(&client, settings, known, facts.store)).await;
         let guard = admitted.map_err(|_| Trouble::silence(PATIENCE))??;
-        let pooled = (is_pooled || !facts.has_settings).then_some(settings);
+        let compression = if facts.wants_lz4 { "; SET LOCAL default_toast_compression = lz4" } else { "" };
+        let pooled = (is_pooled || !facts.has_settings).then(|| settings.as_transaction() + compression);
         Ok(Session::new((client, driver), pooled, guard, place, silences))
     }
 

@@ -13,6 +13,8 @@ use crate::store::{StoreError, StoreId, Table};
 pub(super) struct Facts {
     /// Whether the session has got the settings that it was started with.
     pub(super) has_settings: bool,
+    /// Whether large values should be compressed with lz4. A session that has its settings does so from now on.
+    pub(super) wants_lz4: bool,
     /// `None` if there is no table `regatta_store`.
     pub(super) store: Option<Found>,
 }
@@ -50,7 +52,11 @@ impl Facts {
         if session.try_get(0)? != Some("off") {
             return Err(failed("the database does not allow writes"));
         }
-        Ok(Self { has_settings: session.try_get(1)? == Some("client"), store: rows.get(1).map(Found::of) })
+        Ok(Self {
+            has_settings: session.try_get(1)? == Some("client"),
+            wants_lz4: session.try_get(2)?.is_some(),
+            store: rows.get(1).map(Found::of),
+        })
     }
 }
 
@@ -72,11 +78,17 @@ fn column<T: FromStr>(row: &SimpleQueryRow, index: usize) -> Option<T> {
 }
 
 /// The statements are one transaction, so a pooler keeps no setting. The first row arrives even if the last statement fails.
+///
+/// lz4 writes a large record about three times as fast as the default method. It needs PostgreSQL 14, and is not chosen over a method
+/// that an administrator has set.
 fn query() -> String {
     let of_outbox: String =
         Table::OF_OUTBOX.iter().map(|table| format!("('{}', 2), ", table.name())).collect();
     format!(
-        "SELECT current_setting('transaction_read_only'), (SELECT source FROM pg_settings WHERE name = 'enable_seqscan');
+        "SELECT current_setting('transaction_read_only'), origin, (
+             SELECT set_config(name, 'lz4', origin <> 'client') FROM pg_settings
+             WHERE name = 'default_toast_compression' AND source = 'default' AND 'lz4' = ANY (enumvals)
+         ) FROM (SELECT source AS origin FROM pg_settings WHERE name = 'enable_seqscan') AS own;
          SET LOCAL lock_timeout = '1s';
          SELECT count, id, format, pg_relation_filenode('regatta_store'), (
              SELECT min(name) FROM (

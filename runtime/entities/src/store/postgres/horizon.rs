@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_postgres::Row;
 
+use super::line::Line;
 use super::outbox_sql::OutboxQuery;
-use super::spare::Spare;
 use super::sql::Query;
 use super::value;
 use crate::store::StoreError;
@@ -37,7 +37,7 @@ struct Standing {
 
 impl Horizon {
     /// Asks the server, unless that was done a moment ago. A failure is not the caller's.
-    pub(super) async fn look(&self, line: &Spare) {
+    pub(super) async fn look(&self, line: &Line) {
         if !self.take_turn() {
             return;
         }

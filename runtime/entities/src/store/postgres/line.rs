@@ -57,6 +57,9 @@ impl Line {
         query: Query,
         values: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>, Trouble> {
+        // A host uses its necessary lines at least once a second, so this needs no task.
+        self.connection.database.shortage.close_idle();
+
         let attempt = || self.query_on(self.connection.session(), query, values);
         match attempt().await {
             // It has had no effect. A new session finds out what has become of the store, and whether that is back.
@@ -141,7 +144,9 @@ impl Line {
     }
 }
 
-async fn within_patience<T>(wait: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+pub(super) async fn within_patience<T>(
+    wait: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, StoreError> {
     timeout(PATIENCE, wait).await.unwrap_or_else(|_| {
         Err(StoreError::new("the statement was not sent: it has waited 5 s for a connection to the server"))
     })

@@ -17,14 +17,22 @@ use crate::store::{StoreError, Table, Write};
 /// The rows that were locked when they were last written. A commit asks before it waits for them again.
 #[derive(Default)]
 pub(super) struct Locked {
-    keys: Mutex<BTreeSet<Arc<str>>>,
-    rows: Mutex<BTreeSet<(Table, Vec<u8>)>>,
+    /// Each with the kind of its commit, because kinds often have equal keys.
+    keys: Mutex<BTreeSet<(&'static str, Arc<str>)>>,
+    rows: Mutex<BTreeSet<(&'static str, RowKey)>>,
 }
 
+type RowKey = (Table, Vec<u8>);
+
 impl Locked {
-    pub(super) fn has_any(&self, columns: &Columns<'_>, writes: &[Write]) -> bool {
-        let has_key = self.keys.lock().iter().any(|key| columns.keys.contains(&key.as_bytes()));
-        has_key || self.rows.lock().iter().any(|row| is_written(row, writes))
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.lock().is_empty() && self.rows.lock().is_empty()
+    }
+
+    pub(super) fn has_any(&self, kind: &str, columns: &Columns<'_>, writes: &[Write]) -> bool {
+        let has_key =
+            self.keys.lock().iter().any(|(of, key)| *of == kind && columns.keys.contains(&key.as_bytes()));
+        has_key || self.rows.lock().iter().any(|(of, row)| *of == kind && is_written(row, writes))
     }
 }
 
@@ -37,14 +45,14 @@ impl Postgres {
         writes: &[Write],
     ) -> Result<(), StoreError> {
         self.refuse_locked_keys(kind, columns).await?;
-        if writes.is_empty() { Ok(()) } else { self.refuse_locked_rows(writes).await }
+        if writes.is_empty() { Ok(()) } else { self.refuse_locked_rows(kind, writes).await }
     }
 
     async fn refuse_locked_keys(&self, kind: &'static str, columns: &Columns<'_>) -> Result<(), StoreError> {
         let rows =
             self.commits.query_on_either(Query::Locked, &[&kind, &columns.homes, &columns.keys]).await?;
         let keys: Vec<Arc<str>> = texts(&rows)?.into_iter().map(Arc::from).collect();
-        remember(&self.shared.locked.keys, |key| columns.keys.contains(&key.as_bytes()), &keys);
+        remember(&self.shared.locked.keys, kind, |key| columns.keys.contains(&key.as_bytes()), &keys);
 
         match keys[..] {
             [] => Ok(()),
@@ -52,7 +60,7 @@ impl Postgres {
         }
     }
 
-    async fn refuse_locked_rows(&self, writes: &[Write]) -> Result<(), StoreError> {
+    async fn refuse_locked_rows(&self, kind: &'static str, writes: &[Write]) -> Result<(), StoreError> {
         let query = OutboxQuery::Locked(Tables::of(writes.iter().map(|write| write.table)));
         let columns: [&(dyn ToSql + Sync); 4] = [
             &column(writes, |write| write.table as i32),
@@ -66,7 +74,7 @@ impl Postgres {
             let write = writes.get(value::<i64>(&found, 0)? as usize);
             rows.extend(write.map(|write| (write.table, write.key.clone())));
         }
-        remember(&self.shared.locked.rows, |row| is_written(row, writes), &rows);
+        remember(&self.shared.locked.rows, kind, |row| is_written(row, writes), &rows);
 
         let Some((table, _)) = rows.first() else { return Ok(()) };
         let text = format!("another session has locked its row in `{}`; see `pg_locks`", table.name());
@@ -74,15 +82,20 @@ impl Postgres {
     }
 }
 
-fn is_written((table, key): &(Table, Vec<u8>), writes: &[Write]) -> bool {
+fn is_written((table, key): &RowKey, writes: &[Write]) -> bool {
     writes.iter().any(|write| write.table == *table && write.key == *key)
 }
 
 /// Replaces what is known about the rows that were asked for.
-fn remember<T: Ord + Clone>(known: &Mutex<BTreeSet<T>>, was_asked: impl Fn(&T) -> bool, locked: &[T]) {
+fn remember<T: Ord + Clone>(
+    known: &Mutex<BTreeSet<(&'static str, T)>>,
+    kind: &'static str,
+    was_asked: impl Fn(&T) -> bool,
+    locked: &[T],
+) {
     let mut known = known.lock();
-    known.retain(|row| !was_asked(row));
-    known.extend(locked.iter().cloned());
+    known.retain(|(of, row)| *of != kind || !was_asked(row));
+    known.extend(locked.iter().map(|row| (kind, row.clone())));
     while known.len() > LOCKED_MAX {
         known.pop_first();
     }

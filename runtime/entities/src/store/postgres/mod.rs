@@ -7,11 +7,12 @@
 //! | `line`, `spare` | runs the store's statements on one connection; an optional line beside a necessary one |
 //! | `connection`, `session` | a connection that is made again after a failure; one that was made, with or without a pooler |
 //! | `database`, `hosts` | how connections are made, and where they lead |
-//! | `shortage` | closes the optional connections when the server has no room |
+//! | `shortage` | closes the optional connections when they are idle, or the server has no room |
 //! | `facts`, `identity` | what a new session finds; keeps a client with its store |
 //! | `history` | notices that the server has lost commits |
 //! | `sql` | the tables and the statements |
 //! | `outbox`, `outbox_sql` | what format 2 adds; its tables and statements |
+//! | `joint`, `joint_sql` | one commit for several kinds; its statement |
 //! | `roster` | what format 3 adds |
 //! | `loads` | reads the records of many entities at once |
 //! | `locks` | finds the rows of a commit that another session has locked |
@@ -30,6 +31,8 @@ mod history;
 mod horizon;
 mod hosts;
 mod identity;
+mod joint;
+mod joint_sql;
 #[cfg(feature = "postgres-tls")]
 mod keywords;
 #[cfg(feature = "postgres-tls")]
@@ -76,14 +79,15 @@ use self::session::Trouble;
 use self::spare::Spare;
 use self::sql::{Query, Settings};
 use self::statements::Pool;
-use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, RosterStore, SqlStore, Write};
+use super::contract::{Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
+use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore, Write};
 
 /// A store in a PostgreSQL database, version 13 or later.
 ///
-/// It connects when it is first used and after each failure. It needs three connections, which clones share, and one more each for a
-/// roster, for projections and for queries. Up to five further connections only add speed, and it does without them if the server is
-/// short of connections. They may lead through PgBouncer, in either mode.
+/// It connects when it is first used and after each failure. It needs two connections, which clones share, one more for a roster,
+/// and one for projections and queries. Up to seven further connections only add speed. It opens them when work would wait, closes
+/// them after 10 s without use, and does without them if the server is short of connections. They may lead through PgBouncer, in
+/// either mode.
 ///
 /// At its first use, it creates its tables if they do not exist. From then on it keeps to that store: while the database has no
 /// store, another store or an incomplete one, every operation fails with an error that [says so](StoreError::is_replaced).
@@ -115,11 +119,11 @@ use super::{OutboxStore, RosterStore, SqlStore, Write};
 #[derive(Clone)]
 pub struct Postgres {
     /// Claims can wait for a lock, and commits for the disk. Reads wait for neither.
-    claims: Arc<Line>,
+    claims: Arc<Spare>,
     /// On one line, commits would follow each other.
     commits: Arc<Spare>,
     reads: Arc<Line>,
-    /// Readers of the feed, and the count of the backlog, hold up nothing else.
+    /// Many readers of the feed, and the count of a large backlog, hold up nothing else.
     feeds: Arc<Spare>,
     counts: Arc<Spare>,
     /// The renewal of the lease waits for nothing else.
@@ -136,8 +140,10 @@ struct Shared {
     /// Whether the server has said that it does not sync commits.
     is_lax: AtomicBool,
     has_seen_mark: AtomicBool,
-    projections: Pool,
-    queries: Pool,
+    /// Whether the last count of the backlog has taken long.
+    is_count_slow: AtomicBool,
+    pool: Pool,
+    sharing: Sharing,
 }
 
 impl Postgres {
@@ -159,8 +165,9 @@ impl Postgres {
         config.target_session_attrs(TargetSessionAttrs::Any);
         let database = Arc::new(Database::new(config, tls));
         let line = |settings| Arc::new(Line::new(&database, settings, Need::Necessary));
-        let claims = line(CLAIMS);
-        let commits = Arc::new(Spare::beside(&line(COMMITS), COMMITS));
+        let writes = line(COMMITS);
+        let claims = Arc::new(Spare::beside(&writes, CLAIMS).with_lock_waits(LOCK_WAITS));
+        let commits = Arc::new(Spare::beside(&writes, COMMITS));
         let reads = line(READS);
         let feeds = Arc::new(Spare::beside(&reads, READS));
         let counts = Arc::new(Spare::beside(&reads, READS));
@@ -172,8 +179,9 @@ impl Postgres {
             locked: Locked::default(),
             is_lax: false.into(),
             has_seen_mark: false.into(),
-            projections: Pool::new(&database),
-            queries: Pool::new(&database),
+            is_count_slow: false.into(),
+            pool: Pool::new(&database),
+            sharing: Sharing::default(),
             database,
         };
         Self { claims, commits, reads, feeds, counts, roster, shared: Arc::new(shared) }
@@ -212,10 +220,7 @@ impl Postgres {
         let shards: Vec<i32> = commits.iter().map(|commit| commit.shard.cast_signed()).collect();
         let epochs: Vec<i64> = commits.iter().map(|commit| commit.epoch.0.cast_signed()).collect();
 
-        let mut columns = Columns::default();
-        for commit in &commits {
-            columns.add(commit);
-        }
+        let columns = Columns::of(&commits);
         let fence: [&(dyn ToSql + Sync); 5] = [&kind, &shards, &epochs, &mark.row, &mark.count];
         let is_check = columns.keys.is_empty() && parameters.is_empty();
         let rows = if is_check {
@@ -232,9 +237,7 @@ impl Postgres {
             history.lost();
             accepted.clear();
         }
-        if !self.shared.is_lax.swap(!only::<bool>(&rows, 2)?, Relaxed) && self.shared.is_lax.load(Relaxed) {
-            tracing::warn!("{LAX}");
-        }
+        self.note_syncing(only(&rows, 2)?);
         if !is_check && !accepted.is_empty() {
             history.committed(kind, Mark { row: only(&rows, 3)?, count: only(&rows, 4)? });
         }
@@ -246,18 +249,24 @@ impl Postgres {
         Ok(accepted.into_iter().map(i32::cast_unsigned).collect())
     }
 
+    /// Takes what the server has said with a commit.
+    fn note_syncing(&self, syncs_commits: bool) {
+        let was_lax = self.shared.is_lax.swap(!syncs_commits, Relaxed);
+        if !was_lax && !syncs_commits {
+            tracing::warn!("{LAX}");
+        }
+    }
+
     /// Runs a statement again if a lock has stopped it. The last bytes of another node's statement may not have arrived, and then the
     /// server holds its locks until that session is ended.
-    async fn past_stalled(
-        &self,
-        line: &Line,
-        query: Query,
-        values: &[&(dyn ToSql + Sync)],
-    ) -> Result<Vec<Row>, Trouble> {
-        match line.query(query, values).await {
+    async fn past_stalled<F>(&self, run: impl Fn() -> F) -> Result<Vec<Row>, Trouble>
+    where
+        F: Future<Output = Result<Vec<Row>, Trouble>>,
+    {
+        match run().await {
             Err(trouble) if trouble.is_lock_timeout() => {
                 self.reads.query(Query::EndStalled, &[]).await?;
-                line.query(query, values).await
+                run().await
             }
             result => result,
         }
@@ -272,7 +281,7 @@ impl Postgres {
         columns: &Columns<'_>,
         writes: &[Write],
     ) -> Result<Vec<Row>, StoreError> {
-        if self.shared.locked.has_any(columns, writes) {
+        if self.shared.locked.has_any(kind, columns, writes) {
             self.refuse_locked(kind, columns, writes).await?;
         }
 
@@ -301,7 +310,8 @@ impl Store for Postgres {
 
         let history = &self.shared.history;
         let before = history.epoch(kind, shard);
-        let rows = match self.past_stalled(&self.claims, query, &[&kind, &shard.cast_signed()]).await {
+        let values: [&(dyn ToSql + Sync); 2] = [&kind, &shard.cast_signed()];
+        let rows = match self.past_stalled(|| self.claims.query(query, &values)).await {
             Err(trouble) if roster::is_of_other_mode(&trouble) => return Err(StoreError::other_mode()),
             result => result?,
         };
@@ -339,10 +349,23 @@ impl Store for Postgres {
         now_us: u64,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
+        let timers = self.timers(kind, shards, 0..now_us.saturating_add(1), max).await?;
+        Ok(timers.into_iter().flatten().map(|timer| timer.key).collect())
+    }
+
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
         let shards: Vec<i32> = shards.into_iter().map(u32::cast_signed).collect();
-        let rows =
-            self.reads.query(Query::Due, &[&kind, &shards, &now_us.cast_signed(), &i64::from(max)]).await?;
-        texts(&rows)
+        let [start, end] = [due_us.start, due_us.end].map(|time| i64::try_from(time).unwrap_or(i64::MAX));
+        let rows = self.reads.query(Query::Due, &[&kind, &shards, &start, &end, &i64::from(max)]).await?;
+
+        let timer = |(key, row)| Ok(Timer { key, due_us: value::<i64>(row, 1)?.cast_unsigned() });
+        texts(&rows)?.into_iter().zip(&rows).map(timer).collect::<Result<_, _>>().map(Some)
     }
 
     async fn keys(
@@ -376,6 +399,10 @@ impl Store for Postgres {
         Some(self)
     }
 
+    fn joint(&self) -> Option<&dyn JointStore> {
+        Some(self)
+    }
+
     fn outbox(&self) -> Option<&dyn OutboxStore> {
         Some(self)
     }
@@ -401,13 +428,17 @@ struct Columns<'a> {
 }
 
 impl<'a> Columns<'a> {
-    fn add(&mut self, commit: &'a Commit) {
-        for change in &commit.changes {
-            self.homes.push(commit.shard.cast_signed());
-            self.keys.push(change.key.as_bytes());
-            self.records.push(change.record.as_deref());
-            self.dues.push(change.due_us.map(u64::cast_signed));
+    fn of(commits: &'a [Commit]) -> Self {
+        let mut columns = Self::default();
+        for commit in commits {
+            for change in &commit.changes {
+                columns.homes.push(commit.shard.cast_signed());
+                columns.keys.push(change.key.as_bytes());
+                columns.records.push(change.record.as_deref());
+                columns.dues.push(change.due_us.map(u64::cast_signed));
+            }
         }
+        columns
     }
 }
 
@@ -432,5 +463,5 @@ const CLAIMS: Settings = Settings { lock_timeout: "1s" };
 const COMMITS: Settings = Settings { lock_timeout: "100ms" };
 /// Below the second after which the server ends one party to a deadlock, which could be a restore.
 const READS: Settings = Settings { lock_timeout: "800ms" };
-/// How often a commit waits for a lock.
+/// How often a statement waits for a lock on the line of commits. That amounts to the one wait of a claim.
 const LOCK_WAITS: u32 = 10;

@@ -1,7 +1,10 @@
 //! The outbox in PostgreSQL.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
+use tokio::time::Instant;
 use tokio_postgres::types::ToSql;
 
 use super::history::Mark;
@@ -76,9 +79,18 @@ impl OutboxStore for Postgres {
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
         Box::pin(async move {
             let max = i64::try_from(max).unwrap_or(i64::MAX);
-            let rows = self.counts.query(Query::Outbox(OutboxQuery::Backlog), &[&max]).await?;
+            let query = Query::Outbox(OutboxQuery::Backlog);
+            let begun = Instant::now();
+            let rows = if self.shared.is_count_slow.load(Relaxed) {
+                self.counts.query(query, &[&max]).await
+            } else {
+                self.reads.query(query, &[&max]).await
+            };
+            self.shared.is_count_slow.store(begun.elapsed() > COUNT_SLOW, Relaxed);
+
+            let rows = rows?;
             // Every host with an outbox counts regularly, so this needs no task of its own.
-            self.shared.horizon.look(&self.counts).await;
+            self.shared.horizon.look(&self.reads).await;
             Ok(only::<i64>(&rows, 0)?.cast_unsigned())
         })
     }
@@ -110,7 +122,7 @@ impl Postgres {
         ];
 
         let read = if may_lag {
-            self.feeds.query(query, &values).await?
+            self.feeds.query_if_crowded(query, &values).await?
         } else {
             self.reads.query(query, &values).await?
         };
@@ -136,3 +148,6 @@ impl Postgres {
 pub(super) fn column<'a, T, V>(items: &'a [T], field: impl Fn(&'a T) -> V) -> Vec<V> {
     items.iter().map(field).collect()
 }
+
+/// A count that takes longer would noticeably delay the loads behind it, so the next one gets its own connection.
+const COUNT_SLOW: Duration = Duration::from_millis(100);

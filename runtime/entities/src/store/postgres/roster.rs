@@ -84,7 +84,7 @@ impl Postgres {
         query: RosterQuery,
         values: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>, StoreError> {
-        Ok(self.past_stalled(&self.roster, Query::Roster(query), values).await?)
+        Ok(self.past_stalled(|| self.roster.query(Query::Roster(query), values)).await?)
     }
 }
 

@@ -17,7 +17,7 @@ use tokio_postgres::{Client, Error, Row, Statement};
 use super::hosts::Place;
 use super::identity::Guard;
 use super::refusal;
-use super::sql::{Query, Settings};
+use super::sql::Query;
 use crate::store::contract::StoreError;
 
 pub(super) struct Session {
@@ -57,16 +57,16 @@ pub(super) enum Trouble {
 }
 
 impl Session {
-    /// Without `pooled` settings, the session is taken for its own.
+    /// `pooled` begins each transaction behind a pooler. Without it, the session is taken for its own.
     pub(super) fn new(
         (client, driver): (Client, Driver),
-        pooled: Option<Settings>,
+        pooled: Option<String>,
         guard: Guard,
         place: Place,
         silences: u64,
     ) -> Self {
         let mode = match pooled {
-            Some(settings) => Mode::Pooled(settings.as_transaction(), Mutex::default()),
+            Some(begin) => Mode::Pooled(begin, Mutex::default()),
             None => Mode::Own(Mutex::default()),
         };
         Self { client, mode, guard, place, silences, answers: AtomicU64::new(0), _driver: driver }
@@ -135,6 +135,12 @@ impl Trouble {
             Self::Server(error) => error.code().map_or("", |state| state.code()),
             Self::Shortage(_) | Self::Other(_) => "",
         }
+    }
+
+    /// Whether the statement was rolled back for something that may concern only one of its rows. These classes of SQLSTATE are
+    /// those of bad data, a constraint, a missing privilege, a size limit and a trigger.
+    pub(super) fn is_of_a_row(&self) -> bool {
+        matches!(self.code().get(..2), Some("22" | "23" | "42" | "54" | "P0"))
     }
 
     /// The server's own words, without its details.

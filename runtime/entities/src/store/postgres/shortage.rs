@@ -1,4 +1,4 @@
-//! Closes the optional connections when the server has no room for a necessary one.
+//! Closes the optional connections when they are idle, or when the server has no room for a necessary one.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -25,6 +25,10 @@ impl Shortage {
     /// Whether optional connections must not be dialled.
     pub(super) fn is_recent(&self) -> bool {
         self.refused_at.lock().is_some_and(|at| at.elapsed() < OPTIONAL_PAUSE)
+    }
+
+    pub(super) fn close_idle(&self) {
+        self.optional.lock().iter().filter_map(Weak::upgrade).for_each(|it| it.close_if_idle());
     }
 
     /// Notes a refusal, and returns whether another dial may find room.

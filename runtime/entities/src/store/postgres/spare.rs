@@ -5,24 +5,34 @@
 use std::future::ready;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
+use tokio::sync::Semaphore;
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
 use super::connection::Need;
 use super::identity;
-use super::line::Line;
+use super::line::{Line, within_patience};
 use super::session::{Session, Trouble};
 use super::sql::{Query, Settings};
 
 pub(super) struct Spare {
     own: Line,
     necessary: Arc<Line>,
+    /// One query at a time goes to the necessary line in place of the optional one.
+    turn_on_necessary: Semaphore,
+    lock_waits: u32,
 }
 
 impl Spare {
     pub(super) fn beside(necessary: &Arc<Line>, settings: Settings) -> Self {
         let own = Line::new(&necessary.connection.database, settings, Need::Optional);
-        Self { own, necessary: necessary.clone() }
+        Self { own, necessary: necessary.clone(), turn_on_necessary: Semaphore::new(1), lock_waits: 1 }
+    }
+
+    /// For a necessary line that waits less for a lock than the optional one. A query waits so many times there.
+    pub(super) fn with_lock_waits(self, lock_waits: u32) -> Self {
+        Self { lock_waits, ..self }
     }
 
     /// Runs a query on the optional line if that can be had.
@@ -31,13 +41,30 @@ impl Spare {
         query: Query,
         values: &[&(dyn ToSql + Sync)],
     ) -> Result<Vec<Row>, Trouble> {
-        if let Some(session) = self.session().await? {
-            match self.own.query_on(ready(Ok(session)), query, values).await {
-                Err(trouble) if identity::is_changed(&trouble) => {}
+        let mut session = self.session().await?;
+        let mut waits = 0;
+        loop {
+            if let Some(session) = session.take() {
+                match self.own.query_on(ready(Ok(session)), query, values).await {
+                    Err(trouble) if identity::is_changed(&trouble) => {}
+                    result => return result,
+                }
+            }
+
+            // A burst of queries must not fill the necessary line. The dial mostly ends before their turns come.
+            let _turn =
+                within_patience(self.turn_on_necessary.acquire().map(Ok)).await.map_err(Trouble::Other)?;
+            session = self.own.connection.current();
+            if session.is_some() {
+                continue;
+            }
+
+            waits += 1;
+            match self.necessary.query(query, values).await {
+                Err(trouble) if trouble.is_lock_timeout() && waits < self.lock_waits => {}
                 result => return result,
             }
         }
-        self.necessary.query(query, values).await
     }
 
     /// Runs a query on the line that has fewer.
@@ -50,6 +77,18 @@ impl Spare {
             self.query(query, values).await
         } else {
             self.necessary.query(query, values).await
+        }
+    }
+
+    /// Runs a short query on the necessary line, unless another such query is there already.
+    pub(super) async fn query_if_crowded(
+        &self,
+        query: Query,
+        values: &[&(dyn ToSql + Sync)],
+    ) -> Result<Vec<Row>, Trouble> {
+        match self.turn_on_necessary.try_acquire() {
+            Ok(_turn) => self.necessary.query(query, values).await,
+            Err(_) => self.query(query, values).await,
         }
     }
 

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use tokio_postgres::types::Type;
 
 use super::identity::Guard;
+use super::joint_sql::JointQuery;
 use super::outbox_sql::OutboxQuery;
 use super::roster::RosterQuery;
 
@@ -21,6 +22,7 @@ pub(super) enum Query {
     Due,
     Keys,
     Kinds,
+    Joint(JointQuery),
     Outbox(OutboxQuery),
     Roster(RosterQuery),
 }
@@ -29,6 +31,7 @@ impl Query {
     /// Those of its parameters.
     pub(super) fn types(self) -> Cow<'static, [Type]> {
         Cow::Borrowed(match self {
+            Self::Joint(query) => return query.types().into(),
             Self::Outbox(query) => return query.types().into(),
             Self::Roster(query) => query.types(),
             Self::EndStalled | Self::Kinds => &[],
@@ -53,7 +56,7 @@ impl Query {
                 }
             }
             Self::Locked => const { &[Type::TEXT, Type::INT4_ARRAY, Type::BYTEA_ARRAY] },
-            Self::Due => const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8, Type::INT8] },
+            Self::Due => const { &[Type::TEXT, Type::INT4_ARRAY, Type::INT8, Type::INT8, Type::INT8] },
             Self::Keys => const { &[Type::TEXT, Type::INT4, Type::INT4, Type::BYTEA, Type::INT8] },
         })
     }
@@ -109,6 +112,7 @@ impl Query {
                  current_setting('synchronous_commit') <> 'off'"
             }
             Self::Commit => return commit("").into(),
+            Self::Joint(query) => return query.text().into(),
             Self::Outbox(query) => return query.text().into(),
             Self::Roster(query) => query.text(),
             Self::Locked => {
@@ -118,8 +122,8 @@ impl Query {
                         FOR UPDATE SKIP LOCKED) IS NULL"
             }
             Self::Due => {
-                "SELECT key FROM regatta_entities WHERE kind = $1 AND shard = ANY ($2) AND due_us <= $3
-                 ORDER BY due_us LIMIT $4"
+                "SELECT key, due_us FROM regatta_entities WHERE kind = $1 AND shard = ANY ($2) AND due_us >= $3 AND due_us < $4
+                 ORDER BY due_us LIMIT $5"
             }
             Self::Keys => {
                 "SELECT key FROM generate_series($2, $3 - 1) AS wanted, LATERAL (

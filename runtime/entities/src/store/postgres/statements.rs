@@ -4,9 +4,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select_all;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{StreamExt, TryStreamExt};
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, MutexGuard, Semaphore};
+use tokio::time::sleep;
 use tokio_postgres::{Client, Error, Row, RowStream};
 
 use super::connection::{Connection, Need};
@@ -26,7 +28,7 @@ impl SqlStore for Postgres {
             }
             Ok((End::Commit, has_matched))
         };
-        Box::pin(self.shared.projections.transact("READ WRITE", work))
+        Box::pin(self.shared.pool.transact(Access::Write, work))
     }
 
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
@@ -36,16 +38,25 @@ impl SqlStore for Postgres {
             Ok((if rows.len() < max { End::Commit } else { End::Close }, rows))
         };
         Box::pin(async {
-            let rows = self.shared.queries.transact("READ ONLY", work).await?;
+            let rows = self.shared.pool.transact(Access::Read, work).await?;
             rows.iter().map(values::row).collect()
         })
     }
 }
 
-/// Two connections, which are made when they are needed.
+/// Connections that are made when they are needed.
 pub(super) struct Pool {
     necessary: Mutex<Arc<Connection>>,
-    optional: Mutex<Arc<Connection>>,
+    optional: [Mutex<Arc<Connection>>; 2 * TURNS - 1],
+    /// Neither projections nor queries can take all connections.
+    writers: Semaphore,
+    readers: Semaphore,
+}
+
+#[derive(Clone, Copy)]
+enum Access {
+    Read,
+    Write,
 }
 
 /// How a transaction ends.
@@ -80,14 +91,28 @@ impl Drop for Turn<'_> {
 impl Pool {
     pub(super) fn new(database: &Arc<Database>) -> Self {
         let connection = |need| Mutex::new(Connection::new(database, SETTINGS, need));
-        Self { necessary: connection(Need::Necessary), optional: connection(Need::Optional) }
+        Self {
+            necessary: connection(Need::Necessary),
+            optional: std::array::from_fn(|_| connection(Need::Optional)),
+            writers: Semaphore::new(TURNS),
+            readers: Semaphore::new(TURNS),
+        }
     }
 
-    async fn transact<T, F>(&self, mode: &str, work: impl FnOnce(Arc<Session>) -> F) -> Result<T, StoreError>
+    async fn transact<T, F>(
+        &self,
+        access: Access,
+        work: impl FnOnce(Arc<Session>) -> F,
+    ) -> Result<T, StoreError>
     where
         F: Future<Output = Result<(End, T), Error>>,
     {
+        let (mode, turns) = match access {
+            Access::Read => ("READ ONLY", &self.readers),
+            Access::Write => ("READ WRITE", &self.writers),
+        };
         let transaction = async {
+            let _turn = turns.acquire().await;
             let mut turn = match self.begin(mode).await {
                 // A new session finds out what has become of the store, and whether that is back.
                 Err(trouble) if identity::is_changed(&trouble) => {
@@ -129,9 +154,15 @@ impl Pool {
         Ok(turn)
     }
 
-    /// The optional connection is dialled only while the other is in use, and is not waited for once that is free.
+    /// An optional connection is dialled only if the necessary one stays in use, and is not waited for once that is free.
     async fn take_turn(&self) -> Result<Turn<'_>, StoreError> {
-        let optional = async { Turn::on(self.optional.lock().await).await };
+        let optional = async {
+            let (connection, ..) = select_all(self.optional.iter().map(|it| Box::pin(it.lock()))).await;
+            if !connection.is_open() {
+                sleep(DIAL_AFTER).await;
+            }
+            Turn::on(connection).await
+        };
         tokio::select! {
             biased;
             connection = self.necessary.lock() => Turn::on(connection).await,
@@ -196,6 +227,10 @@ async fn rows_affected(rows: RowStream) -> Result<u64, Error> {
     Ok(rows.rows_affected().unwrap_or_default())
 }
 
+/// So many projections and so many queries run at once.
+const TURNS: usize = 2;
+/// Most transactions end sooner than a new session would begin.
+const DIAL_AFTER: Duration = Duration::from_millis(20);
 /// Preparing takes a round trip, in which the server could have planned about so many statements.
 const PREPARE_FROM: usize = 16;
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -76,7 +76,7 @@ impl From<Sql> for Statement {
 
 impl From<Statement> for Sql {
     fn from(Statement { text, values }: Statement) -> Self {
-        Self { text: text.into(), values: values.into_iter().map(SqlValue::from).collect() }
+        values.into_iter().map(SqlValue::from).fold(Self::new(text), Self::bind)
     }
 }
 

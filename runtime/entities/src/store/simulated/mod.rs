@@ -1,6 +1,7 @@
 //! A store in memory, with the faults of a database behind a network.
 
 mod cost;
+mod joint;
 mod outbox;
 mod roster;
 #[cfg(feature = "sqlite")]
@@ -19,8 +20,8 @@ use regatta::{Bytes, fault_point, sometimes};
 use tokio::time::sleep;
 
 use self::cost::Cost;
-use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, RosterStore, Write};
+use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
+use super::{JointCommit, JointStore, OutboxStore, RosterStore, Sharing, Verdict, Write};
 use crate::placement::mix;
 
 /// A store in memory for tests whose nodes run in one process. In a scenario, get it from `Setup::shared`.
@@ -50,6 +51,7 @@ pub struct Simulated {
     id: AtomicU64,
     is_away: AtomicBool,
     delay: Mutex<Duration>,
+    sharing: Sharing,
 }
 
 // Programs may rely on this. The connection to SQLite lacks it, but is shared with nothing that outlives the store.
@@ -87,6 +89,7 @@ struct Shard {
 enum Late {
     Claim(&'static str, u32),
     Commit(&'static str, Vec<Commit>, Vec<Write>),
+    Joint(JointCommit),
     Roster(RosterWrite),
 }
 
@@ -156,6 +159,10 @@ impl Simulated {
                     let applied = tables.commit(kind, commits, writes);
                     sometimes!(!applied.is_empty(), "a commit takes effect after it has failed");
                 }
+                Late::Joint(commit) => {
+                    let is_applied = tables.commit_jointly(commit) == Verdict::Applied;
+                    sometimes!(is_applied, "a joint commit takes effect after it has failed");
+                }
                 Late::Roster(write) => {
                     let is_applied = tables.roster.as_mut().is_some_and(|rows| write.apply(rows));
                     sometimes!(is_applied, "a write to the roster takes effect after it has failed");
@@ -177,10 +184,10 @@ impl Tables {
     fn commit(&mut self, kind: &'static str, commits: Vec<Commit>, writes: Vec<Write>) -> Vec<u32> {
         let mut applied = Vec::new();
         for commit in commits {
-            let Some(shard) = self.shards.get_mut(&(kind, commit.shard)) else { continue };
-            if (shard.is_fenced || Epoch(shard.epoch) != commit.epoch) && !self.ignores_epochs {
+            let has_epoch = self.has_epoch(kind, &commit);
+            let Some(shard) = self.shards.get_mut(&(kind, commit.shard)).filter(|_| has_epoch) else {
                 continue;
-            }
+            };
 
             for Change { key, record, due_us } in commit.changes {
                 match record {
@@ -195,6 +202,11 @@ impl Tables {
             self.apply(write);
         }
         applied
+    }
+
+    fn has_epoch(&self, kind: &'static str, commit: &Commit) -> bool {
+        let is_current = |shard: &Shard| !shard.is_fenced && Epoch(shard.epoch) == commit.epoch;
+        self.shards.get(&(kind, commit.shard)).is_some_and(|shard| is_current(shard) || self.ignores_epochs)
     }
 
     /// Holds an operation up for 1 to 128 others, mostly for few.
@@ -240,16 +252,29 @@ impl Store for Simulated {
         now_us: u64,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
+        let timers = self.timers(kind, shards, 0..now_us.saturating_add(1), max).await?;
+        Ok(timers.into_iter().flatten().map(|timer| timer.key).collect())
+    }
+
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
         let find = |tables: &mut Tables| {
             let records = shards
                 .iter()
                 .filter_map(|shard| tables.shards.get(&(kind, *shard)))
                 .flat_map(|shard| &shard.records);
             let mut due: Vec<_> = records
-                .filter_map(|(key, (_, due_us))| Some((due_us.filter(|at| *at <= now_us)?, key)))
+                .filter_map(|(key, (_, at))| Some((at.filter(|at| due_us.contains(at))?, key)))
                 .collect();
             due.sort_unstable();
-            Ok(due.into_iter().take(max as usize).map(|(_, key)| key.to_string()).collect())
+
+            let first = due.into_iter().take(max as usize);
+            Ok(Some(first.map(|(due_us, key)| Timer { key: key.to_string(), due_us }).collect()))
         };
         self.exchange(find).await
     }
@@ -279,6 +304,10 @@ impl Store for Simulated {
     }
 
     fn roster(&self) -> Option<&dyn RosterStore> {
+        Some(self)
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
         Some(self)
     }
 

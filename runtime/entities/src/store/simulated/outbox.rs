@@ -86,7 +86,11 @@ impl Tables {
         };
     }
 
-    fn rows_in<'a>(&'a self, kind: &'static str, span: &'a Span) -> Box<dyn Iterator<Item = Row> + 'a> {
+    pub(super) fn rows_in<'a>(
+        &'a self,
+        kind: &'static str,
+        span: &'a Span,
+    ) -> Box<dyn Iterator<Item = Row> + 'a> {
         let row = |key: &[u8], value: &[u8]| Row { key: key.to_vec(), value: value.to_vec() };
         if span.table == Table::Entities {
             let records = self.shards.get(&(kind, span.shard)).into_iter().flat_map(|shard| &shard.records);

@@ -2,6 +2,7 @@
 //! `pacer` keeps them from taking all of the writer's time. `identity` notices that the file or its store has been replaced.
 
 mod identity;
+mod joint;
 mod outbox;
 mod pacer;
 mod roster;
@@ -18,8 +19,8 @@ use tokio::sync::Mutex;
 
 use self::identity::Identity;
 use self::pacer::Pacer;
-use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId};
-use super::{OutboxStore, RosterStore, SqlStore};
+use super::contract::{Change, Commit, Epoch, Opened, Store, StoreError, StoreId, Timer};
+use super::{JointStore, OutboxStore, RosterStore, Sharing, SqlStore};
 
 /// A store in one SQLite file, which the processes of one machine can share. It does not work on a network file system.
 ///
@@ -44,6 +45,7 @@ pub struct Sqlite {
     queries: Arc<Mutex<Connection>>,
     pacer: Arc<Pacer>,
     has_seen_mark: Arc<AtomicBool>,
+    sharing: Arc<Sharing>,
 }
 
 impl Sqlite {
@@ -75,6 +77,7 @@ impl Sqlite {
                 queries,
                 pacer: Arc::default(),
                 has_seen_mark: Arc::default(),
+                sharing: Arc::default(),
             })
         };
         open().map_err(|error: StoreError| StoreError::new(format!("{}: {error}", path.display())))
@@ -167,17 +170,28 @@ impl Store for Sqlite {
         now_us: u64,
         max: u32,
     ) -> Result<Vec<String>, StoreError> {
+        let timers = self.timers(kind, shards, 0..now_us.saturating_add(1), max).await?;
+        Ok(timers.into_iter().flatten().map(|timer| timer.key).collect())
+    }
+
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
         // A list of numbers is JSON as it is printed.
         let shards = format!("{shards:?}");
+        let [start, end] = [due_us.start, due_us.end].map(|time| i64::try_from(time).unwrap_or(i64::MAX));
         let find = move |db: &Connection| {
-            let key = |row: &rusqlite::Row<'_>| {
-                Ok(String::from_utf8_lossy(&row.get::<_, Vec<u8>>(0)?).into_owned())
+            let timer = |row: &rusqlite::Row<'_>| {
+                let key = String::from_utf8_lossy(&row.get::<_, Vec<u8>>(0)?).into_owned();
+                Ok(Timer { key, due_us: row.get::<_, i64>(1)?.cast_unsigned() })
             };
-            db.prepare_cached(DUE)?
-                .query_map(params![kind, now_us.cast_signed(), shards, max], key)?
-                .collect()
+            db.prepare_cached(DUE)?.query_map(params![kind, start, end, shards, max], timer)?.collect()
         };
-        self.look(find).await
+        self.look(find).await.map(Some)
     }
 
     async fn keys(
@@ -217,6 +231,10 @@ impl Store for Sqlite {
         Some(self)
     }
 
+    fn joint(&self) -> Option<&dyn JointStore> {
+        Some(self)
+    }
+
     fn outbox(&self) -> Option<&dyn OutboxStore> {
         Some(self)
     }
@@ -230,19 +248,23 @@ impl Store for Sqlite {
 fn apply_all(db: &Connection, kind: &str, commits: &[Commit]) -> rusqlite::Result<Vec<u32>> {
     let mut applied = Vec::new();
     for commit in commits {
-        if apply(db, kind, commit)? {
+        if has_epoch(db, kind, commit)? {
+            apply_changes(db, kind, commit)?;
             applied.push(commit.shard);
         }
     }
     Ok(applied)
 }
 
-/// Applies a commit if it has the epoch of its shard.
-fn apply(db: &Connection, kind: &str, Commit { shard, epoch, changes }: &Commit) -> rusqlite::Result<bool> {
-    if !db.prepare_cached(HAS_EPOCH)?.exists(params![kind, shard, epoch.0.cast_signed()])? {
-        return Ok(false);
-    }
+fn has_epoch(db: &Connection, kind: &str, commit: &Commit) -> rusqlite::Result<bool> {
+    db.prepare_cached(HAS_EPOCH)?.exists(params![kind, commit.shard, commit.epoch.0.cast_signed()])
+}
 
+fn apply_changes(
+    db: &Connection,
+    kind: &str,
+    Commit { shard, changes, .. }: &Commit,
+) -> rusqlite::Result<()> {
     for Change { key, record, due_us } in changes {
         let key = key.as_bytes();
         let due_us = due_us.map(u64::cast_signed);
@@ -253,7 +275,7 @@ fn apply(db: &Connection, kind: &str, Commit { shard, epoch, changes }: &Commit)
             None => db.prepare_cached(DELETE)?.execute(params![kind, shard, key])?,
         };
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Only Linux tells, in a list whose fifth column has the mount points with octal escapes.
@@ -337,8 +359,8 @@ const PUT: &str = "
     ON CONFLICT DO UPDATE SET record = excluded.record, due_us = excluded.due_us";
 const DELETE: &str = "DELETE FROM regatta_entities WHERE kind = ? AND shard = ? AND key = ?";
 const DUE: &str = "
-    SELECT key FROM regatta_entities INDEXED BY regatta_entities_due
-    WHERE kind = ? AND due_us <= ? AND shard IN (SELECT value FROM json_each(?))
+    SELECT key, due_us FROM regatta_entities INDEXED BY regatta_entities_due
+    WHERE kind = ? AND due_us >= ? AND due_us < ? AND shard IN (SELECT value FROM json_each(?))
     ORDER BY due_us LIMIT ?";
 
 #[cfg(test)]

@@ -82,7 +82,10 @@ pub(super) fn migrate(db: &Connection) -> rusqlite::Result<()> {
     )
 }
 
-fn apply(db: &Connection, Write { table, kind, shard, key, value, .. }: &Write) -> rusqlite::Result<usize> {
+pub(super) fn apply(
+    db: &Connection,
+    Write { table, kind, shard, key, value, .. }: &Write,
+) -> rusqlite::Result<usize> {
     let name = table.name();
     match value {
         Some(value) => db
@@ -94,7 +97,12 @@ fn apply(db: &Connection, Write { table, kind, shard, key, value, .. }: &Write) 
     }
 }
 
-fn read(db: &Connection, kind: &str, span: &Span, bytes_left: &mut usize) -> rusqlite::Result<Vec<Row>> {
+pub(super) fn read(
+    db: &Connection,
+    kind: &str,
+    span: &Span,
+    bytes_left: &mut usize,
+) -> rusqlite::Result<Vec<Row>> {
     let name = span.table.name();
     let value = span.table.value_column();
     let mut query = db.prepare_cached(&format!(

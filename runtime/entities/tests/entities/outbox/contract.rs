@@ -17,6 +17,7 @@ pub(crate) async fn keeps_the_contract(one: &impl Store, other: &impl Store) {
     reads_spans(one).await;
     reads_at_one_instant(one, other).await;
     runs_sql(one, other).await;
+    super::joint::keeps_the_contract(one, other).await;
 }
 
 fn outbox(store: &impl Store) -> &dyn OutboxStore {

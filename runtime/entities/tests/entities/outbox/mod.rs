@@ -1,6 +1,7 @@
 //! The outbox with real stores and nodes. Its drills and its faults are in `simulated`.
 
 pub(crate) mod contract;
+mod joint;
 mod wallets;
 
 mod crashes;

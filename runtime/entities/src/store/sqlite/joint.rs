@@ -1,0 +1,54 @@
+//! Joint commits in SQLite.
+
+use rusqlite::Connection;
+
+use super::{Sqlite, apply_changes, has_epoch, outbox};
+use crate::store::{JointCommit, JointStore, Part, Sharing, StoreFuture, Verdict};
+
+impl JointStore for Sqlite {
+    fn commit_jointly(&self, commit: JointCommit) -> StoreFuture<'_, Verdict> {
+        let is_check =
+            |part: &Part| part.writes.is_empty() && part.commits.iter().all(|it| it.changes.is_empty());
+        if commit.parts.iter().all(is_check) {
+            Box::pin(self.look(move |db| apply(db, &commit)))
+        } else {
+            Box::pin(self.change(move |db| apply(db, &commit)))
+        }
+    }
+
+    fn sharing(&self) -> &Sharing {
+        &self.sharing
+    }
+}
+
+fn apply(db: &Connection, JointCommit { parts, conditions }: &JointCommit) -> rusqlite::Result<Verdict> {
+    for part in parts {
+        for commit in &part.commits {
+            if !has_epoch(db, part.kind, commit)? {
+                return Ok(Verdict::Refused);
+            }
+        }
+    }
+
+    let mut unmet = Vec::new();
+    for (index, condition) in conditions.iter().enumerate() {
+        let mut bytes_left = usize::MAX;
+        let rows = outbox::read(db, condition.kind, &condition.span(), &mut bytes_left)?;
+        if !condition.holds(rows.first()) {
+            unmet.push(index);
+        }
+    }
+    if !unmet.is_empty() {
+        return Ok(Verdict::Unmet(unmet));
+    }
+
+    for part in parts {
+        for commit in &part.commits {
+            apply_changes(db, part.kind, commit)?;
+        }
+        for write in &part.writes {
+            outbox::apply(db, write)?;
+        }
+    }
+    Ok(Verdict::Applied)
+}

@@ -75,6 +75,7 @@ impl<E: Entity> Entities<E> {
                 bytes_max: None,
                 request_bytes_max: 1 << 30,
                 overdue_after: Duration::from_secs(60),
+                direct_messages: None,
             },
             call_with_json: call_with_json::<E>,
         };
@@ -232,6 +233,16 @@ impl<E: Entity> EntitiesBuilder<E> {
     /// a minute. Default 10, which takes about three minutes.
     pub const fn message_attempts(mut self, attempts: u32) -> Self {
         self.settings.outbox.message_attempts = attempts;
+        self
+    }
+
+    /// Whether these entities may handle a message before it is known to be committed, which saves a read and often a commit. If the
+    /// message turns out not to be committed, the handler is undone, but not what it has done outside of Regatta.
+    ///
+    /// By default they may, unless the kind has an [`extension`](Self::extension). Turn it off if a handler of messages or replies
+    /// reaches the outside in another way, such as through a `static` or [`EntityContext::runtime`](crate::EntityContext::runtime).
+    pub const fn direct_messages(mut self, allows: bool) -> Self {
+        self.settings.outbox.direct_messages = Some(allows);
         self
     }
 

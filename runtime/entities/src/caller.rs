@@ -16,7 +16,7 @@ use tracing::{Instrument, info_span};
 
 use crate::entity::Entity;
 use crate::error::{Cause, EntityError};
-use crate::host::{Shard, cycles};
+use crate::host::{ActiveEntity, HANDLING, Shard, cycles};
 use crate::placement::{is_kind, shard_name};
 use crate::protocol::{Answer, Ask, Attempt, RequestId, is_key};
 use crate::routes::{Route, Routes};
@@ -334,6 +334,13 @@ impl Router {
     }
 
     async fn attempt(&self, key: &str, sending: &mut Sending, timeout: Duration) -> Result<Vec<u8>, Setback> {
+        // What a handler sends must not follow from a message that is never committed.
+        if let Ok(Some(entity)) = HANDLING.try_with(ActiveEntity::if_unverified)
+            && !Box::pin(entity.verify()).await
+        {
+            return Err(Setback::Final(Cause::NoOwner(shard_name(entity.term.host.kind, entity.term.shard))));
+        }
+
         let Route { shard, owner, has_store } = self.routes.find(key).map_err(Setback::Passing)?;
         let name = || shard_name(self.kind, shard);
 

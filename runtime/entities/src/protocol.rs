@@ -5,6 +5,7 @@
 
 use regatta::Pid;
 use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
 
 use crate::outbox::{Cursor, StoredEvent, Witness};
 use crate::store::StoreError;
@@ -94,6 +95,14 @@ pub(crate) enum Hint {
     Messages(Vec<String>),
     /// These shards have events below these numbers.
     Heads(Vec<(u32, u64)>),
+}
+
+/// The new messages to one entity, for a host in the group of receivers. Like a [`Hint`], it may be lost, late or repeated.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Push {
+    pub(crate) receiver: String,
+    /// The keys and values of their rows. Without any, the receiver's host reads them.
+    pub(crate) rows: Vec<(ByteBuf, ByteBuf)>,
 }
 
 /// What a query server is asked.

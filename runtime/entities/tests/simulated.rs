@@ -8,7 +8,8 @@
 //! `roster` for replicas that come and go.
 //!
 //! With the variable `IGNORE_EPOCHS`, the store checks no epoch, and `explore` must find that. The same holds for
-//! `DELETE_APART`, `GLOBAL_SEQUENCE`, `IGNORE_STAMPS` and `RENEW_IN_VAIN`: see `simulated/sabotage.rs`.
+//! `DELETE_APART`, `GLOBAL_SEQUENCE`, `TRUST_PUSHES`, `REPLY_EARLY`, `IGNORE_STAMPS` and `RENEW_IN_VAIN`: see
+//! `simulated/sabotage.rs`.
 
 mod bank;
 mod patterns;

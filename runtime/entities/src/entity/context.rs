@@ -11,6 +11,7 @@ use serde_bytes::ByteBuf;
 
 #[cfg(doc)]
 use super::Entity;
+use super::new_ids::NewIds;
 use super::outputs::{Output, encode};
 use crate::outbox::Address;
 use crate::record::{TimerData, Timers};
@@ -40,6 +41,8 @@ pub struct EntityContext<'a> {
     /// Whether the request is a message whose sender gets no reply.
     pub(crate) is_one_way: bool,
     pub(crate) ending: Ending,
+    /// On a host: the entity's ids, and the number of shards.
+    pub(crate) new_ids: Option<(&'a NewIds, u32)>,
 }
 
 /// What the host does with a handler that has returned.
@@ -68,6 +71,7 @@ impl<'a> EntityContext<'a> {
             has_timer_after_delete: false,
             is_one_way: false,
             ending: Ending::Commit,
+            new_ids: None,
         }
     }
 

@@ -8,6 +8,7 @@
 
 mod context;
 mod effect;
+pub(crate) mod new_ids;
 mod outputs;
 mod projection;
 mod reply;

@@ -7,8 +7,8 @@
 //!                                                                 store
 //! ```
 //!
-//! No row uses a row above it, except to send to that row's servers, and except that `upkeep` uses the `Editor` of
-//! `operator`.
+//! No row uses a row above it, except to send to that row's servers or hand it messages, and except that `upkeep` uses the
+//! `Editor` of `operator`.
 //!
 //! | Folder | Its one job |
 //! |---|---|
@@ -18,7 +18,7 @@
 //! | `projections` | keeps the tables of projections up to date |
 //! | `queries` | reads the feed and the states, for any node or client |
 //! | `peers` | what the hosts of a kind ask each other |
-//! | `messages`, `effects` | hands stored messages to their receivers; runs effects |
+//! | `messages`, `effects` | hands messages to their receivers; runs effects |
 //! | `shards` | the server of one shard |
 //! | `handlers`, `commits` | runs the handlers of one entity; commits their outcomes in batches |
 //! | `alarm` | wakes entities when their timers are due |
@@ -26,6 +26,7 @@
 //! | `terms` | an open shard, and the jobs on their way through it |
 //! | `outbox` | reads the rows of the outbox, and holds the hints about them |
 //! | `health` | what is wrong with the host, and what it counts |
+//! | `siblings` | what the kinds of a node share if they share a store |
 //! | `state`, `settings` | the `Host`, through which every process reaches the rows above; what its builder has set |
 //!
 //! Operators and access control lists know some processes by these released names:
@@ -42,7 +43,7 @@
 //!   its commits: if one fails, the term ends, and nothing that it has computed is used.
 //! - **A term has at most one commit under way.** One whose outcome is unknown ends the term, and the next claim fences it off.
 //! - **An entity with a job is not stopped** within its term, so a load never misses a change that is still to be committed.
-//! - **Nothing is committed of an entity whose change the store has refused.** It starts again from the store.
+//! - **Nothing is committed of an entity whose change the store has refused, or that is void.** It starts again from the store.
 
 mod alarm;
 mod commits;
@@ -58,6 +59,7 @@ mod projections;
 mod queries;
 mod settings;
 mod shards;
+mod siblings;
 mod state;
 mod store_wait;
 mod terms;
@@ -73,3 +75,5 @@ pub(crate) use settings::{OutboxSettings, Settings};
 pub(crate) use shards::shard::Shard;
 pub(crate) use state::Host;
 pub(crate) use store_wait::{wait_for_node, wait_for_store};
+pub(crate) use terms::job::ActiveEntity;
+pub(crate) use terms::waiters::HANDLING;

@@ -44,6 +44,7 @@ pub(crate) struct OutboxSettings {
     pub(crate) bytes_max: Option<usize>,
     pub(crate) request_bytes_max: u64,
     pub(crate) overdue_after: Duration,
+    pub(crate) direct_messages: Option<bool>,
 }
 
 impl Settings {

@@ -10,11 +10,12 @@ use super::health::Health;
 use super::health::findings::argument;
 use super::outbox::state::{Outbox, Tables};
 use super::settings::Settings;
+use super::siblings::Siblings;
 use super::terms::Terms;
 use crate::placement::{Layout, mix, operation_servers_group};
 use crate::record::WorkId;
-use crate::store::StoreError;
 use crate::store::erased::AnyStore;
+use crate::store::{JointStore, StoreError};
 
 /// One kind of entities on one node.
 pub(crate) struct Host {
@@ -27,6 +28,7 @@ pub(crate) struct Host {
     pub(crate) node: ClusterNode,
     pub(crate) runtime: Runtime,
     pub(crate) servers: Servers,
+    pub(crate) siblings: Arc<Siblings>,
 
     // Each of these belongs to the folder of its type.
     pub(crate) health: Health,
@@ -50,8 +52,11 @@ impl Host {
         node: &ClusterNode,
         has_tables: bool,
     ) -> Self {
+        let joint = settings.store.as_deref().and_then(AnyStore::joint);
+        let siblings = joint.map(|store| store.sharing().of(node.runtime().incarnation().raw()));
         Self {
             kind,
+            siblings: siblings.unwrap_or_default(),
             shared_kind: kind.into(),
             layout,
             outbox: settings.outbox.is_enabled.then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
@@ -67,6 +72,16 @@ impl Host {
 
     pub(crate) fn store(&self) -> Option<&dyn AnyStore> {
         self.settings.store.as_deref()
+    }
+
+    pub(crate) fn joint_store(&self) -> Option<&dyn JointStore> {
+        self.store()?.joint()
+    }
+
+    /// Whether its entities may handle messages that are not read from the store.
+    pub(crate) fn takes_direct_messages(&self) -> bool {
+        let allows = self.settings.outbox.direct_messages.unwrap_or(self.settings.extensions.is_empty());
+        allows && self.outbox.is_some() && self.joint_store().is_some()
     }
 
     pub(crate) fn now(&self) -> Instant {

@@ -32,7 +32,12 @@ impl StoredRequest {
     }
 
     pub(crate) const fn day(unix_us: u64) -> u32 {
-        (unix_us / 86_400_000_000) as u32
+        (unix_us / DAY_US) as u32
+    }
+
+    /// When a day begins.
+    pub(crate) const fn start_us(day: u32) -> u64 {
+        day as u64 * DAY_US
     }
 
     /// The days under which an id may be stored. Tomorrow too, because the previous owner's clock may have been ahead.
@@ -63,3 +68,5 @@ impl StoredRequest {
         super::take_text(&mut key.get(size_of::<u32>()..)?)
     }
 }
+
+const DAY_US: u64 = 86_400_000_000;

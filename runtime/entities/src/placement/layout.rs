@@ -12,6 +12,8 @@
 //! | `entities/cart/projections/orders/1` | the group of the hosts that have this version of a projection |
 //! | `entities/cart/projections/orders/1/sets` | the same for a projection whose tables the library names |
 //! | `entities/cart/operations` | the group of the operation servers, which retry, cancel and erase |
+//! | `entities/cart/receivers` | the group of those operation servers that take pushed messages |
+//! | `entities/wallet/follows/cart` | the group of the balancers that put each shard of `wallet` where `cart` has it |
 //! | `entities/effect:mail/rate` | the confirmed name of the server that spaces the attempts of an effect type |
 //! | `entity-admin/cart` | the local name of a node's operation server |
 //! | `entity-store/cart` | the local name of a node's query server |
@@ -137,6 +139,14 @@ pub(crate) fn readers_group(kind: &str) -> String {
 
 pub(crate) fn operation_servers_group(kind: &str) -> String {
     format!("entities/{kind}/operations")
+}
+
+pub(crate) fn receivers_group(kind: &str) -> String {
+    format!("entities/{kind}/receivers")
+}
+
+pub(crate) fn followers_group(kind: &str, leader: &str) -> String {
+    format!("entities/{kind}/follows/{leader}")
 }
 
 pub(crate) fn rate_name(effect: &str) -> String {

@@ -61,6 +61,16 @@ impl<'a> Plan<'a> {
         plan
     }
 
+    /// By shard: its owner, or the host that asks for it first.
+    pub(crate) fn homes(&self) -> &[usize] {
+        &self.homes
+    }
+
+    /// Has the host that asks first for each shard be that of another plan.
+    pub(crate) fn follow(&mut self, leader: &Self) {
+        self.homes.clone_from(&leader.homes);
+    }
+
     /// How many hosts ask for a free shard before this one.
     pub(crate) fn rank(&self, shard: usize, host: usize) -> usize {
         let home = self.homes[shard];

@@ -13,9 +13,9 @@ use super::test_entity::Neighbours;
 use super::{
     Accepts, Address, AnyRequest, Awaits, CannotReject, Client, Durable, Runs, Schedules, View, Viewable,
 };
+use crate::entity::new_ids;
 use crate::entity::{Effect, EntityContext};
 use crate::error::EntityError;
-use crate::record::WorkId;
 
 /// What a handler of `E` can do. Its messages, effects, events and timers are committed together with its state.
 ///
@@ -50,11 +50,16 @@ impl<'a, E: Durable> Context<'a, E> {
 
     /// 32 hexadecimal digits that no other call returns, such as for the key of a new entity. They are no secret. A handler that
     /// runs again, as after a restore, gets other digits.
+    ///
+    /// An entity's first 16 ids of each minute belong to its own shard, unless its own key is such an id. A kind with the same number
+    /// of shards then has the new entity on the same node, where a message reaches it within the sender's commit.
     #[must_use]
     pub fn new_id(&self) -> String {
         let runtime = self.inner.runtime;
-        let parts = [runtime.incarnation().raw(), runtime.new_reference().raw()].map(u64::to_be_bytes);
-        format!("{:032x}", WorkId::of(&[b"new id", &parts[0], &parts[1]]).number())
+        match self.inner.new_ids {
+            Some((ids, shards)) => ids.draw(runtime, self.inner.key, shards),
+            None => new_ids::anywhere(runtime),
+        }
     }
 
     /// Sends a message, which takes effect exactly once. The messages from one entity to another keep their order.

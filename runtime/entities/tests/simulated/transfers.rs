@@ -35,7 +35,8 @@ pub(crate) fn add(behaviours: &mut Behaviours) {
 /// Hosts, and leaves at its first message.
 async fn host(mut inbox: Inbox, setup: Setup) {
     let node = setup.cluster_node().expect("the node runs");
-    match bank::host(&node, builder(&setup, 0), builder(&setup, 1)).await {
+    match bank::host(&node, builder(&setup, 0), builder(&setup, setup.number("more_shards", 1) as u32)).await
+    {
         Ok(()) | Err(HostError::Leaving) => {}
         Err(error) => panic!("{error}"),
     }
@@ -98,6 +99,8 @@ fn scenario(seed: u64) -> String {
     let backlog_max = pick(random, &[10, 1_000, 1_000]);
     let every_ms = pick(random, &[100, 300]);
     let events = pick(random, &[1, 7, 1_000]);
+    let more_shards = pick(&mut Random::apart(seed, "layout"), &[0, 1]);
+    let joint = pick(&mut Random::apart(seed, "joint"), &[0, 1, 1, 1, 1, 1]);
 
     let mut steps: Vec<String> = (0..2 + random.below(2)).map(|_| strike(random)).collect();
     for step in [JOIN, LEAVE, REBUILD] {
@@ -116,7 +119,7 @@ process_order = '{order}'
 fault_points = {fault_points}
 node = [{{ name = "n", count = 3, expect_nodes = 3 }}, {{ name = "late", expect_nodes = 3, start = "manual" }}]
 process = [
-    {{ on = ["n", "late"], behaviour = "bank", args = {{ shards = {shards}, idle_ms = {idle_ms}, entities_max = {entities_max}, backlog_max = {backlog_max} }} }},
+    {{ on = ["n", "late"], behaviour = "bank", args = {{ shards = {shards}, idle_ms = {idle_ms}, entities_max = {entities_max}, backlog_max = {backlog_max}, joint = {joint}, more_shards = {more_shards} }} }},
     {{ on = "n", behaviour = "payer", args = {{ every_ms = {every_ms}, timeout_ms = 12000 }} }},
     {{ on = "n1", behaviour = "reader", args = {{ index = 0, events = {events} }} }},
     {{ on = "n2", behaviour = "reader", label = "key-reader", args = {{ index = 1, events = {events} }} }},

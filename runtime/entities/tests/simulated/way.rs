@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use regatta::always;
 use regatta::cluster::{RosterRow, RosterWrite};
 use regatta_entities::store::{
-    Commit, Epoch, Opened, OutboxStore, RosterStore, Row, Simulated, Span, Sql, SqlRow, SqlStore, Store,
-    StoreError, StoreFuture, StoreMode, Table, Write,
+    Commit, Epoch, JointCommit, JointStore, Opened, OutboxStore, RosterStore, Row, Sharing, Simulated, Span,
+    Sql, SqlRow, SqlStore, Store, StoreError, StoreFuture, StoreMode, Table, Timer, Verdict, Write,
 };
 use regatta_harness::behaviour::Setup;
 use tokio::time::sleep;
@@ -42,6 +42,9 @@ pub(crate) struct Faults {
     pub(crate) blocks: AtomicU64,
     /// How many writes to the roster all nodes have tried.
     pub(crate) roster_writes: AtomicU64,
+    /// How many operations all nodes have tried, and how many rows of messages they have sent to the store.
+    pub(crate) operations: AtomicU64,
+    pub(crate) stored_messages: AtomicU64,
     pub(crate) connections: Mutex<Connections>,
     /// The nodes whose commits fail if they have any change, as with a role that may not write the records.
     pub(crate) may_not_write: Mutex<BTreeSet<String>>,
@@ -96,6 +99,8 @@ pub(crate) struct Way {
     environment: Environment,
     /// The time from the node to its roster.
     distance: Duration,
+    /// Without them, it is like the store of a user who has implemented only `OutboxStore`.
+    takes_joint_commits: bool,
     lines: Mutex<BTreeSet<Line>>,
     /// The rows of the roster that this node has last read.
     rows: Mutex<Vec<RosterRow>>,
@@ -108,6 +113,7 @@ impl Way {
             store: environment.store(setup),
             environment,
             distance: Duration::from_millis(setup.number("roster_ms", 0)) / 2,
+            takes_joint_commits: setup.number("joint", 1) == 1,
             lines: Mutex::default(),
             faults: setup.shared(),
             sabotage: setup.shared(),
@@ -121,7 +127,9 @@ impl Way {
     }
 
     async fn reach(&self, line: Line) -> Result<&Simulated, StoreError> {
+        self.faults.operations.fetch_add(1, Relaxed);
         if !self.faults.cut.lock().contains(&self.node) {
+            self.sabotage.catch_up(&self.store, &self.node).await;
             return self.connect(line).map(|()| &*self.store);
         }
         sleep(Duration::from_millis(if self.faults.is_silent.load(Relaxed) { 5_000 } else { 1 })).await;
@@ -156,6 +164,12 @@ impl Way {
         writes: Vec<Write>,
     ) -> Result<Vec<u32>, StoreError> {
         let store = self.reach(Line::Commits).await?;
+        sleep(self.admit(&commits, &writes).await?).await;
+        self.reply(self.sabotage.commit(store, kind, commits, writes).await?)
+    }
+
+    /// Fails a commit that a fault stops. Returns the time that its records take.
+    async fn admit(&self, commits: &[Commit], writes: &[Write]) -> Result<Duration, StoreError> {
         let changes = || commits.iter().flat_map(|commit| &commit.changes);
         let is_own = |key: &str| key.is_empty() || Environment::of_key(key) == self.environment;
         always!(
@@ -170,20 +184,24 @@ impl Way {
             return Err(StoreError::new("it is locked").because_of(vec![BAD.into()]));
         }
 
-        let is_refused_work = self.faults.refused_work.lock().refuses(&commits, &writes);
+        let is_refused_work = self.faults.refused_work.lock().refuses(commits, writes);
         if is_refused_work || (self.faults.refuses_changes.load(Relaxed) && changes().next().is_some()) {
             sleep(Duration::from_millis(2)).await;
             return Err(StoreError::new("it takes no changes"));
         }
 
+        let messages = writes.iter().filter(|write| write.table == Table::Messages && write.value.is_some());
+        self.faults.stored_messages.fetch_add(messages.count() as u64, Relaxed);
         let bytes: usize =
             changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
-        sleep(Duration::from_millis(bytes as u64 / 50_000)).await;
-        let applied = self.sabotage.commit(store, kind, commits, writes).await?;
+        Ok(Duration::from_millis(bytes as u64 / 50_000))
+    }
+
+    fn reply<T>(&self, reply: T) -> Result<T, StoreError> {
         if self.faults.loses_reply.swap(false, Relaxed) {
             return Err(StoreError::new("the reply was lost"));
         }
-        Ok(applied)
+        Ok(reply)
     }
 }
 
@@ -222,6 +240,16 @@ impl Store for Way {
         self.reach(Line::Reads).await?.due(kind, shards, now_us, max).await
     }
 
+    async fn timers(
+        &self,
+        kind: &'static str,
+        shards: Vec<u32>,
+        due_us: Range<u64>,
+        max: u32,
+    ) -> Result<Option<Vec<Timer>>, StoreError> {
+        self.reach(Line::Reads).await?.timers(kind, shards, due_us, max).await
+    }
+
     async fn keys(
         &self,
         kind: &'static str,
@@ -242,6 +270,10 @@ impl Store for Way {
 
     fn sql(&self) -> Option<&dyn SqlStore> {
         Some(self)
+    }
+
+    fn joint(&self) -> Option<&dyn JointStore> {
+        self.takes_joint_commits.then_some(self)
     }
 }
 
@@ -279,6 +311,24 @@ impl OutboxStore for Way {
 
     fn backlog(&self, max: u64) -> StoreFuture<'_, u64> {
         Box::pin(async move { self.reach(Line::Reads).await?.backlog(max).await })
+    }
+}
+
+impl JointStore for Way {
+    fn commit_jointly(&self, commit: JointCommit) -> StoreFuture<'_, Verdict> {
+        Box::pin(async move {
+            let store = self.reach(Line::Commits).await?;
+            let mut time = Duration::ZERO;
+            for part in &commit.parts {
+                time += self.admit(&part.commits, &part.writes).await?;
+            }
+            sleep(time).await;
+            self.reply(self.sabotage.commit_jointly(store, &self.node, commit).await?)
+        })
+    }
+
+    fn sharing(&self) -> &Sharing {
+        self.store.sharing()
     }
 }
 

@@ -1,165 +1,146 @@
-//! Commits the outcomes of all shards of a host, as many at a time as have gathered during the previous commit.
+//! Commits the outcomes of all siblings, as many at a time as have gathered during the previous commit.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use regatta::instrument::entities::Commit as Stage;
-use regatta::{Context, fault_point, sometimes};
-use tokio::sync::mpsc::UnboundedReceiver;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use regatta::actor::SpawnOptions;
+use regatta::{Context, ExitReason, Received, Runtime, fault_point};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
-use super::batches::{Batches, Group};
-use super::hints;
+use super::batches::Batches;
+use super::share::Share;
+use super::{apart, joint};
 use crate::entity::Event;
 use crate::host::Host;
 use crate::host::alarm;
-use crate::host::handlers::recording;
-use crate::host::health::findings::Concern;
+use crate::host::siblings::{self, Siblings};
 use crate::host::terms::job::{Outcome, Ticket};
-use crate::host::terms::term::Term;
-use crate::protocol::Answer;
-use crate::store::erased::AnyStore;
-use crate::store::{Commit, Scope, StoreError};
 use crate::time::sleep;
 
-pub(crate) async fn commit(host: Arc<Host>, mut outcomes: UnboundedReceiver<Outcome>) {
-    let Some(store) = host.store() else { return };
-    let mut batches = Batches::default();
-    let mut check_at = host.now() + CHECK_EVERY;
-    loop {
-        std::iter::from_fn(|| outcomes.try_recv().ok())
-            .take(outcomes_max(&host))
-            .for_each(|outcome| batches.add(outcome));
-        host.terms.batch_rows.set(batches.rows_max() as u64);
-        let now = host.now();
-        let batch = batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
-
-        if batch.is_empty() && now < check_at {
-            let until = batches.next_at().map_or(check_at, |at| at.min(check_at));
-            tokio::select! {
-                biased;
-                outcome = outcomes.recv() => match outcome {
-                    Some(outcome) => batches.add(outcome),
-                    None => return,
-                },
-                () = sleep(&host.runtime, until.saturating_duration_since(now)) => {}
-            }
-            continue;
-        }
-
-        // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
-        let checked = if now >= check_at { host.terms.all() } else { Vec::new() };
-        send(&host, store, &mut batches, batch, checked).await;
-        if now >= check_at {
-            check_at = host.now() + CHECK_EVERY;
-        }
+/// Links a balancer to the committer of its host's siblings, and returns the way to that.
+pub(crate) fn join(balancer: &Context, host: &Arc<Host>) -> UnboundedSender<Outcome> {
+    // Without a store, nothing is committed.
+    let (outcomes, received) = mpsc::unbounded_channel();
+    if host.store().is_none() {
+        return outcomes;
     }
-}
 
-/// More cannot be under way, so taking them ends even if entities never pause.
-fn outcomes_max(host: &Host) -> usize {
-    (host.settings.queued_bytes_max / 256).try_into().unwrap_or(usize::MAX)
-}
-
-async fn send(
-    host: &Host,
-    store: &dyn AnyStore,
-    batches: &mut Batches,
-    mut batch: Vec<Group>,
-    mut checked: Vec<Arc<Term>>,
-) {
-    loop {
-        // After the gathering: a term ends before the next one of its shard begins, so only one of them is left.
-        checked.retain(|term| !term.is_over());
-        batch.retain(|group| !group.entity.term.is_over());
-        batch.extract_if(.., |group| group.entity.refusal().is_some()).for_each(refuse);
-        if batch.is_empty() && checked.is_empty() {
-            return;
-        }
-
-        let commits = commits(&mut batch, &checked);
-        let asked = commits.len();
-        host.health.figures.commits.add((!batch.is_empty()).into());
-        host.health.figures.writes.add(commits.iter().map(|commit| commit.changes.len()).sum());
-
-        recording::commit_all(outcomes_of(&batch), || Stage::Sent);
-        let begun = host.now();
-        let writes = hints::writes_of(&batch);
-        let result = match store.outbox() {
-            Some(store) if !writes.is_empty() => store.commit_with(host.kind, commits, writes).await,
-            _ => store.commit(host.kind, commits).await,
+    let start = || {
+        let committer = Committer {
+            runtime: host.runtime.clone(),
+            siblings: host.siblings.clone(),
+            outcomes: received,
+            batches: Batches::default(),
         };
-        if result.as_ref().is_err_and(|error| refuse_changes(host, &batch, error)) {
-            // They have had no effect, so their callers may be told so.
-            batch
-                .iter_mut()
-                .flat_map(|group| &mut group.outcomes)
-                .for_each(|outcome| outcome.responder.set_committing(false));
-            continue;
+        let options = SpawnOptions { label: Some("committer".to_owned()), ..SpawnOptions::default() };
+        siblings::Committer {
+            pid: host.runtime.spawn_with(options, |ctx| committer.run(ctx)).pid(),
+            outcomes,
         }
-
-        if let Err(error) = &result {
-            recording::commit_all(outcomes_of(&batch), || Stage::Failed(error.to_string()));
-        }
-
-        // A check that succeeds does not show that the store takes writes.
-        let concern = if batch.is_empty() { Concern::Reads } else { Concern::Writes };
-        let Ok(mut accepted) = host.health.note_store(concern, result) else {
-            batches.failed(&batch);
-            // The callers of the outcomes, which are dropped, try again.
-            return batch.iter().for_each(|group| group.entity.term.end());
-        };
-
-        sometimes!(accepted.len() < asked, "the store refuses a commit for its epoch");
-        host.health.figures.fenced.add(asked.saturating_sub(accepted.len()));
-        accepted.sort_unstable();
-        let is_accepted = |term: &Term| accepted.binary_search(&term.shard).is_ok();
-        checked.iter().filter(|term| !is_accepted(term)).for_each(|term| term.end());
-
-        hints::committed(host, batch.iter().filter(|group| is_accepted(&group.entity.term)));
-
-        let now = host.now();
-        batches.committed(&batch, now - begun, now);
-        return batch.into_iter().for_each(|group| settle(is_accepted(&group.entity.term), group));
-    }
-}
-
-fn outcomes_of(batch: &[Group]) -> impl Iterator<Item = &Outcome> {
-    batch.iter().flat_map(|group| &group.outcomes)
-}
-
-/// Refuses the changes of the entities that an error blames. Returns whether there are any.
-fn refuse_changes(host: &Host, batch: &[Group], error: &StoreError) -> bool {
-    let is_blamed = |group: &&Group| match &error.scope {
-        // A deletion also writes the shard's own record.
-        Scope::Keys(keys) => {
-            let deletes = group.change.as_ref().is_some_and(|change| change.record.is_none());
-            keys.iter().any(|key| *key == group.entity.key || key.is_empty() && deletes)
-        }
-        Scope::Rows(rows) => group
-            .writes()
-            .any(|write| rows.iter().any(|(table, key)| *table == write.table && *key == write.key)),
-        Scope::Unknown | Scope::Lasting | Scope::Replaced => false,
     };
-    let blamed: Vec<_> = batch.iter().filter(is_blamed).map(|group| &group.entity).collect();
-
-    for entity in &blamed {
-        let subject = match &*entity.key {
-            "" => format!("the work of shard {} of `{}`", entity.term.shard, host.kind),
-            key => host.describe(key),
-        };
-        let text = format!("{subject} cannot be committed: {error}");
-        host.health.note_incident_of(&entity.key, Concern::Locked, text.clone());
-        entity.refuse_changes(text, host.now());
-    }
-    !blamed.is_empty()
+    let committer = host.siblings.join(host, balancer.pid(), start);
+    balancer.link(committer.pid);
+    committer.outcomes
 }
 
-fn refuse(group: Group) {
-    let reason = group.entity.refusal().map_or("", |refusal| &refusal.reason);
-    recording::commit_all(&group.outcomes, || Stage::Refused(reason.to_owned()));
-    group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Store(reason.to_owned())));
+struct Committer {
+    runtime: Runtime,
+    siblings: Arc<Siblings>,
+    outcomes: UnboundedReceiver<Outcome>,
+    batches: Batches,
+}
+
+impl Committer {
+    /// It ends with the last balancer.
+    async fn run(mut self, mut ctx: Context) -> ExitReason {
+        ctx.trap_exit(true);
+        let siblings = self.siblings.clone();
+        let unlinked = async {
+            loop {
+                if let Received::Exit { from, reason } = ctx.recv().await
+                    && !siblings.goes_on_without(from)
+                {
+                    return reason;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            reason = unlinked => reason,
+            () = self.commit_all() => ExitReason::Shutdown,
+        }
+    }
+
+    async fn commit_all(&mut self) {
+        let mut check_at = self.now() + CHECK_EVERY;
+        loop {
+            self.siblings.batch_rows.set(self.batches.rows_max() as u64);
+            self.gather();
+            let until = self.now() + RECEIVERS_WITHIN;
+            while self.batches.awaits_receiver() && self.now() < until {
+                self.wait_for_outcome(until).await;
+                self.gather();
+            }
+
+            let now = self.now();
+            let batch =
+                self.batches.take(if fault_point!("a batch has one outcome") { 1 } else { BATCH_MAX }, now);
+            if batch.is_empty() && now < check_at {
+                self.wait_for_outcome(self.batches.next_at().map_or(check_at, |at| at.min(check_at))).await;
+                continue;
+            }
+
+            // Now and then the epochs of all shards are checked, so that an idle one also learns that it has lost its own.
+            let hosts = if now >= check_at { self.siblings.hosts() } else { Vec::new() };
+            self.send(Share::split(batch, hosts.iter().flat_map(|host| host.terms.all()))).await;
+            if now >= check_at {
+                check_at = self.now() + CHECK_EVERY;
+            }
+        }
+    }
+
+    fn gather(&mut self) {
+        // Only those that wait now, so this ends even if entities never pause.
+        for _ in 0..self.outcomes.len() {
+            if let Ok(outcome) = self.outcomes.try_recv() {
+                self.batches.add(outcome);
+            }
+        }
+    }
+
+    /// The siblings keep the channel open.
+    async fn wait_for_outcome(&mut self, until: Instant) {
+        let left = until.saturating_duration_since(self.now());
+        tokio::select! {
+            biased;
+            Some(outcome) = self.outcomes.recv() => self.batches.add(outcome),
+            () = sleep(&self.runtime, left) => {}
+        }
+    }
+
+    async fn send(&mut self, mut shares: Vec<Share>) {
+        let takes_joint = shares.first().is_some_and(|share| share.host.joint_store().is_some());
+        if takes_joint && !self.siblings.are_apart(self.now()) {
+            shares = joint::send(shares, &mut self.batches).await;
+        }
+
+        // Only a joint commit can verify a direct message.
+        for group in shares.iter().flat_map(|share| &share.groups) {
+            if group.direct_messages().next().is_some() {
+                group.entity.void();
+            }
+        }
+        let mut sending: FuturesUnordered<_> = shares.into_iter().map(apart::send).collect();
+        while let Some(sent) = sending.next().await {
+            sent.into_iter().for_each(|sent| sent.settle(&mut self.batches));
+        }
+    }
+
+    fn now(&self) -> Instant {
+        self.runtime.clock().now()
+    }
 }
 
 /// Publishes events in the order of their commits. This may wait for a slow node, which commits must not.
@@ -178,50 +159,9 @@ pub(crate) async fn announce(ctx: Context, mut committed: UnboundedReceiver<(Vec
     }
 }
 
-/// A commit for each shard, with the last change to each key.
-fn commits(batch: &mut [Group], checked: &[Arc<Term>]) -> Vec<Commit> {
-    let mut shards: BTreeMap<_, _> =
-        checked.iter().map(|term| (term.shard, (term.epoch, BTreeMap::new()))).collect();
-    for group in batch {
-        group.outcomes.iter_mut().for_each(|outcome| outcome.responder.set_committing(true));
-        let term = &group.entity.term;
-        let (_, changes) = shards.entry(term.shard).or_insert_with(|| (term.epoch, BTreeMap::new()));
-        let Some(change) = group.change.clone() else { continue };
-
-        // A deletion raises the floor. The record of the shard is taken as it is now, because several may have changed it.
-        if change.record.is_none() || change.key.is_empty() {
-            changes.insert("".into(), term.record());
-        }
-        if !change.key.is_empty() {
-            changes.insert(change.key.clone(), change);
-        }
-    }
-
-    let commit = |(shard, (epoch, changes)): (_, (_, BTreeMap<_, _>))| Commit {
-        shard,
-        epoch,
-        changes: changes.into_values().collect(),
-    };
-    shards.into_iter().map(commit).collect()
-}
-
-fn settle(is_accepted: bool, group: Group) {
-    if !is_accepted {
-        recording::commit_all(&group.outcomes, || Stage::Refused("the store has a newer owner".to_owned()));
-        group.entity.term.end();
-        return group.outcomes.into_iter().for_each(|outcome| outcome.responder.answer(Answer::Moving));
-    }
-
-    recording::commit_all(&group.outcomes, || Stage::Accepted);
-    group.entity.uncommitted.fetch_sub(group.changes, Ordering::SeqCst);
-    group.entity.uncommitted_rows.subtract(group.rows());
-    group.outcomes.into_iter().for_each(Outcome::release);
-    if let Some(due_us) = group.change.and_then(|change| change.due_us) {
-        alarm::set(&group.entity, due_us);
-    }
-}
-
 /// Entities in one batch.
 const BATCH_MAX: usize = 1_024;
 /// A quarter of the time in which a lost node's shards are taken over.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// How long a batch waits for the receivers of its early messages. A handler takes microseconds, and a commit longer than this.
+const RECEIVERS_WITHIN: Duration = Duration::from_millis(1);

@@ -1,109 +1,164 @@
-//! The outbox's part of a commit: numbers the events before it, and gives hints after it.
+//! Tells receivers, effects and readers what the store has accepted. Nothing here waits.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::SeqCst;
 
-use regatta::{Pid, ServerRef, fault_point};
+use regatta::{Pid, Server, ServerRef, fault_point};
 
 use super::batches::Group;
+use super::share::is_new_event;
 use crate::host::Host;
+use crate::host::messages::direct::{self, take_pushes};
+use crate::host::operator::server::OperationServer;
+use crate::host::outbox::ways::DIRECT_MAX;
 use crate::host::queries::query_server::QueryServer;
-use crate::host::terms::term::Term;
-use crate::outbox::{Pair, StoredEffect, StoredEvent};
-use crate::placement::{query_servers_group, readers_group, shard_name};
-use crate::protocol::Hint;
+use crate::host::terms::direct::Direct;
+use crate::outbox::{Pair, StoredEffect};
+use crate::placement::{query_servers_group, readers_group, receivers_group, shard_name};
+use crate::protocol::{Hint, Push};
 use crate::store::{Table, Write};
 
-/// The writes of a batch. Its events use their numbers up only when it is [`committed`].
-pub(crate) fn writes_of(batch: &[Group]) -> Vec<Write> {
-    let mut heads = BTreeMap::new();
-    let number = |(term, write): (&Term, &Write)| {
-        let mut write = write.clone();
-        if is_new_event(&write) {
-            let head = heads.entry(term.shard).or_insert_with(|| term.head.load(Ordering::SeqCst));
-            write.key = StoredEvent::key(*head);
-            *head += 1;
-        }
-        write
-    };
-    batch.iter().flat_map(writes).map(number).collect()
-}
-
-/// Tells inboxes, effects and readers what the store has accepted. This never waits.
-pub(crate) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
+pub(super) fn committed<'a>(host: &Host, accepted: impl Iterator<Item = &'a Group>) {
     if !host.tables.exist {
         return;
     }
     let mut heads = BTreeMap::new();
     let mut receivers: BTreeMap<&str, Receivers<'_>> = BTreeMap::new();
 
-    for (term, write) in accepted.flat_map(writes) {
-        match (write.table, &write.value) {
-            _ if is_new_event(write) => {
-                heads.insert(term.shard, term.head.fetch_add(1, Ordering::SeqCst) + 1);
-                host.health.outbox_figures.events.add(1);
-            }
-            (Table::Messages, Some(_)) => {
-                let keys = receivers.entry(&write.kind).or_default().entry(write.shard).or_default();
-                keys.extend(Pair::of(&write.key).map(|pair| pair.receiver));
-            }
-            (Table::Messages, None) => host.health.outbox_figures.delivered.add(1),
-            (Table::Effects, Some(_)) => {
-                let of_name = |name| host.outbox.as_ref()?.new_effects.get(name);
-                if let Some(new) = StoredEffect::name_of(&write.key).and_then(of_name) {
-                    new.add(term.shard, &write.key);
+    for outcome in accepted.flat_map(|group| &group.outcomes) {
+        let term = &outcome.ticket.entity.term;
+        for (index, write) in outcome.writes.iter().enumerate() {
+            match (write.table, &write.value) {
+                _ if is_new_event(write) => {
+                    heads.insert(term.shard, term.head.fetch_add(1, SeqCst) + 1);
+                    host.health.outbox_figures.events.add(1);
                 }
+                (Table::Messages, Some(_)) => {
+                    let may_be_pushed = match outcome.early.iter().find(|early| early.index == index) {
+                        Some(early) if early.is_given_up.load(SeqCst) => false,
+                        // Its receiver has it.
+                        Some(_) => continue,
+                        None => write.is_new,
+                    };
+                    let Some(pair) = Pair::of(&write.key) else { continue };
+                    let inboxes = receivers.entry(&write.kind).or_default().entry(write.shard).or_default();
+                    inboxes.entry(pair.receiver).or_default().add(write, may_be_pushed);
+                }
+                (Table::Messages, None) => host.health.outbox_figures.delivered.add(1),
+                (Table::Effects, Some(value)) => {
+                    let of_name = |name| host.outbox.as_ref()?.new_effects.get(name);
+                    match StoredEffect::name_of(&write.key).and_then(of_name) {
+                        Some(new) if write.is_new => new.add_row(term, &write.key, value),
+                        Some(new) => new.add(term.shard, &write.key),
+                        None => {}
+                    }
+                }
+                _ => {}
             }
-            _ => {}
         }
     }
 
     for (kind, receivers) in receivers {
-        hint_owners(host, kind, receivers);
+        tell_owners(host, kind, receivers);
     }
     if !heads.is_empty() {
         let heads = Hint::Heads(heads.into_iter().collect());
         for query_server in host.runtime.group_members(readers_group(host.kind)) {
-            hint(host, Some(query_server), heads.clone());
+            hint::<QueryServer>(host, Some(query_server), heads.clone());
         }
     }
 }
 
-/// The keys of one kind, by shard.
-type Receivers<'a> = BTreeMap<u32, BTreeSet<&'a str>>;
+/// The receivers of one kind, by shard and key.
+type Receivers<'a> = BTreeMap<u32, BTreeMap<&'a str, NewRows<'a>>>;
 
-fn hint_owners(host: &Host, kind: &str, receivers: Receivers<'_>) {
-    let query_servers = host.runtime.group_members(query_servers_group(kind));
-    let mut by_server: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (shard, keys) in receivers {
+/// The messages that a batch has stored for one receiver.
+enum NewRows<'a> {
+    Pushed(Vec<(&'a [u8], &'a [u8])>),
+    Read,
+}
+
+impl Default for NewRows<'_> {
+    fn default() -> Self {
+        Self::Pushed(Vec::new())
+    }
+}
+
+impl<'a> NewRows<'a> {
+    /// If one row must be read, all are.
+    fn add(&mut self, write: &'a Write, may_be_pushed: bool) {
+        let value = write.value.as_deref().unwrap_or_default();
+        let is_small = Direct::bytes(&write.key, value) <= direct::BYTES_MAX;
+        match self {
+            Self::Pushed(rows) if may_be_pushed && is_small && rows.len() < DIRECT_MAX => {
+                rows.push((&write.key, value))
+            }
+            _ => *self = Self::Read,
+        }
+    }
+
+    fn into_push(self, receiver: &str) -> Push {
+        let rows = if let Self::Pushed(rows) = self { rows } else { Vec::new() };
+        let rows =
+            rows.into_iter().map(|(key, value)| (key.to_vec().into(), value.to_vec().into())).collect();
+        Push { receiver: receiver.to_owned(), rows }
+    }
+}
+
+fn tell_owners(host: &Host, kind: &str, receivers: Receivers<'_>) {
+    let mut by_owner: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (shard, inboxes) in receivers {
         let owner = host.node.whereis_global_pid(&shard_name(kind, shard)).map(|pid| pid.incarnation());
-        let query_server =
-            query_servers.iter().copied().find(|query_server| Some(query_server.incarnation()) == owner);
-        by_server.entry(query_server).or_default().extend(keys);
+        by_owner.entry(owner).or_default().extend(inboxes);
     }
 
-    for (query_server, keys) in by_server {
-        for keys in keys.chunks(HINT_KEYS_MAX) {
-            hint(host, query_server, Hint::Messages(keys.iter().copied().map(str::to_owned).collect()));
+    let takers = host.runtime.group_members(receivers_group(kind));
+    for (owner, inboxes) in by_owner {
+        let is_owner = |server: &Pid| Some(server.incarnation()) == owner;
+        let Some(taker) = takers.iter().copied().find(is_owner) else {
+            let query_server =
+                host.runtime.group_members(query_servers_group(kind)).into_iter().find(is_owner);
+            for inboxes in inboxes.chunks(HINT_KEYS_MAX) {
+                let keys = inboxes.iter().map(|(key, _)| (*key).to_owned()).collect();
+                hint::<QueryServer>(host, query_server, Hint::Messages(keys));
+            }
+            continue;
+        };
+
+        let pushes = inboxes.into_iter().map(|(receiver, rows)| rows.into_push(receiver)).collect();
+        match host.siblings.host(kind).filter(|_| owner == Some(host.runtime.incarnation())) {
+            // At once, so that the sender's next early message comes behind these.
+            Some(sibling) => take_pushes(&sibling, pushes),
+            None => push(host, taker, pushes),
         }
     }
 }
 
-fn hint(host: &Host, query_server: Option<Pid>, hint: Hint) {
-    let query_server =
-        query_server.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<QueryServer>::from_pid);
-    if query_server.is_none_or(|query_server| host.runtime.try_cast(&query_server, hint).is_err()) {
+fn push(host: &Host, taker: Pid, pushes: Vec<Push>) {
+    let mut some = Vec::new();
+    let mut bytes = 0;
+    for push in pushes {
+        if bytes > PUSH_BYTES {
+            hint::<OperationServer>(host, Some(taker), std::mem::take(&mut some));
+            bytes = 0;
+        }
+        // With the lengths of its parts.
+        bytes += 32
+            + push.receiver.len()
+            + push.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        some.push(push);
+    }
+    hint::<OperationServer>(host, Some(taker), some);
+}
+
+fn hint<S: Server>(host: &Host, server: Option<Pid>, hint: S::Cast) {
+    let server = server.filter(|_| !fault_point!("a hint is lost")).map(ServerRef::<S>::from_pid);
+    if server.is_none_or(|server| host.runtime.try_cast(&server, hint).is_err()) {
         host.health.outbox_figures.hints_lost.add(1);
     }
 }
 
-fn writes(group: &Group) -> impl Iterator<Item = (&Term, &Write)> {
-    group.writes().map(|write| (&*group.entity.term, write))
-}
-
-fn is_new_event(write: &Write) -> bool {
-    write.table == Table::Events && write.key.is_empty()
-}
-
 /// With the longest keys, a hint stays below the smallest limit on a message.
 const HINT_KEYS_MAX: usize = 100;
+/// The same for so many bytes of pushes, and the messages to one more receiver.
+const PUSH_BYTES: usize = 32 << 10;

@@ -15,11 +15,13 @@ use crate::host::Host;
 use crate::host::handlers::failure::{caught, shortened};
 use crate::host::handlers::recording;
 use crate::host::health::findings::Concern;
+use crate::host::messages::direct::send_with_early_messages;
 use crate::host::outbox::state::{BACK_OFF_MAX, POLL_EVERY};
 use crate::host::shards::release::OUTCOME_TIME;
 use crate::host::terms::care::{in_turn, noted_attempt};
+use crate::host::terms::job::ActiveEntity;
 use crate::host::terms::spans::{self, Activity};
-use crate::host::terms::term::RunningAttempt;
+use crate::host::terms::term::{RunningAttempt, Term};
 use crate::operation::{Caller, Operation, Successor};
 use crate::outbox::StoredEffect;
 use crate::record::Interruptions;
@@ -61,7 +63,10 @@ impl Successor {
         write: impl Fn(Table, Vec<u8>, Option<Vec<u8>>) -> Write,
     ) -> Vec<Write> {
         let table = if self.is_result { Table::Messages } else { Table::Effects };
-        let mut writes = vec![write(table, self.key.clone(), Some(self.value.clone()))];
+        let mut writes = vec![Write {
+            is_new: self.is_result,
+            ..write(table, self.key.clone(), Some(self.value.clone()))
+        }];
         if self.is_result || self.key != row {
             writes.push(write(Table::Effects, row.to_vec(), None));
         }
@@ -235,11 +240,7 @@ impl<'a> Listed<'a> {
                         .inspect_err(lost)
                         .is_ok_and(|done| done.changed > 0);
                 }
-                Some(None)
-                    if term
-                        .commit(next.writes(&row.key, |table, key, value| term.write(table, key, value)))
-                        .await =>
-                {
+                Some(None) if commit_outcome(term, &row.key, &next).await => {
                     // Before a release can take the row for that of a running attempt.
                     term.attempts.lock().remove(&row.key);
                     return true;
@@ -252,6 +253,14 @@ impl<'a> Listed<'a> {
             sleep(&term.host.runtime, POLL_EVERY).await;
         }
     }
+}
+
+/// A result reaches its entity early, so it is mostly never stored.
+async fn commit_outcome(term: &Arc<Term>, row: &[u8], next: &Successor) -> bool {
+    let writes = next.writes(row, |table, key, value| term.write(table, key, value));
+    Arc::new(ActiveEntity::new(term.clone(), "".into()))
+        .commit_by(None, writes, send_with_early_messages)
+        .await
 }
 
 impl Drop for Listed<'_> {

@@ -89,6 +89,12 @@ enum Purpose {
     Ahead,
 }
 
+impl Look {
+    fn due(&self, entity: Arc<str>, row: Row) -> Due {
+        Due { term: self.term.clone(), revision: self.revision, entity, row }
+    }
+}
+
 impl<'a> Queues<'a> {
     pub(crate) const fn new(host: &'a Host, effect: &'a AnyEffect) -> Self {
         Self {
@@ -136,6 +142,22 @@ impl<'a> Queues<'a> {
         }
         self.remove_if_unused(&ended.due.entity);
         self.ended.push(ended);
+    }
+
+    /// Queues a row that has just been committed, also while a read is under way. Returns it if it must be read in its turn.
+    pub(crate) fn add_committed(&mut self, term: Arc<Term>, revision: u64, row: Row) -> Option<Row> {
+        if self.known.contains(&(term.shard, row.key.clone())) {
+            return None;
+        }
+
+        // Half of the room stays for the rows that only a read finds.
+        let entity = entity_of(&row);
+        let is_short = |queue: &KeyQueue| queue.passed_over.is_none() && queue.rows.len() < self.queue_max();
+        if self.is_half_full() || !self.keys.get(&entity).is_none_or(is_short) {
+            return Some(row);
+        }
+        self.push(Due { term, revision, entity, row });
+        None
     }
 
     /// Has all open shards read, for the rows that have become due. No read may be under way.
@@ -245,7 +267,7 @@ impl<'a> Queues<'a> {
         let queue = self.keys.entry(entity.clone()).or_default();
         let passed = queue.passed_over.as_mut().filter(|passed| passed.shard == shard);
         if queue.rows.len() < queue_max && passed.as_ref().is_none_or(|passed| row.key < passed.keys.start) {
-            return self.push(look, entity, row);
+            return self.push(look.due(entity, row));
         }
 
         match passed {
@@ -276,7 +298,7 @@ impl<'a> Queues<'a> {
                 next = Some(row.key);
                 break;
             }
-            self.push(look, key.clone(), row);
+            self.push(look.due(key.clone(), row));
         }
 
         if let Some((queue, next)) = self.keys.get_mut(key).zip(next.filter(|next| *next < keys.end)) {
@@ -288,20 +310,23 @@ impl<'a> Queues<'a> {
         self.remove_if_unused(key);
     }
 
-    fn push(&mut self, look: &Look, entity: Arc<str>, row: Row) {
-        let queue = self.keys.entry(entity.clone()).or_default();
+    fn push(&mut self, due: Due) {
+        let queue = self.keys.entry(due.entity.clone()).or_default();
         if queue.rows.is_empty() {
-            self.turns.push_back(entity.clone());
+            self.turns.push_back(due.entity.clone());
         }
-        self.bytes += row.bytes();
-        self.known.insert((look.term.shard, row.key.clone()));
-        queue.rows.push_back(Due { term: look.term.clone(), revision: look.revision, entity, row });
+        self.bytes += due.row.bytes();
+        self.known.insert((due.term.shard, due.row.key.clone()));
+        queue.rows.push_back(due);
     }
 
     /// The rows in the queue of one key. When the queues are half full, the rest is for the first rows of further keys.
     fn queue_max(&self) -> usize {
-        let is_half_full = 2 * self.known.len() >= ROWS_MAX + 2 * self.running || 2 * self.bytes >= BYTES_MAX;
-        if is_half_full { 1 } else { QUEUE_MIN.max(2 * self.effect.concurrency) }
+        if self.is_half_full() { 1 } else { QUEUE_MIN.max(2 * self.effect.concurrency) }
+    }
+
+    fn is_half_full(&self) -> bool {
+        2 * self.known.len() >= ROWS_MAX + 2 * self.running || 2 * self.bytes >= BYTES_MAX
     }
 
     /// The cursor of an open shard, which is marked to be read. A new term gets a new one.

@@ -11,7 +11,7 @@ use super::queues::{Look, Queues};
 use crate::host::Host;
 use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
-use crate::host::outbox::state::POLL_EVERY;
+use crate::host::outbox::state::{NewEffect, POLL_EVERY};
 use crate::store::StoreError;
 use crate::time::sleep;
 
@@ -29,6 +29,15 @@ pub(crate) async fn run(host: Arc<Host>, name: &'static str) {
 
     loop {
         let is_paused = outbox.is_paused(name);
+        // Before `take_news` forgets an attempt, or the row of that could be queued again.
+        let committed = std::mem::take(&mut *new.rows.lock());
+        for NewEffect { term, revision, row } in committed {
+            let Some(term) = term.upgrade() else { continue };
+            let shard = term.shard;
+            let unqueued = if is_paused { Some(row) } else { queues.add_committed(term, revision, row) };
+            unqueued.iter().for_each(|row| new.add(shard, &row.key));
+        }
+
         while !is_paused && let Some(due) = queues.start_next() {
             attempts.push(settle(due, effect));
         }
@@ -36,7 +45,9 @@ pub(crate) async fn run(host: Arc<Host>, name: &'static str) {
         if reading.is_none() {
             if host.now() >= poll_at {
                 poll_at = host.now() + POLL_EVERY;
-                queues.poll();
+                if !host.siblings.emptiness.holds(host.now()) {
+                    queues.poll();
+                }
             }
             queues.take_news(std::mem::take(&mut *new.first_keys.lock()));
             reading = if is_paused { None } else { read(&host, &mut queues) };
@@ -51,7 +62,7 @@ pub(crate) async fn run(host: Arc<Host>, name: &'static str) {
                 queues.take_pages(looks, host.health.note_store(Concern::Reads, pages).unwrap_or_default());
             }
             Some(ended) = attempts.next() => queues.end(ended),
-            () = new.added.notified(), if !is_reading => {}
+            () = new.added.notified() => {}
             () = async { sleep(&host.runtime, until_poll).await }, if !is_reading => {}
         }
     }

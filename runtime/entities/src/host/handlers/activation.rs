@@ -1,22 +1,24 @@
 //! The process of one entity: loads it, and passes the outcome of each job on.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture, join};
 use regatta::instrument::entities::Commit;
 use regatta::server::LocalOnly;
 use regatta::{Context, ExitReason, Next, ReplyTo, Server};
 use tracing::Instrument;
 
 use super::failure::failure;
+use super::known_ids::KnownIds;
 use super::live::{Live, Step};
 use super::recording;
 use super::timers::{TIMER_RETRY, wake};
 use crate::entity::Entity;
 use crate::host::health::findings::Concern;
 use crate::host::health::usage::Usage;
+use crate::host::messages::direct::send_with_early_messages;
 use crate::host::terms::job::{ActiveEntity, Job, Outcome, Responder, Ticket, Work, bytes_of};
 use crate::host::terms::spans::{self, Activity};
 use crate::host::terms::waiters::ListedCall;
@@ -52,7 +54,9 @@ impl Server for Activation {
     }
 
     async fn cast(&mut self, LocalOnly(job): LocalOnly<Job>, ctx: &mut Context) -> Next {
-        let handled: BoxFuture<'_, ()> = match ctx.runtime().trace_context() {
+        // A message has its own cause, also if its sender's process has handed it over.
+        let cause = ctx.runtime().trace_context().filter(|_| !matches!(job.work, Work::Deliver(_)));
+        let handled: BoxFuture<'_, ()> = match cause {
             None => self.0.handle(job),
             Some(cause) => {
                 let entity = &job.ticket.entity;
@@ -78,7 +82,10 @@ struct Activated<E> {
 }
 
 impl<E: Entity> Handler for Activated<E> {
-    fn handle(&mut self, Job { work, responder, listed, was_queued, mut ticket }: Job) -> BoxFuture<'_, ()> {
+    fn handle(
+        &mut self,
+        Job { mut work, responder, listed, was_queued, mut ticket }: Job,
+    ) -> BoxFuture<'_, ()> {
         recording::job_began(&mut ticket);
         Box::pin(async move {
             let entity = &ticket.entity;
@@ -95,11 +102,23 @@ impl<E: Entity> Handler for Activated<E> {
                 None => return,
             }
 
+            if let Work::Deliver(delivery) = &mut work
+                && let Some(direct) = delivery.direct.take()
+            {
+                *entity.handling.lock() = Arc::downgrade(&direct);
+                ticket.begin_direct(direct);
+            }
+
+            let entity = &ticket.entity;
+            let host = &entity.term.host;
             let begun = host.now();
             // The block keeps the step out of this future, which must stay small.
             let after_commit = {
                 let is_delivery = matches!(work, Work::Deliver(_));
                 let stepped = step(&mut self.live, entity, work, self.call_time).await;
+                if ticket.direct().is_some() {
+                    *entity.handling.lock() = Weak::new();
+                }
                 let now = host.now();
                 host.health.busiest.note(entity, &mut self.usage, begun, now);
                 self.call_time = if is_delivery { Duration::ZERO } else { self.call_time + (now - begun) };
@@ -108,7 +127,7 @@ impl<E: Entity> Handler for Activated<E> {
                 let rows = stepped.as_ref().map_or(0, |step| step.writes.len() as u64);
                 let earlier_rows = entity.uncommitted_rows.value();
                 let fits = || {
-                    earlier_rows + rows <= host.terms.batch_rows.value()
+                    earlier_rows + rows <= host.siblings.batch_rows.value()
                         && entity.bytes() <= UNCOMMITTED_BYTES_MAX
                 };
                 if rows == 0 || earlier_rows == 0 || fits() {
@@ -143,19 +162,15 @@ fn conclude(
             responder.answer(Answer::Reply(step.reply));
         }
         Ok(Step { reply, change, events, writes }) => {
-            pass_on(Outcome { ticket, responder, answer: Answer::Reply(reply), change, events, writes });
-        }
-        // It may be due to state that is old, or is never committed.
-        Err(answer @ Answer::Failed(_)) => {
             pass_on(Outcome {
-                ticket,
-                responder,
-                answer,
-                change: None,
-                events: Vec::new(),
-                writes: Vec::new(),
+                change,
+                events,
+                writes,
+                ..Outcome::new(ticket, responder, Answer::Reply(reply))
             });
         }
+        // It may be due to state that is old, or is never committed.
+        Err(answer @ Answer::Failed(_)) => pass_on(Outcome::new(ticket, responder, answer)),
         Err(answer) => {
             spans::note_failure();
             responder.answer(answer);
@@ -181,7 +196,8 @@ async fn step<E: Entity>(
     let live = match live {
         Some(live) => live,
         None => {
-            let loaded = match Box::pin(load(entity)).await? {
+            let (stored, known_ids) = Box::pin(load_for(entity, matches!(work, Work::Once(_)))).await?;
+            let mut loaded = match stored {
                 None => Live::new(term.floor_us.load(Ordering::SeqCst)),
                 Some(bytes) => match Record::decode(&bytes) {
                     Ok(record) => Live::stored(record),
@@ -196,6 +212,7 @@ async fn step<E: Entity>(
                     }
                 },
             };
+            loaded.known_ids = known_ids;
             recording::loaded(entity, &loaded.record);
             live.insert(loaded)
         }
@@ -212,9 +229,33 @@ async fn step<E: Entity>(
     }
 }
 
+/// The entity's record. For a call with an id, it reads the known ids at the same time.
+async fn load_for(
+    entity: &Arc<ActiveEntity>,
+    has_id: bool,
+) -> Result<(Option<Vec<u8>>, Option<Box<KnownIds>>), Answer> {
+    let needs_ids = has_id && entity.term.host.outbox.is_some();
+    let (stored, known_ids) =
+        join(load(entity), OptionFuture::from(needs_ids.then(|| KnownIds::read(entity)))).await;
+
+    let stored = stored?;
+    *entity.has_record.lock() = Some(stored.is_some());
+    Ok((stored, known_ids.transpose()?.map(Box::new)))
+}
+
 async fn load(entity: &ActiveEntity) -> Result<Option<Vec<u8>>, Answer> {
     let host = &entity.term.host;
     let Some(store) = host.store() else { return Ok(None) };
+
+    // The commit checks that the key really has no record.
+    let handling = entity.handling.lock().upgrade();
+    if let Some(direct) =
+        handling.filter(|direct| direct.early.as_ref().is_some_and(|early| early.is_to_new_key))
+    {
+        direct.skips_load.store(true, Ordering::SeqCst);
+        return Ok(None);
+    }
+
     let loaded = store.load(host.kind, entity.term.shard, &entity.key).await;
     host.health.note_store(Concern::Reads, loaded).map_err(|error| Answer::Store(error.to_string()))
 }
@@ -253,6 +294,7 @@ fn pass_on(mut outcome: Outcome) {
         && change.is_none()
         && writes.is_empty()
         && uncommitted == 0
+        && entity.if_unverified().is_none()
         && !host.health.findings.has(Concern::Rival)
         && host.node.has_lease();
     if settings.store.is_none() || reads_on_lease {
@@ -261,8 +303,7 @@ fn pass_on(mut outcome: Outcome) {
     }
 
     ticket.span = spans::commit(host);
-    // Fails only when the host ends. The outcome is dropped then, which tells the caller.
-    let _ended = entity.term.channels.committer.clone().send(outcome);
+    send_with_early_messages(outcome);
 }
 
 /// Twice the bytes of a batch, because this also counts the calls in the entity's queue.

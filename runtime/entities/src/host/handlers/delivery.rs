@@ -16,6 +16,7 @@ use crate::host::health::findings::Concern;
 use crate::host::outbox::rows::{Page, READ_BYTES};
 use crate::host::outbox::state::BACK_OFF_MAX;
 use crate::host::terms::care::noted_attempt;
+use crate::host::terms::direct::Direct;
 use crate::host::terms::job::{ActiveEntity, Delivery, bytes_of};
 use crate::host::terms::spans::{self, Activity};
 use crate::host::terms::term::Term;
@@ -48,6 +49,8 @@ impl Delivery {
             term: term.clone(),
             revision,
             needs_care: false,
+            has_held_rows: false,
+            direct: None,
             messages: Vec::new(),
             bytes: DELIVERY_BYTES,
         };
@@ -61,6 +64,7 @@ impl Delivery {
                 return (delivery, Some(rest));
             }
             let Some(message) = due(term, &row) else {
+                delivery.has_held_rows = true;
                 rest = Pair::end_of(&row.key);
                 continue;
             };
@@ -77,6 +81,18 @@ impl Delivery {
             delivery.messages.push((row.key, message));
         }
         (delivery, (!page.is_whole).then_some(rest))
+    }
+
+    pub(crate) fn of_direct(direct: Direct, message: StoredMessage) -> Self {
+        Self {
+            term: direct.term.clone(),
+            revision: direct.term.revision(),
+            needs_care: false,
+            has_held_rows: false,
+            messages: vec![(direct.key.clone(), message)],
+            bytes: DELIVERY_BYTES + direct.key.len() + direct.value.len(),
+            direct: Some(Arc::new(direct)),
+        }
     }
 
     pub(crate) const fn len(&self) -> usize {
@@ -103,7 +119,8 @@ impl Delivery {
         if !Arc::ptr_eq(term, &self.term) {
             return Err(Answer::Moving);
         }
-        if term.revision() != self.revision {
+        // The commit of a direct message verifies its row instead.
+        if term.revision() != self.revision && entity.handling.lock().strong_count() == 0 {
             // They are read again.
             return Err(Answer::Overloaded);
         }
@@ -149,7 +166,7 @@ impl Delivery {
             progress.passed += 1;
             bytes += bytes_of(&step.writes[writes_before..]);
             if bytes >= READ_BYTES
-                || step.writes.len() as u64 >= host.terms.batch_rows.value()
+                || step.writes.len() as u64 >= host.siblings.batch_rows.value()
                 || host.now() >= until
             {
                 break;

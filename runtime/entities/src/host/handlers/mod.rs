@@ -5,7 +5,7 @@ mod cbor;
 pub(crate) mod delivery;
 pub(crate) mod discards;
 pub(crate) mod failure;
-mod known_ids;
+pub(crate) mod known_ids;
 pub(crate) mod live;
 pub(crate) mod once;
 pub(crate) mod outputs;

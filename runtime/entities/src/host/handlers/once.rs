@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::failure::{failure, guarded};
-use super::known_ids::{KnownIds, read_committed};
+use super::known_ids::{KnownIds, committed_spans};
 use super::live::{Live, Origin, Step};
 use super::outputs::Source;
 use super::recording::{self, Handling};
 use super::same_request::is_same_request;
 use crate::entity::Entity;
 use crate::error::Cause;
+use crate::host::health::findings::Concern;
 use crate::host::terms::job::{ActiveEntity, Once, bytes_of};
 use crate::outbox::StoredRequest;
 use crate::placement::bytes_hash;
@@ -29,13 +30,13 @@ impl Once {
         }
 
         recording::began(entity, &live.record, Handling::Once(&self));
-        let today = StoredRequest::day(host.runtime.clock().unix_us());
+        let known = match &mut live.known_ids {
+            Some(known) if known.day == StoredRequest::day(host.now_us()) => known,
+            other => other.insert(Box::new(KnownIds::read(entity).await?)),
+        };
+        let today = known.day;
         let digest = bytes_hash(&self.body);
         let key = StoredRequest::key(today, &entity.key, &self.id);
-        let known = match &mut live.known_ids {
-            Some(known) if known.is_for(today) => known,
-            other => other.insert(Box::new(KnownIds::read(entity, today).await?)),
-        };
         let may_be_repeat = known.may_have(&key);
         known.add(&key);
 
@@ -67,7 +68,7 @@ impl Once {
             reply: std::mem::take(&mut handled.reply),
             request: Some(self.body.into()),
         };
-        let writes = vec![entity.term.write(Table::Requests, key, Some(stored.encode()))];
+        let writes = vec![entity.term.insertion(Table::Requests, key, stored.encode())];
         *entity.term.notes.lock().request_bytes.entry(today).or_default() += bytes_of(&writes) as u64;
 
         // Always with a change, so that a repeat waits for this commit.
@@ -84,7 +85,10 @@ impl Once {
     async fn recall(&self, entity: &Arc<ActiveEntity>, today: u32) -> Result<Option<StoredRequest>, Answer> {
         let keys =
             StoredRequest::days_around(today).map(|day| StoredRequest::key(day, &entity.key, &self.id));
-        let pages = read_committed(entity, keys, 1, 1).await?;
+        let host = &entity.term.host;
+        let spans = committed_spans(entity, keys, 1).await?;
+        let pages = host.health.note_store(Concern::Reads, host.read(spans, 1).await);
+        let pages = pages.map_err(|error| Answer::Store(error.to_string()))?;
         let row = pages.into_iter().flat_map(|page| page.rows).next();
 
         let unreadable =

@@ -167,11 +167,7 @@ async fn message(
     let (kind, shards) = receiver(&term.host, kind).await?;
     let pair = Pair { receiver: key, sender: Address { kind: term.host.kind, key: &entity.key } };
     let row = pair.key(term.epoch.0, term.sent.fetch_add(1, Ordering::SeqCst));
-    Ok(Write {
-        kind,
-        shard: shard_of(key, shards),
-        ..term.write(Table::Messages, row, Some(stored.encode()))
-    })
+    Ok(Write { kind, shard: shard_of(key, shards), ..term.insertion(Table::Messages, row, stored.encode()) })
 }
 
 /// The name of a kind that takes messages from this store, and its number of shards.
@@ -239,7 +235,7 @@ fn effect(
         cause,
         notes,
     };
-    Ok(entity.term.write(Table::Effects, effect.key(name, effect.requested_us), Some(effect.encode())))
+    Ok(entity.term.insertion(Table::Effects, effect.key(name, effect.requested_us), effect.encode()))
 }
 
 fn event(entity: &ActiveEntity, kind: &str, body: Vec<u8>) -> Result<Write, String> {

@@ -41,6 +41,7 @@ pub(crate) struct Figures {
     pub(crate) commits: Count,
     pub(crate) writes: Count,
     pub(crate) fenced: Count,
+    pub(crate) splits: Count,
 }
 
 impl Figures {
@@ -85,6 +86,11 @@ impl Figures {
             ("regatta_entities_commits_total", "Batches sent to the store", &self.commits),
             ("regatta_entities_writes_total", "Records sent to the store", &self.writes),
             ("regatta_entities_fenced_total", "Commits of a shard refused for their epoch", &self.fenced),
+            (
+                "regatta_entities_splits_total",
+                "Joint commits refused, and repeated for each kind",
+                &self.splits,
+            ),
         ] {
             report.counter(name, about, &labels, count.value());
         }

@@ -22,6 +22,8 @@ pub(crate) struct OutboxFigures {
     pub(crate) erased: Count,
     pub(crate) interrupted: Count,
     pub(crate) hints_lost: Count,
+    pub(crate) direct: Count,
+    pub(crate) voided: Count,
     pub(crate) effects: Count,
     pub(crate) effect_failures: Count,
     pub(crate) events: Count,
@@ -85,6 +87,12 @@ impl OutboxFigures {
                 &self.interrupted,
             ),
             ("regatta_outbox_hints_lost_total", "Hints that were not sent or not taken", &self.hints_lost),
+            ("regatta_outbox_direct_total", "Messages committed as handled without a read", &self.direct),
+            (
+                "regatta_outbox_voided_total",
+                "Entities loaded again because a direct message could not be committed",
+                &self.voided,
+            ),
             ("regatta_outbox_effects_total", "Attempts of effects", &self.effects),
             (
                 "regatta_outbox_effect_failures_total",

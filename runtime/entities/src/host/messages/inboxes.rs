@@ -57,9 +57,7 @@ pub(crate) async fn run(host: Arc<Host>, mut swept: Receiver<String>) {
 
 struct Inboxes {
     host: Arc<Host>,
-    /// The keys of the inboxes that wait, are being read, or have a delivery.
-    open: BTreeSet<String>,
-    /// Those of them that were named again since their pass began.
+    /// Of the inboxes that wait, are being read, or have a delivery: those that were named again since their pass began.
     named_again: BTreeSet<String>,
     waiting: VecDeque<Inbox>,
     deliveries: FuturesUnordered<BoxFuture<'static, Done>>,
@@ -77,6 +75,8 @@ struct Inbox {
     position: Position,
     /// How many rows to read. A slow entity gets few, and so takes little of the window.
     rows_max: usize,
+    /// Whether this pass has met messages that wait for a retry or an operator.
+    has_held_rows: bool,
 }
 
 /// A delivery that has ended.
@@ -95,7 +95,6 @@ impl Inboxes {
         Self {
             window_at: host.now(),
             host,
-            open: BTreeSet::new(),
             named_again: BTreeSet::new(),
             waiting: VecDeque::new(),
             deliveries: FuturesUnordered::new(),
@@ -127,11 +126,13 @@ impl Inboxes {
         keys.extend(std::iter::from_fn(|| swept.try_recv().ok()).take(SHARE));
 
         for key in keys {
-            if self.open.contains(&key) {
+            let term = self.host.terms.of(shard_of(&key, self.host.layout.shards));
+            let mut ways = self.host.outbox().ways.lock();
+            if ways.is_read(&key) {
                 self.named_again.insert(key);
-            } else if let Some(term) = self.host.terms.of(shard_of(&key, self.host.layout.shards)) {
-                self.open.insert(key.clone());
-                round.push(Inbox { term, position: Position::new(&key), key, rows_max: DELIVERY_FIRST });
+            } else if let Some(term) = term.filter(|_| ways.begin_read(&key)) {
+                let position = Position::new(&key);
+                round.push(Inbox { term, position, key, rows_max: DELIVERY_FIRST, has_held_rows: false });
             }
         }
         round
@@ -180,6 +181,8 @@ impl Inboxes {
         }
 
         let (delivery, rest) = Delivery::of(&inbox.term, revision, page, self.bytes_max() / ENTITY_SHARE);
+        inbox.has_held_rows |= delivery.has_held_rows;
+        self.host.outbox().ways.lock().note_read(delivery.messages.iter().map(|(key, _)| &key[..]));
         let messages = delivery.len();
         if messages == 0 {
             let Some(rest) = rest else { return self.end_pass(inbox) };
@@ -227,9 +230,9 @@ impl Inboxes {
             Some(Answer::Overloaded) => return self.wait(inbox),
             Some(Answer::Failed(reason)) => {
                 self.host.health.note_incident(Concern::Message, reason);
-                return self.close(&inbox);
+                return self.close(&inbox, false);
             }
-            _ => return self.close(&inbox),
+            _ => return self.close(&inbox, false),
         };
         let Progress { passed, next, has_calls } =
             decode(&progress).expect("a delivery replies with its progress");
@@ -249,23 +252,24 @@ impl Inboxes {
     fn end_pass(&mut self, mut inbox: Inbox) {
         let was_named_again = self.named_again.remove(&inbox.key);
         if !was_named_again && !inbox.position.has_left_some() {
-            return self.close(&inbox);
+            return self.close(&inbox, !inbox.has_held_rows);
         }
         inbox.position = Position::new(&inbox.key);
+        inbox.has_held_rows = false;
         self.wait(inbox);
     }
 
     fn wait(&mut self, inbox: Inbox) {
         if inbox.term.is_over() || self.waiting.len() >= WAITING_MAX {
             self.host.outbox().sweep.notify_one();
-            return self.close(&inbox);
+            return self.close(&inbox, false);
         }
         self.waiting.push_back(inbox);
     }
 
     /// If the entity still has messages, the sweep finds it again.
-    fn close(&mut self, inbox: &Inbox) {
-        self.open.remove(&inbox.key);
+    fn close(&mut self, inbox: &Inbox, is_empty: bool) {
+        self.host.outbox().ways.lock().end_read(&inbox.key, is_empty);
         self.named_again.remove(&inbox.key);
     }
 }

@@ -15,9 +15,13 @@ use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, found: Sender<String>) {
     loop {
+        let is_due = async {
+            sleep(&host.runtime, POLL_EVERY).await;
+            host.siblings.emptiness.ended(&host).await;
+        };
         tokio::select! {
             biased;
-            () = sleep(&host.runtime, POLL_EVERY) => {}
+            () = is_due => {}
             () = host.outbox().sweep.notified() => sleep(&host.runtime, GATHER).await,
         }
 
@@ -49,6 +53,9 @@ async fn pass(host: &Host, found: &Sender<String>) -> Duration {
             for row in page.rows {
                 match Pair::of(&row.key) {
                     _ if row.key < first => {}
+                    Some(pair) if host.outbox().ways.lock().is_direct(pair.receiver, &row.key) => {
+                        first = key_after(&row.key);
+                    }
                     Some(pair) => {
                         first = Pair::inbox(pair.receiver).end;
                         let _ended = found.send(pair.receiver.to_owned()).await;

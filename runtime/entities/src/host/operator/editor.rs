@@ -269,7 +269,7 @@ async fn commit_in_term(term: &Arc<Term>, change: Option<Change>, writes: Vec<Wr
     if !is_committed {
         let reason = writer
             .refusal()
-            .map(|refusal| refusal.reason.clone())
+            .and_then(|refusal| refusal.reason().map(str::to_owned))
             .or_else(|| term.host.health.findings.text(Concern::Writes));
         return Err(reason.map_or_else(moving, OperationError::Interrupted));
     }

@@ -215,7 +215,8 @@ impl Host {
         if let Some((pid, entity)) = &found {
             report.process = Some((*pid).into());
             report.queue = entity.jobs().into();
-            report.trouble = entity.refusal().map(|refusal| refusal.reason.clone()).or(report.trouble);
+            report.trouble =
+                entity.refusal().and_then(|it| it.reason()).map(str::to_owned).or(report.trouble);
         }
 
         let record = match self.store() {

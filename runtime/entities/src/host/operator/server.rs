@@ -1,4 +1,4 @@
-//! Runs operations. Each has a process of its own, and goes on however long its caller waits.
+//! Runs operations. Each has a process of its own, and goes on however long its caller waits. It also takes pushed messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,12 +15,13 @@ use super::erase::{erase, erase_from};
 use super::retry::retry_now;
 use crate::error::Cause;
 use crate::host::Host;
+use crate::host::messages::direct::take_pushes;
 use crate::host::outbox::rows::StoredKind;
 use crate::host::upkeep::read_paused;
 use crate::operation::{Done, Filter, Operation, OperationError, Progress, Request, WorkType};
 use crate::outbox::{Address, key_after};
-use crate::placement::{operation_servers_group, shard_name, shard_of};
-use crate::protocol::is_key;
+use crate::placement::{operation_servers_group, receivers_group, shard_name, shard_of};
+use crate::protocol::{Push, is_key};
 use crate::store::Table;
 use crate::time::sleep;
 
@@ -40,6 +41,11 @@ impl OperationServer {
         let _taken = host.runtime.register(format!("entity-admin/{}", host.kind), server);
         if let Err(error) = host.runtime.join_group(operation_servers_group(host.kind), server) {
             tracing::warn!(kind = host.kind, %error, "this host cannot retry, cancel or erase");
+        }
+
+        // A pushed message runs a handler, so it needs the right of a host. Without the group, messages are read.
+        if host.takes_direct_messages() {
+            let _refused = host.runtime.join_group(receivers_group(host.kind), server);
         }
         server
     }
@@ -100,7 +106,7 @@ impl Server for OperationServer {
     type Args = Arc<Host>;
     type Call = Request;
     type Reply = Progress;
-    type Cast = ();
+    type Cast = Vec<Push>;
 
     const CODEC: Codec = Codec::Postcard;
     const HAS_SPANS: bool = false;
@@ -129,7 +135,8 @@ impl Server for OperationServer {
         Next::Continue
     }
 
-    async fn cast(&mut self, (): (), _: &mut Context) -> Next {
+    async fn cast(&mut self, pushes: Vec<Push>, _: &mut Context) -> Next {
+        take_pushes(&self.host, pushes);
         Next::Continue
     }
 }

@@ -1,5 +1,7 @@
 //! Reads the rows of the outbox, and holds the hints about them.
 
+pub(crate) mod emptiness;
 pub(crate) mod heads;
 pub(crate) mod rows;
 pub(crate) mod state;
+pub(crate) mod ways;

@@ -1,7 +1,7 @@
 //! What the parts of an outbox share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use indexmap::IndexSet;
@@ -9,9 +9,13 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::heads::Heads;
+use super::ways::Ways;
 use crate::host::Host;
+use crate::host::handlers::known_ids::IdReads;
 use crate::host::settings::OutboxSettings;
+use crate::host::terms::term::Term;
 use crate::protocol::{Hint, is_key};
+use crate::store::Row;
 
 /// The tables of the outbox in the store. A kind keeps them if a later build has no outbox.
 #[derive(Default)]
@@ -30,6 +34,8 @@ pub(crate) struct Outbox {
     /// The entities that hints have named.
     pub(crate) hinted: Mutex<IndexSet<String>>,
     pub(crate) has_hints: Notify,
+    pub(crate) ways: Mutex<Ways>,
+    pub(crate) id_reads: IdReads,
     /// Has the sweep begin at once.
     pub(crate) sweep: Notify,
     /// For each effect of the settings.
@@ -44,9 +50,19 @@ pub(crate) struct Outbox {
 /// The rows of one effect type that were committed since its runner has looked.
 #[derive(Default)]
 pub(crate) struct NewEffects {
-    /// The least key in each shard.
+    /// Those that need no read.
+    pub(crate) rows: Mutex<Vec<NewEffect>>,
+    /// Of the others, the least key in each shard.
     pub(crate) first_keys: Mutex<BTreeMap<u32, Vec<u8>>>,
     pub(crate) added: Notify,
+}
+
+/// An effect that a handler has just requested.
+pub(crate) struct NewEffect {
+    pub(crate) term: Weak<Term>,
+    /// That of the term at the commit.
+    pub(crate) revision: u64,
+    pub(crate) row: Row,
 }
 
 impl Tables {
@@ -61,6 +77,8 @@ impl Outbox {
             receivers: Mutex::new([(kind.into(), shards)].into()),
             hinted: Mutex::default(),
             has_hints: Notify::new(),
+            ways: Mutex::default(),
+            id_reads: IdReads::default(),
             sweep: Notify::new(),
             new_effects: settings.effects.iter().map(|effect| (effect.name, NewEffects::default())).collect(),
             paused: Mutex::default(),
@@ -82,6 +100,18 @@ impl Outbox {
 }
 
 impl NewEffects {
+    /// Hands over a row that is due at once. If it is large or many wait, it is read instead.
+    pub(crate) fn add_row(&self, term: &Arc<Term>, key: &[u8], value: &[u8]) {
+        let mut rows = self.rows.lock();
+        if value.len() > NEW_EFFECT_BYTES_MAX || rows.len() >= NEW_EFFECTS_MAX {
+            return self.add(term.shard, key);
+        }
+        let row = Row { key: key.to_vec(), value: value.to_vec() };
+        rows.push(NewEffect { term: Arc::downgrade(term), revision: term.revision(), row });
+        self.added.notify_one();
+    }
+
+    /// Has a row read.
     pub(crate) fn add(&self, shard: u32, key: &[u8]) {
         let mut first_keys = self.first_keys.lock();
         if first_keys.get(&shard).is_none_or(|first| key < first.as_slice()) {
@@ -133,3 +163,6 @@ pub(crate) const POLL_EVERY: Duration = Duration::from_secs(1);
 pub(crate) const ERROR_PAUSE: Duration = Duration::from_millis(200);
 /// With the longest keys, these take 4 MiB. The sweep finds the entities that do not fit.
 const HINTED_MAX: usize = 8_192;
+/// Together they bound the new rows of one effect type to 4 MiB.
+const NEW_EFFECT_BYTES_MAX: usize = 4 << 10;
+const NEW_EFFECTS_MAX: usize = 1_024;

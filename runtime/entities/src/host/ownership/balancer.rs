@@ -11,6 +11,7 @@ use regatta::server::{LocalOnly, ServerOptions};
 use regatta::{Context, ExitReason, Pid, Received, ServerRef};
 use tokio::sync::mpsc;
 
+use super::leader::Leader;
 use super::shedding::Shedding;
 use super::start::spawn_helpers;
 use crate::host::Host;
@@ -39,6 +40,7 @@ pub(crate) struct Balancer {
     /// Since when the balancer is in the group.
     joined_at: Option<Instant>,
     shedding: Shedding,
+    leader: Leader,
     /// It takes no shards before this, because its workers were blocked.
     rests_until: Instant,
     back_off: BackOff,
@@ -94,7 +96,7 @@ impl Balancer {
     }
 
     fn new(ctx: Context, host: Arc<Host>, activate: Activate) -> Self {
-        let (committer, outcomes) = mpsc::unbounded_channel();
+        let committer = committer::join(&ctx, &host);
         let (announcer, events) = mpsc::unbounded_channel();
         let runtime = &host.runtime;
         let helper = |role| SpawnOptions {
@@ -102,7 +104,6 @@ impl Balancer {
             link: Some(ctx.pid()),
             ..SpawnOptions::default()
         };
-        runtime.spawn_with(helper("committer"), |_| committer::commit(host.clone(), outcomes));
         runtime.spawn_with(helper("announcer"), |ctx| committer::announce(ctx, events));
         runtime.spawn_with(helper("alarm"), |ctx| alarm::ring(ctx, host.clone()));
         runtime.spawn_with(helper("prober"), |_| reach::watch(host.clone()));
@@ -133,6 +134,7 @@ impl Balancer {
             channels: Channels { committer, announcer },
             joined_at: None,
             shedding: Shedding::new(now),
+            leader: Leader::default(),
             ctx,
             back_off: BackOff::default(),
             rests_until: now,
@@ -190,6 +192,7 @@ impl Balancer {
             .set_about(Concern::Refused, blockers.first_refused(now).zip(blockers.concern(now)));
         self.host.health.findings.expire(now);
         let cannot_open = self.host.health.findings.has(Concern::Unopened);
+        self.leader.announce(&self.ctx, &self.host);
         self.set_member(may_take_shards(&readiness) && !steps_down && !cannot_open);
 
         if cannot_serve {
@@ -237,10 +240,23 @@ impl Balancer {
             return false;
         }
 
-        let plan = Plan::new(&candidates, &owners);
+        let mut plan = Plan::new(&candidates, &owners);
+        let of_leader = self.leader.owners(&balancers);
+        let leader = of_leader.as_ref().map(|owners| Plan::new(&candidates, owners));
         if owners.iter().all(Option::is_some) {
-            return self.shed(plan, balancers, own, now);
+            return match leader {
+                None => self.shed(plan, balancers, own, now),
+                // Otherwise a shard could move twice.
+                Some(leader)
+                    if of_leader.iter().flatten().any(Option::is_none) || !leader.is_within_bounds() =>
+                {
+                    false
+                }
+                Some(leader) => self.shed_for_leader(&plan, &leader, balancers, own, now),
+            };
         }
+
+        leader.iter().for_each(|leader| plan.follow(leader));
         for number in 0..self.shards.len() {
             let shard = &self.shards[number];
             let is_turn = |since| now >= since + TURN * plan.rank(number, own) as u32;
@@ -307,9 +323,33 @@ impl Balancer {
         }
 
         let unevenness = plan.unevenness();
-        let surplus = plan.surplus(own, SHED_MAX);
+        self.give_up(&plan.surplus(own, SHED_MAX), balancers, unevenness, now)
+    }
+
+    /// The same for the shards that the leader has on another node.
+    fn shed_for_leader(
+        &mut self,
+        plan: &Plan<'_>,
+        leader: &Plan<'_>,
+        balancers: Vec<Pid>,
+        own: usize,
+        now: Instant,
+    ) -> bool {
+        let misplaced: Vec<_> =
+            (0..self.shards.len()).filter(|shard| plan.homes()[*shard] != leader.homes()[*shard]).collect();
+        if misplaced.is_empty() {
+            self.shedding.settled();
+        }
+
+        let surplus: Vec<_> =
+            misplaced.iter().copied().filter(|shard| plan.homes()[*shard] == own).take(SHED_MAX).collect();
+        self.give_up(&surplus, balancers, misplaced.len(), now)
+    }
+
+    /// `unevenness` must fall with each useful move. Returns whether there was nothing to give up.
+    fn give_up(&mut self, surplus: &[usize], balancers: Vec<Pid>, unevenness: usize, now: Instant) -> bool {
         if !surplus.is_empty() && self.shedding.allows(balancers, unevenness, now) {
-            for number in &surplus {
+            for number in surplus {
                 let shard = &mut self.shards[*number];
                 shard.is_closing = shard.process.is_some();
             }

@@ -12,6 +12,7 @@ use crate::host::Host;
 use crate::host::effects::rate::offer_pacer;
 use crate::host::effects::runner;
 use crate::host::handlers::activation::Activate;
+use crate::host::handlers::known_ids;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
 use crate::host::outbox::state::POLL_EVERY;
@@ -128,6 +129,7 @@ pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
 
     let (found, swept) = mpsc::channel(inboxes::SHARE);
     runtime.spawn_with(helper("courier"), |_| inboxes::run(host.clone(), swept));
+    runtime.spawn_with(helper("reader of ids"), |_| known_ids::read_ids(host.clone()));
     runtime.spawn_with(helper("sweep"), |_| sweep::run(host.clone(), found));
 
     let settings = &host.settings.outbox;

@@ -16,7 +16,7 @@ use crate::host::outbox::rows::READ_ROWS;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::queries::feed;
 use crate::outbox::{Build, Checkpoint, CheckpointNotes, Cursor, Defect, TableSet, TableSetId};
-use crate::store::SqlStore;
+use crate::store::{SqlStore, upsert};
 use crate::time::sleep;
 
 pub(crate) async fn run(host: Arc<Host>, projection: AnyProjection) {
@@ -53,6 +53,8 @@ pub(crate) struct Projector<'a> {
     /// Whether the last round has found nothing to do, so that the next one may wait for events.
     is_idle: bool,
     review_at: Instant,
+    /// The next round waits until then, so that its step has the events of many commits.
+    gathers_until: Instant,
     /// No rebuild for a defect begins before this.
     rests_until: Instant,
     /// The cursor before an event that cannot be read, and since when it has stood there.
@@ -88,6 +90,7 @@ impl<'a> Projector<'a> {
             rebuilding: Pace { page_max: PAGE_FIRST, obstacle: None },
             is_idle: false,
             review_at: host.now(),
+            gathers_until: host.now(),
             rests_until: host.now(),
             stuck: None,
             owner_without: None,
@@ -215,6 +218,10 @@ impl<'a> Projector<'a> {
 
     /// Returns whether any set could be advanced.
     async fn round(&mut self) -> Result<bool, Obstacle> {
+        let gathers_for = self.gathers_until.saturating_duration_since(self.host.now());
+        if !gathers_for.is_zero() && self.live_sets().await?.iter().all(is_built) {
+            sleep(&self.host.runtime, gathers_for).await;
+        }
         if self.host.now() >= self.review_at {
             self.review_at = self.host.now() + POLL_EVERY;
             self.sets = None;
@@ -328,6 +335,8 @@ impl<'a> Projector<'a> {
             return Ok(None);
         }
 
+        // Merged upserts can violate a second unique index. Failures lead to a page of one event, which runs as it is.
+        let statements = if keys.len() > 1 { upsert::merged(statements) } else { statements };
         let mut statements =
             statements.into_iter().map(|sql| self.projection.resolve(sql, &set.id)).collect();
         let next = self.copy.row(set.id.clone(), checkpoint, &mut statements).await?;
@@ -362,6 +371,10 @@ impl<'a> Projector<'a> {
 
         self.copy.trust(&next);
         self.host.health.outbox_figures.projected.add(events);
+        // A page that is far from full shows that the projection keeps up.
+        if events > 0 && PAGE_GROWS_FROM * events < page_max {
+            self.gathers_until = begun + STEP_EVERY;
+        }
         if let Some(known) = self.sets.iter_mut().flatten().find(|known| known.id == set.id) {
             known.clone_from(&next);
         }
@@ -498,6 +511,8 @@ const PAGE_FIRST: usize = 16;
 const PAGE_GROWS_FROM: usize = 4;
 /// On SQLite, entities wait for a step. This is still long against the sync of its commit.
 const STEP_AIM: Duration = Duration::from_millis(200);
+/// A step costs the store about a millisecond even for one event, and a reader hardly notices this delay.
+const STEP_EVERY: Duration = Duration::from_millis(25);
 /// A step that can be split is given up after this.
 const STEP_MAX: Duration = Duration::from_secs(1);
 /// How often a host that does not run the projection looks whether that is stuck.

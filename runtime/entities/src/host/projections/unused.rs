@@ -11,25 +11,36 @@ use crate::store::Sql;
 
 /// The sets that no reader uses, each with its checkpoint and since when that has stayed.
 #[derive(Default)]
-pub(crate) struct UnusedSets(BTreeMap<TableSetId, (Vec<u8>, Instant)>);
+pub(crate) struct UnusedSets {
+    unchanged_since: BTreeMap<TableSetId, (Vec<u8>, Instant)>,
+    /// When a look has found no set at all.
+    empty_at: Option<Instant>,
+}
 
 impl UnusedSets {
     /// The owner of shard 0 does this, whichever projections it has.
     pub(crate) async fn drop_expired(&mut self, host: &Host) {
-        let mut before = std::mem::take(&mut self.0);
+        let mut before = std::mem::take(&mut self.unchanged_since);
         let Some(store) = host.store().and_then(|store| store.sql()).filter(|_| host.terms.of(0).is_some())
         else {
             return;
         };
+        // Most kinds have no projection, and a set that another build adds is kept for this long anyway.
+        if host.settings.outbox.projections.is_empty()
+            && self.empty_at.is_some_and(|at| host.now() < at + VERSION_KEPT)
+        {
+            return;
+        }
         // Others report a store that fails.
         let Ok(sets) = TableSet::load(store, host.kind).await else { return };
+        self.empty_at = sets.is_empty().then(|| host.now());
 
         for set in &sets {
             let Some(kept_for) = kept_for(host, set, &sets) else { continue };
             // A node that does not host yet may be building it.
             let unchanged = before.remove(&set.id).filter(|(stored, _)| *stored == set.stored);
             let since = unchanged.map_or(host.now(), |(_, since)| since);
-            self.0.insert(set.id.clone(), (set.stored.clone(), since));
+            self.unchanged_since.insert(set.id.clone(), (set.stored.clone(), since));
             if host.now() < since + kept_for {
                 continue;
             }

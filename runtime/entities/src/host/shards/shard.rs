@@ -17,7 +17,7 @@ use crate::host::Host;
 use crate::host::handlers::activation::{Activate, Activation};
 use crate::host::health::blockers::Blockers;
 use crate::host::health::findings::Concern;
-use crate::host::terms::job::{ActiveEntity, Job, Once, Responder, Ticket, Work};
+use crate::host::terms::job::{ActiveEntity, Job, Once, Refusal, Responder, Ticket, Work};
 use crate::host::terms::term::Term;
 use crate::host::terms::waiters::ListedCall;
 use crate::placement::{shard_name, shard_of};
@@ -127,6 +127,7 @@ impl Server for Shard {
                     self.host.terms.alarm.notify_one();
                 }
                 self.end_term();
+                term.server.get_or_init(|| ctx.pid());
                 self.host.terms.insert(&term);
                 self.term = Some(term);
                 self.host.outbox.iter().for_each(|outbox| outbox.sweep.notify_one());
@@ -163,6 +164,13 @@ impl Shard {
         let shard = Self::named(host, shard_of(key, host.layout.shards));
         let notice = Notice::KeyRequest(Arc::new(Mutex::new(Some(request))));
         host.runtime.cast(&shard, LocalOnly(notice)).await.is_ok()
+    }
+
+    /// Does what [`send`](Self::send) does for the shard of a term, but drops the request if the mailbox is full.
+    pub(crate) fn try_send(term: &Term, request: KeyRequest) {
+        let Some(server) = term.server.get() else { return };
+        let notice = Notice::KeyRequest(Arc::new(Mutex::new(Some(request))));
+        let _dropped = term.host.runtime.try_cast(&ServerRef::<Self>::from_pid(*server), LocalOnly(notice));
     }
 
     async fn run(&mut self, request: Option<KeyRequest>, ctx: &mut Context) {
@@ -286,11 +294,19 @@ impl Shard {
             return Err(self.overloaded());
         }
         if let Some((index, _, slot)) = self.entities.get_full(key) {
-            let Some(refusal) = slot.entity.refusal() else { return Ok(index) };
-            if slot.entity.jobs() > 0 || self.host.now() < refusal.at + REFUSED_PAUSE {
-                return Err(Answer::Store(refusal.reason.clone()));
+            let has_jobs = slot.entity.jobs() > 0;
+            match slot.entity.refusal() {
+                None => return Ok(index),
+                Some(Refusal::Store { reason, at }) if has_jobs || self.host.now() < *at + REFUSED_PAUSE => {
+                    return Err(Answer::Store(reason.clone()));
+                }
+                // After this answer, the reader of inboxes tries again soon.
+                Some(Refusal::Void) if has_jobs && matches!(work, Work::Deliver(_)) => {
+                    return Err(Answer::Overloaded);
+                }
+                Some(Refusal::Void) if has_jobs => return Err(Answer::Moving),
+                Some(_) => self.stop(index),
             }
-            self.stop(index);
         }
 
         // The caller has another number of shards, from nodes that are gone or disagree.

@@ -57,6 +57,12 @@ impl Term {
         interruptions.count() > 0 || self.care.is_some_and(has_waited)
     }
 
+    /// Whether its messages must be stored before they are handled. An early message that ends its node would leave no trace.
+    pub(crate) fn follows_crash(&self) -> bool {
+        self.care.is_some_and(|care| self.host.now() < care.until + STORED_FIRST_FOR)
+            && !regatta::fault_point!("messages are early right after a crash")
+    }
+
     /// The interruptions of stored work, with that of its open attempt unless the node of that still runs.
     pub(crate) fn interruptions(&self, stored: Interruptions) -> Interruptions {
         let is_noted =
@@ -174,6 +180,8 @@ impl Drop for Turn<'_> {
 
 /// What has ended a node was under way, so it is at the front of its shard. A backlog behind it need not be slowed.
 const CARE_TIME: Duration = Duration::from_secs(10);
+/// Clients repeat a call within this time, and effects end. It costs only speed.
+const STORED_FIRST_FOR: Duration = Duration::from_secs(600);
 /// An attempt that has waited this long has survived its start.
 const SUDDEN: Duration = Duration::from_millis(20);
 /// Enough for two commits on a busy store.

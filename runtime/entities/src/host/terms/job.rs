@@ -1,17 +1,20 @@
 //! A request on its way through a host, and the entity that it belongs to.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use regatta::ReplyTo;
 use tokio::sync::oneshot;
 use tracing::Span;
 
+use super::direct::{Direct, Early};
 use super::spans;
 use super::term::Term;
 use super::waiters::ListedCall;
 use crate::entity::Event;
+use crate::entity::new_ids::NewIds;
 use crate::host::health::figures::Count;
 use crate::host::shards::shard::Shard;
 use crate::outbox::StoredMessage;
@@ -38,13 +41,34 @@ pub(crate) struct ActiveEntity {
     pub(crate) awaits_turn: AtomicBool,
     /// The number of its latest job, in a run that the harness records.
     pub(crate) last_job: AtomicU32,
-    refusal: OnceLock<Box<Refused>>,
+    /// Whether the store has a record of it, once that is known.
+    pub(crate) has_record: Mutex<Option<bool>>,
+    pub(crate) new_ids: NewIds,
+    /// Its uncommitted messages to this node that were not sent early. No later message is sent early, or it could overtake them.
+    pub(crate) late_messages: AtomicU32,
+    /// The direct messages that it has begun to handle, and that are not committed yet.
+    direct_messages: AtomicU32,
+    /// The one whose job runs. Its commit will check what a load or the revision of the term would otherwise show.
+    pub(crate) handling: Mutex<Weak<Direct>>,
+    refusal: OnceLock<Box<Refusal>>,
 }
 
-/// The store has refused a change of an entity, so its state in memory counts for nothing.
-pub(crate) struct Refused {
-    pub(crate) reason: String,
-    pub(crate) at: Instant,
+/// Why the state of an entity in memory counts for nothing.
+pub(crate) enum Refusal {
+    /// The store has refused its change.
+    Store { reason: String, at: Instant },
+    /// It has handled a direct message that is not committed.
+    Void,
+}
+
+impl Refusal {
+    /// The store's error.
+    pub(crate) fn reason(&self) -> Option<&str> {
+        match self {
+            Self::Store { reason, .. } => Some(reason),
+            Self::Void => None,
+        }
+    }
 }
 
 impl ActiveEntity {
@@ -60,24 +84,39 @@ impl ActiveEntity {
             uncommitted_rows: Count::default(),
             awaits_turn: false.into(),
             last_job: 0.into(),
+            has_record: Mutex::default(),
+            new_ids: NewIds::default(),
+            late_messages: 0.into(),
+            direct_messages: 0.into(),
+            handling: Mutex::default(),
             refusal: OnceLock::new(),
         }
     }
 
     /// Commits these after all earlier outcomes of the entity. Returns whether the store has accepted all of that.
     pub(crate) async fn commit(self: &Arc<Self>, change: Option<Change>, writes: Vec<Write>) -> bool {
+        self.commit_by(change, writes, Self::send).await
+    }
+
+    /// The same, with another way to the committer.
+    pub(crate) async fn commit_by(
+        self: &Arc<Self>,
+        change: Option<Change>,
+        writes: Vec<Write>,
+        send: impl FnOnce(Outcome),
+    ) -> bool {
         self.uncommitted.fetch_add(change.is_some().into(), Ordering::SeqCst);
         self.uncommitted_rows.add(writes.len());
         let (responder, answer) = Responder::channel();
-        let outcome = Outcome {
-            ticket: Ticket::new(self, bytes_of(&writes)),
-            responder,
-            answer: Answer::Reply(Vec::new()),
-            change,
-            events: Vec::new(),
-            writes,
-        };
-        self.term.channels.committer.send(outcome).is_ok() && matches!(answer.await, Ok(Answer::Reply(_)))
+        let ticket = Ticket::new(self, bytes_of(&writes));
+        send(Outcome { change, writes, ..Outcome::new(ticket, responder, Answer::Reply(Vec::new())) });
+        matches!(answer.await, Ok(Answer::Reply(_)))
+    }
+
+    /// Hands an outcome to the committer. That fails only when the host ends, and dropping the outcome then tells its caller.
+    pub(crate) fn send(outcome: Outcome) {
+        let term = outcome.ticket.entity.term.clone();
+        let _ended = term.channels.committer.send(outcome);
     }
 
     /// Waits for the commit of all earlier outcomes of the entity. Returns whether the store has accepted them.
@@ -85,11 +124,37 @@ impl ActiveEntity {
         self.commit(None, Vec::new()).await
     }
 
-    pub(crate) fn refuse_changes(&self, reason: String, at: Instant) {
-        self.refusal.get_or_init(|| Box::new(Refused { reason, at }));
+    /// The entity, if its state may follow from a message that the store has not verified.
+    pub(crate) fn if_unverified(self: &Arc<Self>) -> Option<Arc<Self>> {
+        // In this order, because a message that fails makes the entity void before it ceases to count.
+        (self.direct_messages.load(Ordering::SeqCst) > 0 || self.refusal().is_some()).then(|| self.clone())
     }
 
-    pub(crate) fn refusal(&self) -> Option<&Refused> {
+    /// Has the store verify the direct messages that the entity has handled or is handling. Returns whether it has.
+    pub(crate) async fn verify(self: &Arc<Self>) -> bool {
+        let handling = self.handling.lock().upgrade();
+        if handling.as_ref().is_some_and(|direct| direct.is_verified.load(Ordering::SeqCst)) {
+            return true;
+        }
+        let send = |mut outcome: Outcome| {
+            handling.into_iter().for_each(|direct| outcome.ticket.begin_direct(direct));
+            Self::send(outcome);
+        };
+        self.commit_by(None, Vec::new(), send).await
+    }
+
+    pub(crate) fn refuse_changes(&self, reason: String, at: Instant) {
+        self.refusal.get_or_init(|| Box::new(Refusal::Store { reason, at }));
+    }
+
+    /// Nothing more of it is committed. It starts again from the store once its jobs have ended.
+    pub(crate) fn void(&self) {
+        if self.refusal.set(Box::new(Refusal::Void)).is_ok() {
+            self.term.host.health.outbox_figures.voided.add(1);
+        }
+    }
+
+    pub(crate) fn refusal(&self) -> Option<&Refusal> {
         self.refusal.get().map(|refusal| &**refusal)
     }
 
@@ -111,12 +176,15 @@ pub(crate) struct Ticket {
     pub(crate) job: u32,
     /// The `commit` span of a traced call, until the store has accepted its outcome.
     pub(crate) span: Option<Box<Span>>,
+    /// The message of its job. The entity is void unless that is verified before the ticket is dropped.
+    direct: Option<Arc<Direct>>,
 }
 
 impl Ticket {
     pub(crate) fn new(entity: &Arc<ActiveEntity>, bytes: usize) -> Self {
         entity.jobs.fetch_add(1, Ordering::SeqCst);
-        let mut ticket = Self { entity: entity.clone(), bytes: 0, is_wake: false, job: 0, span: None };
+        let mut ticket =
+            Self { entity: entity.clone(), bytes: 0, is_wake: false, job: 0, span: None, direct: None };
         ticket.grow(JOB_BYTES + bytes);
         ticket
     }
@@ -128,6 +196,23 @@ impl Ticket {
             ticket.is_wake = true;
             ticket
         })
+    }
+
+    pub(crate) fn begin_direct(&mut self, direct: Arc<Direct>) {
+        self.entity.direct_messages.fetch_add(1, Ordering::SeqCst);
+        self.direct = Some(direct);
+    }
+
+    pub(crate) fn direct(&self) -> Option<&Direct> {
+        self.direct.as_deref()
+    }
+
+    fn end_direct(&mut self) {
+        let Some(direct) = self.direct.take() else { return };
+        if !direct.is_verified.load(Ordering::SeqCst) {
+            self.entity.void();
+        }
+        self.entity.direct_messages.fetch_sub(1, Ordering::SeqCst);
     }
 
     pub(crate) fn grow(&mut self, bytes: usize) {
@@ -142,6 +227,7 @@ impl Drop for Ticket {
         if let Some(span) = &self.span {
             span.in_scope(spans::note_failure);
         }
+        self.end_direct();
 
         self.entity.term.host.health.figures.queued_bytes.subtract(self.bytes);
         self.entity.bytes.subtract(self.bytes);
@@ -257,7 +343,7 @@ pub(crate) struct Once {
     pub(crate) body: Vec<u8>,
 }
 
-/// Stored messages to one entity.
+/// Messages to one entity.
 pub(crate) struct Delivery {
     /// The term in which they were read.
     pub(crate) term: Arc<Term>,
@@ -265,6 +351,10 @@ pub(crate) struct Delivery {
     pub(crate) revision: u64,
     /// Whether it is one message that needs care.
     pub(crate) needs_care: bool,
+    /// Whether rows before or between them wait for a retry or an operator.
+    pub(crate) has_held_rows: bool,
+    /// Set if it is one message that was not read.
+    pub(crate) direct: Option<Arc<Direct>>,
     /// In the order of the keys of their rows.
     pub(crate) messages: Vec<(Vec<u8>, StoredMessage)>,
     pub(crate) bytes: usize,
@@ -279,13 +369,38 @@ pub(crate) struct Outcome {
     pub(crate) events: Vec<Event>,
     /// Those to the outbox. The committer gives events their keys.
     pub(crate) writes: Vec<Write>,
+    /// Those of its messages that have left already.
+    pub(crate) early: Vec<Arc<Early>>,
+    /// How many count as the entity's [`late_messages`](ActiveEntity::late_messages).
+    pub(crate) late_messages: u32,
 }
 
 impl Outcome {
+    /// One that changes nothing.
+    pub(crate) const fn new(ticket: Ticket, responder: Responder, answer: Answer) -> Self {
+        Self {
+            ticket,
+            responder,
+            answer,
+            change: None,
+            events: Vec::new(),
+            writes: Vec::new(),
+            early: Vec::new(),
+            late_messages: 0,
+        }
+    }
+
+    /// Its direct message, with the write that deletes that or stores its failure.
+    pub(crate) fn direct(&self) -> Option<(&Direct, Option<&Write>)> {
+        let direct = self.ticket.direct()?;
+        Some((direct, self.writes.last().filter(|write| direct.is_ended_by(write))))
+    }
+
     /// Replies, and has the events published.
     pub(crate) fn release(self) {
         let Self { mut ticket, responder, answer, events, .. } = self;
         drop(ticket.span.take());
+        ticket.end_direct();
         if !events.is_empty() {
             let term = ticket.entity.term.clone();
             // Fails only when the host ends.

@@ -1,6 +1,7 @@
 //! An open shard, and the jobs on their way through it.
 
 pub(crate) mod care;
+pub(crate) mod direct;
 mod goodbyes;
 pub(crate) mod job;
 pub(crate) mod spans;
@@ -9,6 +10,7 @@ pub(crate) mod unopened;
 pub(crate) mod waiters;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -20,7 +22,6 @@ use self::goodbyes::Goodbyes;
 use self::term::Term;
 use self::unopened::Unopened;
 use self::waiters::Waiters;
-use super::health::figures::Count;
 
 /// The terms of the shards that take calls, and what their jobs share.
 pub(crate) struct Terms {
@@ -31,8 +32,8 @@ pub(crate) struct Terms {
     pub(crate) waiters: Waiters,
     pub(crate) turns: Turns,
     pub(crate) goodbyes: Mutex<Goodbyes>,
-    /// The current bound on the rows of a batch. Only the committer changes it.
-    pub(crate) batch_rows: Count,
+    /// No stored timer of these shards is due earlier.
+    pub(crate) earliest_due_us: AtomicU64,
 }
 
 impl Terms {
@@ -44,7 +45,7 @@ impl Terms {
             waiters: Waiters::default(),
             turns: Turns::default(),
             goodbyes: Mutex::new(Goodbyes::new(node)),
-            batch_rows: Count::default(),
+            earliest_due_us: 0.into(),
         }
     }
 
@@ -64,6 +65,7 @@ impl Terms {
 
     pub(crate) fn insert(&self, term: &Arc<Term>) {
         self.open.lock().insert(term.shard, Arc::downgrade(term));
+        self.earliest_due_us.store(0, Ordering::SeqCst);
     }
 
     /// Leaves a later term of the same shard alone.

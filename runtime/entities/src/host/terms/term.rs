@@ -1,8 +1,8 @@
 //! The time in which a shard is open on this node under one epoch.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use regatta::Pid;
@@ -39,6 +39,8 @@ pub(crate) struct Term {
     pub(crate) attempts: Mutex<BTreeMap<Vec<u8>, RunningAttempt>>,
     pub(crate) unreadable: Unreadable,
     pub(crate) channels: Channels,
+    /// The server of the shard, once that has the term.
+    pub(crate) server: OnceLock<Pid>,
     is_closing: AtomicBool,
     is_over: AtomicBool,
     ended: Notify,
@@ -93,6 +95,7 @@ impl Term {
             attempts: Mutex::default(),
             unreadable: Unreadable::default(),
             channels,
+            server: OnceLock::new(),
             is_closing: false.into(),
             is_over: false.into(),
             ended: Notify::new(),
@@ -135,6 +138,11 @@ impl Term {
     /// A write to a row of this shard.
     pub(crate) fn write(&self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) -> Write {
         Write::new(table, self.host.shared_kind.clone(), self.shard, key, value.map(Into::into))
+    }
+
+    /// The same for a row that cannot exist yet.
+    pub(crate) fn insertion(&self, table: Table, key: Vec<u8>, value: Vec<u8>) -> Write {
+        Write { is_new: true, ..self.write(table, key, Some(value)) }
     }
 
     /// Commits writes that belong to no entity. Returns whether the store has accepted them.

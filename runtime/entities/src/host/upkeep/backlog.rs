@@ -3,6 +3,7 @@
 use crate::host::Host;
 use crate::host::health::findings::Concern;
 use crate::host::outbox::state::POLL_EVERY;
+use crate::store::StoreError;
 use crate::time::sleep;
 
 /// A large backlog takes long to count, so it is counted less often.
@@ -14,7 +15,7 @@ pub(crate) async fn count_backlog(host: &Host) {
     loop {
         let begun = host.now();
         let before = backlog.value();
-        if let Ok(count) = host.health.note_store(Concern::Reads, host.outbox_store().backlog(max).await) {
+        if let Ok(count) = count(host, max).await {
             // What this host has sent during the count stays in the figure.
             backlog.add(count as usize);
             backlog.subtract(before as usize);
@@ -36,4 +37,18 @@ pub(crate) async fn count_backlog(host: &Host) {
             () = sleep(&host.runtime, (90 * took).clamp(POLL_EVERY, 10 * POLL_EVERY)) => {}
         }
     }
+}
+
+async fn count(host: &Host, max: u64) -> Result<u64, StoreError> {
+    let emptiness = &host.siblings.emptiness;
+    let begun = host.now();
+    // Another kind's count does not have what this host has sent since.
+    let has_sent = host.health.outbox_figures.backlog.value() > 0;
+    if !emptiness.begin_count(begun) && !has_sent {
+        return Ok(0);
+    }
+
+    let count = host.health.note_store(Concern::Reads, host.outbox_store().backlog(max).await);
+    emptiness.end_count(begun, count == Ok(0));
+    count
 }

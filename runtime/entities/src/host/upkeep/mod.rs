@@ -15,10 +15,8 @@ pub(crate) mod survey;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join5;
-
 use self::backlog::count_backlog;
-use self::expiry::{NotedBytes, expire};
+use self::expiry::{Expiry, NotedBytes, trim_notes};
 use self::orphans::UnhostedKinds;
 use self::survey::Survey;
 use crate::host::Host;
@@ -26,6 +24,7 @@ use crate::host::health::findings::Concern;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::projections::status::measure_projections;
 use crate::host::projections::unused::UnusedSets;
+use crate::store::Table;
 use crate::time::sleep;
 
 /// Works once the kind has an outbox in the store, also if this build has none.
@@ -51,11 +50,18 @@ pub(crate) async fn keep_up(host: Arc<Host>) {
         return survey.await;
     }
 
-    let expiry = async {
+    let expiry = async |table| {
+        let mut expiry = Expiry::new(table);
+        loop {
+            pause().await;
+            expiry.delete_expired(host).await;
+        }
+    };
+    let notes = async {
         let mut noted = NotedBytes::new();
         loop {
             pause().await;
-            expire(host, &mut noted).await;
+            trim_notes(host, &mut noted).await;
         }
     };
     let projections = async {
@@ -70,7 +76,7 @@ pub(crate) async fn keep_up(host: Arc<Host>) {
             sleep(&host.runtime, POLL_EVERY).await;
         }
     };
-    join5(count_backlog(host), survey, expiry, projections, paused).await;
+    tokio::join!(biased; count_backlog(host), survey, expiry(Table::Events), expiry(Table::Requests), notes, projections, paused);
 }
 
 /// Learns which effect types an operator has paused. If the store fails, they stay as they were.

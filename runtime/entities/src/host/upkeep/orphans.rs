@@ -58,7 +58,7 @@ pub(crate) struct UnhostedKinds(BTreeSet<&'static str>);
 impl UnhostedKinds {
     /// Reports a kind for which messages or effects wait, and that has had no host at two looks. The owner of shard 0 does this.
     pub(crate) async fn look(&mut self, host: &Host) {
-        if host.terms.of(0).is_none() {
+        if host.terms.of(0).is_none() || host.siblings.emptiness.holds(host.now()) {
             self.0.clear();
             host.health.findings.set(Concern::Unhosted, None);
             return;

@@ -50,6 +50,11 @@ struct Oldest {
 
 impl Survey {
     pub(crate) async fn go_on(&mut self, host: &Host) {
+        if host.siblings.emptiness.holds(host.now()) {
+            *self = Self::default();
+            return self.report(host);
+        }
+
         let shards = || host.terms.all().into_iter().map(|term| term.shard);
         let mut pass = self.pass.take().unwrap_or_else(|| Pass {
             messages: RowScan::new(host.kind, Table::Messages, shards(), keys_under(&[])).of_pairs(),

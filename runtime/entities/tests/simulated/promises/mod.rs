@@ -3,6 +3,7 @@
 //! Each has a file in `tests/scenarios/promises`, with its nodes and its seeds. The seed decides settings and operations.
 
 mod cycles;
+mod direct;
 mod effects;
 mod feed;
 mod interruptions;
@@ -23,6 +24,11 @@ use super::rig::Body;
 pub(crate) fn find(name: &str) -> Option<Body> {
     Some(match name {
         "cycles" => |rig| Box::pin(cycles::routes(rig)),
+        "within-a-node" => |rig| Box::pin(direct::within_a_node(rig)),
+        "between-nodes" => |rig| Box::pin(direct::between_nodes(rig)),
+        "refused-sender" => |rig| Box::pin(direct::refused_sender(rig)),
+        "equal-keys" => |rig| Box::pin(direct::equal_keys(rig)),
+        "idle" => |rig| Box::pin(direct::idle(rig)),
         "memory" => |rig| Box::pin(limits::memory(rig)),
         "callers" => |rig| Box::pin(limits::callers(rig)),
         "queues" => |rig| Box::pin(limits::queues(rig)),

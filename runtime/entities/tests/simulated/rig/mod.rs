@@ -103,7 +103,7 @@ impl Rig {
 
     pub(crate) fn builder<E: Entity>(&self, node: usize) -> EntitiesBuilder<E> {
         let setup = &self.setups[node];
-        let builder = Entities::builder().shards(self.shards).extension(setup.clone());
+        let builder = Entities::builder().shards(self.shards).extension(setup.clone()).direct_messages(true);
         if self.has_store { builder.store(Arc::new(Way::of(setup))) } else { builder }
     }
 
@@ -150,8 +150,12 @@ impl Rig {
     }
 
     pub(crate) fn owners(&self) -> Vec<Option<String>> {
+        self.owners_of(KIND)
+    }
+
+    pub(crate) fn owners_of(&self, kind: &str) -> Vec<Option<String>> {
         (0..self.shards)
-            .map(|shard| self.nodes[0].whereis_global(&format!("entities/{KIND}/{shard}")))
+            .map(|shard| self.nodes[0].whereis_global(&format!("entities/{kind}/{shard}")))
             .collect()
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use regatta::always;
 use regatta_entities::{
     Effect, Emits, Entities, Entity, EntityContext, Feed, QueryError, Rate, Start, StoredReply,
@@ -49,6 +50,9 @@ pub(crate) enum Do {
     Remind(Option<String>),
     Sleep(Duration),
     Delete,
+    /// Has another key do this, by a call from the handler.
+    Call(String, Box<Do>),
+    All(Vec<Do>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -128,6 +132,12 @@ impl<const VERSION: u32> Entity for Pad<VERSION> {
             Do::Remind(None) => ctx.set_timer("remind", ms(1_000)),
             Do::Sleep(time) => sleep(time).await,
             Do::Delete => ctx.delete(),
+            Do::Call(key, order) => drop(Entities::<Self>::new(ctx.runtime()).call(&key, *order).await),
+            Do::All(orders) => {
+                for order in orders {
+                    self.call_boxed(order, ctx).await;
+                }
+            }
         }
         self.notes.join(",")
     }
@@ -164,6 +174,11 @@ impl<const VERSION: u32> Emits for Pad<VERSION> {
 }
 
 impl<const VERSION: u32> Pad<VERSION> {
+    /// The type of a future that contains itself must be named.
+    fn call_boxed<'a>(&'a mut self, order: Do, ctx: &'a mut EntityContext<'_>) -> BoxFuture<'a, String> {
+        Box::pin(self.call(order, ctx))
+    }
+
     fn note(&mut self, text: String, ctx: &mut EntityContext<'_>) {
         self.notes.push(text.clone());
         ctx.emit::<Self>(text);

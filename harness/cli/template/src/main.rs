@@ -16,6 +16,10 @@ use shop::{serve, service};
 
 use crate::telemetry::Telemetry;
 
+/// A busy node takes less processor time with this allocator than with the system's.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let telemetry = Telemetry::init(env!("CARGO_PKG_NAME"))?;

@@ -1,6 +1,6 @@
 //! An SQL table of all orders. An entity knows only itself, so a list needs a projection.
 
-use regatta_entities::store::{Json, Sql};
+use regatta_entities::store::{Json, Sql, Upsert};
 use regatta_entities::{Projection, QueryError, Tables};
 use serde::{Deserialize, Serialize};
 
@@ -34,12 +34,12 @@ impl Projection for OrderList {
     }
 
     fn event(id: &str, details: Details) -> Vec<Sql> {
-        let upsert = Sql::new(
-            "INSERT INTO {orders} (id, placed_ms, details) VALUES ($1, $2, $3)
-             ON CONFLICT (id) DO UPDATE SET details = $3",
-        );
-        let json = serde_json::json!(details);
-        vec![upsert.bind(id).bind(details.placed_ms).bind(json)]
+        // The upserts of many events become one statement.
+        let row = Upsert::new("{orders}")
+            .key("id", id)
+            .set("placed_ms", details.placed_ms)
+            .set("details", serde_json::json!(details));
+        vec![row.into()]
     }
 
     fn erase(id: &str) -> Option<Vec<Sql>> {

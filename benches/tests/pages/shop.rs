@@ -15,8 +15,7 @@ pub(crate) struct Shops {
     pub(crate) rounds: usize,
     seconds: u64,
     in_flight: u64,
-    /// The orders a second of the light load, by delay. A run in the format `regatta.shop/1` has no such load.
-    #[serde(default)]
+    /// The orders a second of the light load, by delay.
     light_rates: BTreeMap<u64, u64>,
     trials: Vec<Trial>,
 }
@@ -89,11 +88,10 @@ impl Shops {
         }
     }
 
-    /// With the light load and the counts, as far as the run has them at this delay.
+    /// With the light load, and with the counts if the run has them at this delay.
     fn full_table(&self, delay_ms: u64) -> String {
         let table = self.table(delay_ms, &MEASURES);
-        let Some(rate) = self.light_rates.get(&delay_ms) else { return table };
-
+        let rate = self.light_rates[&delay_ms];
         let light = self.rows(delay_ms, &LIGHT_MEASURES);
         let counts: String = COUNTS.iter().filter_map(|count| self.count_row(delay_ms, count)).collect();
         format!("{table}{light}{counts}\nThe light load is {rate} orders a second for each shop.\n")

@@ -70,8 +70,7 @@ impl Delivery {
             };
 
             // A message that needs care has a delivery to itself.
-            let interruptions = term.interruptions(message.notes.interruptions);
-            let needs_care = term.needs_care(message.notes.sent_us.unwrap_or_default(), interruptions);
+            let needs_care = term.message_needs_care(&message);
             if needs_care && !delivery.messages.is_empty() {
                 return (delivery, Some(rest));
             }

@@ -116,10 +116,7 @@ fn admit(
         Pair::of(&key).map(|pair| pair.receiver).filter(|receiver| is_possible && is_key(receiver));
     let receiver = receiver.ok_or(Admission::Read)?.to_owned();
 
-    let is_plain = |message: &StoredMessage| {
-        let notes = &message.notes;
-        message.failure.is_none() && !term.needs_care(notes.sent_us.unwrap_or_default(), notes.interruptions)
-    };
+    let is_plain = |message: &StoredMessage| message.failure.is_none() && !term.message_needs_care(message);
     let message = StoredMessage::decode(&value).ok().filter(is_plain).ok_or(Admission::Read)?;
 
     // An earlier message of the pair may wait for that read.

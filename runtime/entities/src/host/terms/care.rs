@@ -16,6 +16,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use super::term::Term;
 use crate::host::Host;
+use crate::outbox::StoredMessage;
 use crate::record::{Fate, Interruptions};
 use crate::time::sleep;
 
@@ -55,6 +56,14 @@ impl Term {
             self.host.now() < care.until && (since_us <= care.claimed_us || since_us > self.host.now_us())
         };
         interruptions.count() > 0 || self.care.is_some_and(has_waited)
+    }
+
+    /// The same for a message. If an early message has ended the previous owner, it was never stored. But its sender's caller
+    /// tries again at once, so the first new messages need care too.
+    pub(crate) fn message_needs_care(&self, message: &StoredMessage) -> bool {
+        let allowance_us = if self.host.takes_direct_messages() { SENT_AGAIN_WITHIN_US } else { 0 };
+        let sent_us = message.notes.sent_us.unwrap_or_default();
+        self.needs_care(sent_us.saturating_sub(allowance_us), self.interruptions(message.notes.interruptions))
     }
 
     /// Whether its messages must be stored before they are handled. An early message that ends its node would leave no trace.
@@ -180,6 +189,8 @@ impl Drop for Turn<'_> {
 
 /// What has ended a node was under way, so it is at the front of its shard. A backlog behind it need not be slowed.
 const CARE_TIME: Duration = Duration::from_secs(10);
+/// After the claim. The sender was on the same node, so its shard opens at about the same time.
+const SENT_AGAIN_WITHIN_US: u64 = 1_000_000;
 /// Clients repeat a call within this time, and effects end. It costs only speed.
 const STORED_FIRST_FOR: Duration = Duration::from_secs(600);
 /// An attempt that has waited this long has survived its start.

@@ -100,7 +100,7 @@ pub struct Write {
     pub key: Vec<u8>,
     /// Its new value, which may be empty. `None` deletes the row.
     pub value: Option<Bytes>,
-    /// Whether the row is known not to exist. A [`JointStore`] may refuse the commit if it does.
+    /// Whether the row is known not to exist. A [`JointStore`](super::JointStore) may refuse the commit if it does.
     pub is_new: bool,
 }
 

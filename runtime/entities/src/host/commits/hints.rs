@@ -91,7 +91,7 @@ impl<'a> NewRows<'a> {
         let is_small = Direct::bytes(&write.key, value) <= direct::BYTES_MAX;
         match self {
             Self::Pushed(rows) if may_be_pushed && is_small && rows.len() < DIRECT_MAX => {
-                rows.push((&write.key, value))
+                rows.push((&write.key, value));
             }
             _ => *self = Self::Read,
         }

@@ -60,7 +60,7 @@ impl Ways {
         match self.inboxes.get_mut(receiver) {
             Some(Way::Direct { messages, .. }) if messages.contains(&message) => return Admission::Repeated,
             Some(Way::Direct { messages, wants_read: false }) if messages.len() < DIRECT_MAX => {
-                messages.push(message)
+                messages.push(message);
             }
             Some(_) => return Admission::Read,
             None => {

@@ -74,7 +74,7 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// The condition that this key has this value, whatever lies before it.
+    /// The condition that this key has this value. Earlier keys do not matter.
     #[must_use]
     pub fn new(table: Table, kind: &'static str, shard: u32, key: Vec<u8>, value: Option<Bytes>) -> Self {
         Self { table, kind, shard, first: key.clone(), key, value }

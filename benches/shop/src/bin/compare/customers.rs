@@ -44,7 +44,7 @@ pub fn order_openly(nodes: &Nodes, id: &str, schedule: &Schedule) -> Result<Time
 
 /// Runs one closed load of a function in `behaviours`, and fails if a request is lost.
 pub fn run_load(behaviours: Behaviours, id: &str, request: &str, keys: &str) -> Result<Figures> {
-    // Each request has a timeout of its own, so that of the scenario only has to outlast the longest load.
+    // Each request has a timeout, so the timeout of the scenario only has to outlast the longest load.
     let text = format!(
         r#"about = "One load of the comparison."
         timeout = "1440min"

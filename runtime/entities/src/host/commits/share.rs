@@ -134,7 +134,7 @@ impl Share {
         self.groups.iter().for_each(|group| group.entity.term.end());
     }
 
-    /// Notes which of its own messages are committed or gone. All shares of a commit do this before any gives hints.
+    /// Notes which of its messages are committed or gone. All shares of a commit do this before any gives hints.
     pub(super) fn note_messages(&self, is_accepted: impl Fn(&Term) -> bool) {
         for outcome in self.outcomes().filter(|outcome| is_accepted(&outcome.ticket.entity.term)) {
             outcome.early.iter().for_each(|early| early.is_committed.store(true, SeqCst));

@@ -1,4 +1,4 @@
-//! Joint commits in PostgreSQL. Whatever is unusual gets a refusal, and the commits of single kinds then find the cause.
+//! Joint commits in PostgreSQL. An unusual one is refused, and the commits of single kinds then find the cause.
 
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;

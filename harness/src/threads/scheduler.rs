@@ -267,9 +267,14 @@ impl Scheduler {
         self.delayed().next().is_some()
     }
 
+    /// Whether a thread is ready that may run.
+    pub(super) fn has_ready(&self) -> bool {
+        self.runnable().next().is_some()
+    }
+
     /// Whether a thread could run instead of the running one.
     pub(super) fn has_alternative(&self) -> bool {
-        self.runnable().next().is_some() || self.has_delayed()
+        self.has_ready() || self.has_delayed()
     }
 
     pub(super) fn has_delayed_in(&self, group: GroupId) -> bool {

@@ -174,3 +174,38 @@ fn a_wait_of_the_simulation_ends_sleeps_early_but_not_for_ever() {
     assert!(threads.notes()[0].contains("have ended early"));
     assert!(!is_woken(Scope::Everybody));
 }
+
+#[test]
+fn a_wake_up_from_outside_counts_while_the_turn_goes_back_to_the_simulation() {
+    let threads = Arc::new(Threads::new(Random::new(1), |_| ()));
+    let group = threads.add_group("n", Preemption::at_wakes());
+    spawn(&threads, group, |threads, id| _ = threads.wait(id, wait(&[LOCK], None), &|| true));
+    threads.run(0);
+    assert!(!threads.needs_run());
+
+    let id = threads.add_thread(group);
+    let own = threads.clone();
+    thread::spawn(move || {
+        own.begin(id);
+        // The simulation's thread calls this after the last turn, and before `run` returns.
+        let outside = own.clone();
+        own.end(id, Box::new(move || assert_eq!(outside.wake(LOCK, 1), 1)));
+    });
+    threads.run(0);
+    assert!(threads.needs_run());
+}
+
+#[test]
+fn an_event_from_outside_counts_between_a_look_for_events_and_the_wait() {
+    let threads = Arc::new(Threads::new(Random::new(1), |_| ()));
+    let group = threads.add_group("n", Preemption::at_wakes());
+    spawn(&threads, group, |threads, id| {
+        threads.wake(Key::UnseenEvent, usize::MAX);
+        for deadline_ns in [MS, 2 * MS] {
+            threads.wait(id, wait(&[Key::UnseenEvent], Some(deadline_ns)), &|| true);
+        }
+    });
+
+    // The event has ended the first wait, and only that one.
+    assert_eq!(threads.run(0), Some(2 * MS));
+}

@@ -6,6 +6,7 @@
 use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 // Not those of parking_lot, whose table of waiting threads a preempted thread may have locked.
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -68,6 +69,8 @@ struct Member {
     /// What the operating system calls it.
     handle: Option<u64>,
     name: Option<String>,
+    /// Whether a [`Key::UnseenEvent`] has come while it did not wait. It may have looked for events just before that.
+    has_missed_event: bool,
     wants_backtrace: bool,
     backtrace: Option<Backtrace>,
 }
@@ -121,7 +124,8 @@ impl Threads {
         self.with(|mut state| {
             self.advance_to(&mut state, now_ns);
             let state = self.run_ready(state);
-            self.needs_run.store(false, Relaxed);
+            // A thread outside of the simulation may have woken another while the turn came back.
+            self.needs_run.store(state.scheduler.has_ready(), Relaxed);
             state.scheduler.next_deadline_ns()
         })
     }
@@ -223,8 +227,15 @@ impl Threads {
         self.with(|mut state| {
             let id = state.scheduler.add_thread(group);
             let gate = state.spare_gates.pop().unwrap_or_default();
-            let member =
-                Member { group, gate, handle: None, name: None, wants_backtrace: false, backtrace: None };
+            let member = Member {
+                group,
+                gate,
+                handle: None,
+                name: None,
+                has_missed_event: false,
+                wants_backtrace: false,
+                backtrace: None,
+            };
             state.members.insert(id, member);
             id
         })
@@ -254,6 +265,9 @@ impl Threads {
     /// Waits, unless `is_blocked` is false. No wake-up can come between that check and the wait.
     pub(crate) fn wait(&self, id: ThreadId, wait: Wait, is_blocked: &dyn Fn() -> bool) -> Option<Turn> {
         self.with(|mut state| {
+            if wait.keys.contains(&Key::UnseenEvent) && take(&mut state.member(id).has_missed_event) {
+                return None;
+            }
             is_blocked().then(|| {
                 state.scheduler.wait(id, wait);
                 self.switch(state, id).own_turn()
@@ -282,6 +296,9 @@ impl Threads {
     /// Wakes up to `count_max` threads that wait for a key, and returns how many. Any thread may call this.
     pub(crate) fn wake(&self, key: Key, count_max: usize) -> usize {
         self.with(|mut state| {
+            if key == Key::UnseenEvent {
+                state.mark_missed_event();
+            }
             let woken = state.scheduler.wake(key, count_max);
             if woken.count > 0 {
                 self.needs_run.store(true, Relaxed);
@@ -425,6 +442,12 @@ impl State {
     fn remove(&mut self, id: ThreadId) {
         self.scheduler.remove_thread(id);
         self.spare_gates.extend(self.members.remove(&id).map(|member| member.gate));
+    }
+
+    fn mark_missed_event(&mut self) {
+        for (id, member) in &mut self.members {
+            member.has_missed_event |= self.scheduler.waiting(*id).is_none();
+        }
     }
 
     /// Returns whether there was a sleep to end.

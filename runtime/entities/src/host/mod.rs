@@ -7,8 +7,8 @@
 //!                                                                 store
 //! ```
 //!
-//! No row uses a row above it, except to send to that row's servers or hand it messages, and except that `upkeep` uses the
-//! `Editor` of `operator`.
+//! No row uses a row above it, except to send to that row's servers or hand it messages. There are two exceptions:
+//! `upkeep` uses the `Editor` of `operator`, and `outbox`, `health` and `siblings` hold values of the types of `terms`.
 //!
 //! | Folder | Its one job |
 //! |---|---|

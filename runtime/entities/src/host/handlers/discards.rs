@@ -11,13 +11,6 @@ use crate::entity::{Entity, EntityContext};
 use crate::host::terms::job::ActiveEntity;
 use crate::record::Record;
 
-/// How often each has happened on this host.
-#[derive(Default)]
-pub(crate) struct Discards {
-    states: AtomicU64,
-    timers: AtomicU64,
-}
-
 /// `state` is what a handler has left that has called `delete`, and `record` has the state before that handler.
 #[cold]
 pub(super) fn note_discards<E: Entity>(

@@ -3,14 +3,13 @@
 pub(crate) mod activation;
 mod cbor;
 pub(crate) mod delivery;
-pub(crate) mod discards;
+mod discards;
 pub(crate) mod failure;
-pub(crate) mod known_ids;
+mod known_ids;
 pub(crate) mod live;
 pub(crate) mod once;
 pub(crate) mod outputs;
 pub(crate) mod recording;
-pub(crate) mod resumed;
 pub(crate) mod same_request;
 pub(crate) mod timers;
 mod versions;

@@ -7,6 +7,7 @@ pub(crate) mod outbox_figures;
 pub(crate) mod stuck;
 pub(crate) mod usage;
 
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -19,7 +20,6 @@ use self::findings::{Concern, Findings, LASTS};
 use self::outbox_figures::OutboxFigures;
 use self::stuck::SlowHandlers;
 use self::usage::Busiest;
-use crate::host::handlers::discards::Discards;
 use crate::store::StoreError;
 
 pub(crate) struct Health {
@@ -34,6 +34,13 @@ pub(crate) struct Health {
     runtime: Runtime,
     store_recovered_at: Mutex<Option<Instant>>,
     failure_logged_at: Mutex<Option<Instant>>,
+}
+
+/// How often a handler has set a state or a timer in vain, because it has also deleted its entity.
+#[derive(Default)]
+pub(crate) struct Discards {
+    pub(crate) states: AtomicU64,
+    pub(crate) timers: AtomicU64,
 }
 
 impl Health {

@@ -2,6 +2,7 @@
 
 pub(crate) mod emptiness;
 pub(crate) mod heads;
+pub(crate) mod id_reads;
 pub(crate) mod rows;
 pub(crate) mod state;
 pub(crate) mod ways;

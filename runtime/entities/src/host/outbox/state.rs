@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::heads::Heads;
+use super::id_reads::IdReads;
 use super::ways::Ways;
 use crate::host::Host;
-use crate::host::handlers::known_ids::IdReads;
 use crate::host::settings::OutboxSettings;
 use crate::host::terms::term::Term;
 use crate::protocol::{Hint, is_key};

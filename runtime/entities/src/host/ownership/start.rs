@@ -12,9 +12,9 @@ use crate::host::Host;
 use crate::host::effects::rate::offer_pacer;
 use crate::host::effects::runner;
 use crate::host::handlers::activation::Activate;
-use crate::host::handlers::known_ids;
 use crate::host::messages::inboxes;
 use crate::host::messages::sweep;
+use crate::host::outbox::id_reads;
 use crate::host::outbox::state::POLL_EVERY;
 use crate::host::peers::reach::probe_all;
 use crate::host::projections::first_build::bring_up_to_date;
@@ -129,7 +129,7 @@ pub(crate) fn spawn_helpers(balancer: &Context, host: &Arc<Host>) {
 
     let (found, swept) = mpsc::channel(inboxes::SHARE);
     runtime.spawn_with(helper("courier"), |_| inboxes::run(host.clone(), swept));
-    runtime.spawn_with(helper("reader of ids"), |_| known_ids::read_ids(host.clone()));
+    runtime.spawn_with(helper("reader of ids"), |_| id_reads::read_ids(host.clone()));
     runtime.spawn_with(helper("sweep"), |_| sweep::run(host.clone(), found));
 
     let settings = &host.settings.outbox;

@@ -4,6 +4,7 @@ pub(crate) mod care;
 pub(crate) mod direct;
 mod goodbyes;
 pub(crate) mod job;
+pub(crate) mod resumed;
 pub(crate) mod spans;
 pub(crate) mod term;
 pub(crate) mod unopened;

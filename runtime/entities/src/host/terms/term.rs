@@ -10,9 +10,9 @@ use tokio::sync::{Notify, RwLock, mpsc};
 
 use super::care::Care;
 use super::job::{ActiveEntity, Outcome, Ticket};
+use super::resumed::Unreadable;
 use crate::entity::Event;
 use crate::host::Host;
-use crate::host::handlers::resumed::Unreadable;
 use crate::outbox::StoredEffect;
 use crate::record::{ShardNotes, ShardRecord};
 use crate::store::{Change, Epoch, Table, Write};

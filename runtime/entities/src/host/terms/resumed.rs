@@ -17,12 +17,12 @@ pub(crate) struct Unreadable(Mutex<BTreeSet<u64>>);
 
 impl Unreadable {
     /// Whether the message with this key has failed for its build, and only in earlier terms.
-    pub(super) fn is_resumed(&self, kind: &str, key: &[u8], failure: &Failure) -> bool {
+    pub(crate) fn is_resumed(&self, kind: &str, key: &[u8], failure: &Failure) -> bool {
         is_for_build(kind, key, &failure.reason) && !self.0.lock().contains(&bytes_hash(key))
     }
 
     /// Notes how an attempt has ended.
-    pub(super) fn set(&self, key: &[u8], is_unreadable: bool) {
+    pub(crate) fn set(&self, key: &[u8], is_unreadable: bool) {
         let mut hashes = self.0.lock();
         if is_unreadable {
             hashes.insert(bytes_hash(key));
@@ -33,7 +33,7 @@ impl Unreadable {
 }
 
 /// Whether this reason for the failure of the message with this key says that the build has not understood something.
-pub(super) fn is_for_build(kind: &str, key: &[u8], reason: &str) -> bool {
+pub(crate) fn is_for_build(kind: &str, key: &[u8], reason: &str) -> bool {
     let why = Pair::of(key).and_then(|pair| reason.strip_prefix(&format!("the {kind} `{}` ", pair.receiver)));
     why.is_some_and(|why| REASONS.iter().any(|start| why.starts_with(start)))
 }

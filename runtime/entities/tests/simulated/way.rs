@@ -14,7 +14,7 @@ use regatta_entities::store::{
     Sql, SqlRow, SqlStore, Store, StoreError, StoreFuture, StoreMode, Table, Timer, Verdict, Write,
 };
 use regatta_harness::behaviour::Setup;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::environments::Environment;
 use super::sabotage::Sabotage;
@@ -45,6 +45,10 @@ pub(crate) struct Faults {
     /// How many operations all nodes have tried, and how many rows of messages they have sent to the store.
     pub(crate) operations: AtomicU64,
     pub(crate) stored_messages: AtomicU64,
+    /// How many records all nodes have loaded.
+    pub(crate) loads: AtomicU64,
+    /// When each commit has begun that deletes request ids.
+    pub(crate) id_deletions: Mutex<Vec<Instant>>,
     pub(crate) connections: Mutex<Connections>,
     /// The nodes whose commits fail if they have any change, as with a role that may not write the records.
     pub(crate) may_not_write: Mutex<BTreeSet<String>>,
@@ -192,6 +196,9 @@ impl Way {
 
         let messages = writes.iter().filter(|write| write.table == Table::Messages && write.value.is_some());
         self.faults.stored_messages.fetch_add(messages.count() as u64, Relaxed);
+        if writes.iter().any(|write| write.table == Table::Requests && write.value.is_none()) {
+            self.faults.id_deletions.lock().push(Instant::now());
+        }
         let bytes: usize =
             changes().filter_map(|change| change.record.as_ref()).map(|record| record.len()).sum();
         Ok(Duration::from_millis(bytes as u64 / 50_000))
@@ -223,6 +230,7 @@ impl Store for Way {
     }
 
     async fn load(&self, kind: &'static str, shard: u32, key: &str) -> Result<Option<Vec<u8>>, StoreError> {
+        self.faults.loads.fetch_add(1, Relaxed);
         self.reach(Line::Reads).await?.load(kind, shard, key).await
     }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::future::join_all;
 use regatta::always;
-use regatta_entities::{EntitiesBuilder, Entity};
+use regatta_entities::{Entities, EntitiesBuilder, Entity};
 use tokio::time::{Instant, sleep};
 
 use crate::Counter;
@@ -12,7 +12,7 @@ use crate::simulated::rig::mail::{Attempts, take_counts, with_mail};
 use crate::simulated::rig::pad::{Do, Mail, Pad, has_notes, note, send, tell};
 use crate::simulated::rig::purse::{self, Purse};
 use crate::simulated::rig::{Rig, ms};
-use crate::simulated::way::BAD;
+use crate::simulated::way::{BAD, Way};
 
 pub(super) async fn within_a_node(rig: Rig) {
     let attempts = Attempts::default();
@@ -35,6 +35,25 @@ pub(super) async fn within_a_node(rig: Rig) {
         always!(replied - begun <= ms(4), "a chain within a node takes one commit", "{:?}", replied - begun);
         same!(attempts.lock()[0].1, replied, "an effect begins with its commit, without a read");
     }
+}
+
+pub(super) async fn with_an_extension(rig: Rig) {
+    let has_extension = rig.setup().seed.is_multiple_of(2);
+    // The builder of the rig allows direct messages, and this test is about the default.
+    let builder = Entities::<Pad>::builder().shards(rig.shards).store(Way::of(rig.setup())).outbox();
+    rig.host_on(0, if has_extension { builder.extension("a client of some API") } else { builder }).await;
+    rig.spread(&[0], ms(3_000)).await;
+
+    // A receiver that has to load would miss the commit of its sender.
+    let pads = rig.caller::<Pad>();
+    tell(&pads, "b", Do::Read).await;
+    tell(&pads, "a", send("b", [note("x")])).await;
+    has_notes(&pads, "b", "x", 100).await;
+    same!(
+        rig.faults.stored_messages.load(Relaxed),
+        u64::from(has_extension),
+        "by default, a kind with an extension handles only messages that are stored"
+    );
 }
 
 pub(super) async fn between_nodes(mut rig: Rig) {

@@ -173,6 +173,26 @@ pub(super) async fn request_ids(rig: Rig) {
     rig.reports("raise `request_bytes_max`").await;
 }
 
+/// Its scenario sets the clock two days ahead after 20 s.
+pub(super) async fn expired_ids(mut rig: Rig) {
+    rig.shards = 1;
+    let pads = rig.host::<Pad>(EntitiesBuilder::outbox).await;
+    // A commit deletes about 1,000 of them.
+    for id in 0..50 {
+        let id = id.to_string();
+        let replies =
+            join_all((0..100).map(async |key| pads.call_once(&key.to_string(), &id, Do::Read).await));
+        always!(replies.await.iter().all(Result::is_ok), "each call with a new id is answered");
+    }
+    sleep(ms(40_000)).await;
+
+    let begun = rig.faults.id_deletions.lock().clone();
+    always!(begun.len() >= 5, "expired ids are deleted in parts", "{}", begun.len());
+    // After a small first one, each commit takes 20 ms, and the pause is four times as long.
+    let gaps = Vec::from_iter(begun.windows(2).skip(1).map(|pair| pair[1] - pair[0]));
+    always!(gaps.iter().all(|gap| *gap >= ms(100)), "the deletion of ids leaves time for calls", "{gaps:?}");
+}
+
 pub(super) async fn known_ids(rig: Rig) {
     let pads = rig.host::<Pad>(|it| it.outbox().idle_timeout(ms(100))).await;
     // An entity reads a few ids when it starts, and gives that up for many.

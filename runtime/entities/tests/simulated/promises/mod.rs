@@ -2,6 +2,7 @@
 //!
 //! Each has a file in `tests/scenarios/promises`, with its nodes and its seeds. The seed decides settings and operations.
 
+mod children;
 mod cycles;
 mod direct;
 mod effects;
@@ -25,6 +26,8 @@ pub(crate) fn find(name: &str) -> Option<Body> {
     Some(match name {
         "cycles" => |rig| Box::pin(cycles::routes(rig)),
         "within-a-node" => |rig| Box::pin(direct::within_a_node(rig)),
+        "with-an-extension" => |rig| Box::pin(direct::with_an_extension(rig)),
+        "new-child" => |rig| Box::pin(children::new_child(rig)),
         "between-nodes" => |rig| Box::pin(direct::between_nodes(rig)),
         "refused-sender" => |rig| Box::pin(direct::refused_sender(rig)),
         "equal-keys" => |rig| Box::pin(direct::equal_keys(rig)),
@@ -55,6 +58,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "hot-receiver" => |rig| Box::pin(messages::hot_receiver(rig)),
         "fan-out" => |rig| Box::pin(messages::fan_out(rig)),
         "request-ids" => |rig| Box::pin(messages::request_ids(rig)),
+        "expired-ids" => |rig| Box::pin(messages::expired_ids(rig)),
         "known-ids" => |rig| Box::pin(messages::known_ids(rig)),
         "turns" => |rig| Box::pin(effects::turns(rig)),
         "rate" => |rig| Box::pin(effects::rate(rig)),

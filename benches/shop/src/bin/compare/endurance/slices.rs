@@ -16,7 +16,7 @@ use crate::Shop;
 use crate::nodes::Nodes;
 use crate::open::{ORDER_WITHIN_S, Times};
 use crate::postgres::{Postgres, url};
-use crate::processor::resident_bytes;
+use crate::processor::{resident_bytes, time_us};
 
 #[derive(Args)]
 pub struct Options {
@@ -48,6 +48,8 @@ struct Slice {
     orders: Times,
     /// How often a request was sent again.
     repeats: u64,
+    /// The processor time of the nodes and PostgreSQL for each order. It is unknown if a node was replaced.
+    processor_us: Option<f64>,
     /// The resident memory of each node at the end of the slice.
     resident_bytes: Vec<u64>,
     /// The size of the table `regatta_messages` with its indexes.
@@ -86,6 +88,9 @@ pub fn run(template: &Path, options: &Options, postgres: &Postgres) -> Result<Va
         options.previous.is_none() || faults::has_rolled_back(&faults),
         "the load has ended before the rollback; raise `--seconds`"
     );
+
+    let autovacuums = "SELECT json_object_agg(relname, autovacuum_count) FROM pg_stat_user_tables";
+    let autovacuums: Value = serde_json::from_str(&postgres.ask(DATABASE, autovacuums)?)?;
     Ok(json!({
         "schema": "regatta.shop-endurance/1",
         "entities": options.entities,
@@ -93,6 +98,7 @@ pub fn run(template: &Path, options: &Options, postgres: &Postgres) -> Result<Va
         "seconds": options.seconds,
         "orders": buyers.orders(),
         "faults": faults,
+        "autovacuums": autovacuums,
         "slices": slices,
     }))
 }
@@ -108,12 +114,19 @@ fn measure(options: &Options, postgres: &Postgres, nodes: &Nodes, buyers: &Buyer
         let seconds = options.slice.min(options.seconds - until_s);
         until_s += seconds;
         let repeats_before = buyers.repeats();
+        let orders_before = buyers.orders();
+        let pids = nodes.pids();
+        let used_us = || pids.iter().copied().map(time_us).sum::<f64>() + time_us(postgres.pid());
+        let used_before_us = used_us();
+
         let orders = buyers.buy(options.rate, seconds)?;
+        let processor_us = (used_us() - used_before_us) / (buyers.orders() - orders_before) as f64;
 
         let slice = Slice {
             until_s,
             orders,
             repeats: buyers.repeats() - repeats_before,
+            processor_us: (nodes.pids() == pids).then_some(processor_us),
             resident_bytes: nodes.pids().into_iter().map(resident_bytes).collect(),
             messages_bytes: size("regatta_messages")?,
             effects_bytes: size("regatta_effects")?,
@@ -129,12 +142,13 @@ impl Slice {
         let mib = |bytes: u64| format!("{:.1}", bytes as f64 / f64::from(1 << 20));
         let resident: Vec<_> = self.resident_bytes.iter().copied().map(mib).collect();
         println!(
-            "{:>5} s: {:.0} orders/s, p50 {:.1} ms, p99 {:.1} ms (send delay {:.1}), {} repeats, nodes {} MiB, messages {} MiB, effects {} MiB",
+            "{:>5} s: {:.0} orders/s, p50 {:.1} ms, p99 {:.1} ms (send delay {:.1}), processor {} ms, {} repeats, nodes {} MiB, messages {} MiB, effects {} MiB",
             self.until_s,
             self.orders.rate,
             self.orders.p50_us / 1e3,
             self.orders.p99_us / 1e3,
             self.orders.send_delay_p99_us / 1e3,
+            self.processor_us.map_or("?".to_owned(), |time_us| format!("{:.2}", time_us / 1e3)),
             self.repeats,
             resident.join(" + "),
             mib(self.messages_bytes),

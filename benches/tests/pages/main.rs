@@ -3,6 +3,7 @@
 //! A page has a generated part between `<!-- figures: NAME -->` and `<!-- end -->`.
 
 mod chart;
+mod endurance;
 mod run;
 mod shop;
 mod tables;
@@ -10,6 +11,7 @@ mod tables;
 use std::fs;
 use std::path::PathBuf;
 
+use crate::endurance::Endurance;
 use crate::run::{ETHERNET, Run};
 use crate::shop::Shops;
 
@@ -40,6 +42,9 @@ fn the_pages_show_the_stored_run() {
         "the stored run of the shops has {} rounds. Run scripts/compare-shop",
         shops.rounds
     );
+    let endurance = Endurance::stored();
+    assert!(endurance.seconds >= 3_600, "run scripts/compare-shop endure");
+
     for file in ["README.md", "docs/PERFORMANCE.md"] {
         let page = read(file);
         let mut parts = page.split("<!-- figures: ");
@@ -49,7 +54,10 @@ fn the_pages_show_the_stored_run() {
         for part in parts {
             let (name, _) = part.split_once(" -->").expect("the comment ends");
             let (_, rest) = part.split_once("<!-- end -->").expect("the figures end");
-            let figures = shops.named(name).unwrap_or_else(|| tables::named(name, &run));
+            let figures = match name {
+                "endurance" => endurance.table(),
+                _ => shops.named(name).unwrap_or_else(|| tables::named(name, &run)),
+            };
             expected += &format!("<!-- figures: {name} -->\n{figures}<!-- end -->{rest}");
         }
         assert_current(file, &expected);

@@ -152,16 +152,16 @@ impl TableSet {
 
     /// All of a kind, in the order of their ids.
     pub(crate) async fn load(store: &dyn SqlStore, kind: &str) -> Result<Vec<Self>, StoreError> {
-        let sets = Self::load_under(store, &format!("{kind}/")).await?;
+        let sets = Self::load_under(store, format!("{kind}/")).await?;
         Ok(sets.into_iter().map(|(_, set)| set).collect())
     }
 
     /// All of the store, each with its kind, in the order of their kinds and ids.
     pub(crate) async fn load_all(store: &dyn SqlStore) -> Result<Vec<(String, Self)>, StoreError> {
-        Self::load_under(store, "").await
+        Self::load_under(store, String::new()).await
     }
 
-    async fn load_under(store: &dyn SqlStore, prefix: &str) -> Result<Vec<(String, Self)>, StoreError> {
+    async fn load_under(store: &dyn SqlStore, prefix: String) -> Result<Vec<(String, Self)>, StoreError> {
         let read = |mut row: SqlRow| {
             let SqlValue::Text(name) = row.remove("name")? else { return None };
             let SqlValue::Bytes(stored) = row.remove("checkpoint")? else { return None };
@@ -170,7 +170,7 @@ impl TableSet {
             Some((kind.to_owned(), Self { id, checkpoint: Checkpoint::decode(&stored), stored }))
         };
 
-        let rows = store.query(Sql::new(LOAD).bind(prefix), usize::MAX).await?;
+        let rows = store.projection_rows(prefix).await?;
         let mut sets: Vec<(String, Self)> = rows.into_iter().filter_map(read).collect();
         sets.sort_by(|one, other| (&one.0, &one.1.id).cmp(&(&other.0, &other.1.id)));
         Ok(sets)
@@ -240,7 +240,6 @@ impl Build {
     }
 }
 
-const LOAD: &str = "SELECT name, checkpoint FROM regatta_projections WHERE substr(name, 1, length($1)) = $1";
 const INSERT: &str = "INSERT INTO regatta_projections VALUES ($1, $2) ON CONFLICT DO NOTHING";
 const REPLACE: &str = "UPDATE regatta_projections SET checkpoint = $2 WHERE name = $1 AND checkpoint = $3";
 const OVERWRITE: &str = "UPDATE regatta_projections SET checkpoint = $2 WHERE name = $1";

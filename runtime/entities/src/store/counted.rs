@@ -174,6 +174,10 @@ impl<S: Store> SqlStore for Counted<S> {
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>> {
         self.count(self.inner_sql().query(query, max))
     }
+
+    fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
+        self.count(self.inner_sql().projection_rows(prefix))
+    }
 }
 
 #[cfg(all(test, feature = "simulated", feature = "sqlite"))]
@@ -210,6 +214,7 @@ mod tests {
             sql.transact(any(), Vec::new()).await.is_err(),
             sql.transact_within(any(), Vec::new(), Duration::MAX).await.is_err(),
             sql.query(any(), 1).await.is_err(),
+            sql.projection_rows(String::new()).await.is_err(),
         ];
         assert!(!failed.contains(&false), "{failed:?}");
         assert_eq!(errors.load(Ordering::Relaxed), failed.len() as u64);

@@ -91,6 +91,16 @@ pub trait SqlStore: Send + Sync {
 
     /// The first `max` rows of a query. It refuses one that writes.
     fn query(&self, query: Sql, max: usize) -> StoreFuture<'_, Vec<SqlRow>>;
+
+    /// The rows of `regatta_projections` whose names begin with `prefix`, in any order.
+    ///
+    /// Hosts poll these rows, and each query of a projection begins with them. Implement this method if you can read them faster
+    /// than the default, which calls [`query`](Self::query).
+    fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
+        self.query(Sql::new(PROJECTION_ROWS).bind(prefix), usize::MAX)
+    }
 }
 
+pub(super) const PROJECTION_ROWS: &str =
+    "SELECT name, checkpoint FROM regatta_projections WHERE substr(name, 1, length($1)) = $1";
 const ROWS_MAX: usize = 10_000;

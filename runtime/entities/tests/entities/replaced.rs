@@ -18,7 +18,7 @@ use super::postgres::Server;
 use super::stores::{commit, put, session};
 use super::world::{Do, LONG, SHORT, Tally, alone, host, identity, run, until, until_concern};
 
-const OPERATIONS: [&str; 22] = [
+const OPERATIONS: [&str; 23] = [
     "open",
     "claim",
     "load",
@@ -35,6 +35,7 @@ const OPERATIONS: [&str; 22] = [
     "backlog",
     "transact",
     "query",
+    "read the projections",
     "mode",
     "read the roster",
     "insert a member",
@@ -77,6 +78,7 @@ async fn perform(store: &SharedStore, operation: &str) -> Result<(), StoreError>
             sql.transact(insert, vec![]).await.map(drop)
         }
         "query" => sql.query(Sql::new("SELECT 1 AS one"), 2).await.map(drop),
+        "read the projections" => sql.projection_rows(String::new()).await.map(drop),
         "mode" => roster.mode().await.map(drop),
         "read the roster" => roster.read_roster(0).await.map(drop),
         "insert a member" => roster.write_roster(RosterWrite::Insert(member)).await.map(drop),

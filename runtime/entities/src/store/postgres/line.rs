@@ -133,8 +133,7 @@ impl Line {
 
         // After a fail-over, the connection may lead to a server that is gone or only reads.
         result.map_err(Trouble::Server).inspect_err(|trouble| {
-            // A pooler that passes settings on has still lost or mixed up the prepared statements.
-            if matches!(trouble.code(), "26000" | "42P05") {
+            if trouble.reveals_pooler() {
                 database.met_pooler();
             }
             if !trouble.is_lock_timeout() {

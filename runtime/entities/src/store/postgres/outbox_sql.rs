@@ -5,6 +5,7 @@ use tokio_postgres::types::Type;
 use super::horizon::HORIZON;
 use super::sql::{self, Query};
 use crate::store::Table;
+use crate::store::sql::PROJECTION_ROWS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum OutboxQuery {
@@ -18,6 +19,7 @@ pub(super) enum OutboxQuery {
     LastEvents,
     Backlog,
     Horizon,
+    ProjectionRows,
 }
 
 /// A set of tables. Each table in a statement costs time even without a row, so there is a statement for each set.
@@ -42,7 +44,7 @@ impl OutboxQuery {
         match self {
             Self::Format | Self::Migrate | Self::Enabled | Self::Horizon => Vec::new(),
             Self::Locked(_) => vec![NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES],
-            Self::Enable => vec![Type::TEXT],
+            Self::Enable | Self::ProjectionRows => vec![Type::TEXT],
             Self::Commit { .. } => {
                 [&*Query::Commit.types(), &[NUMBERS, NUMBERS, Type::TEXT_ARRAY, NUMBERS, BYTES, BYTES]]
                     .concat()
@@ -82,6 +84,7 @@ impl OutboxQuery {
             Self::LastEvents => LAST_EVENTS.to_owned(),
             Self::Backlog => BACKLOG.to_owned(),
             Self::Horizon => HORIZON.to_owned(),
+            Self::ProjectionRows => PROJECTION_ROWS.to_owned(),
         }
     }
 }

@@ -143,6 +143,11 @@ impl Trouble {
         matches!(self.code().get(..2), Some("22" | "23" | "42" | "54" | "P0"))
     }
 
+    /// Whether a prepared statement is lost or mixed up, as behind a pooler that passes settings on. It has had no effect then.
+    pub(super) fn reveals_pooler(&self) -> bool {
+        matches!(self.code(), "26000" | "42P05")
+    }
+
     /// The server's own words, without its details.
     pub(super) fn message(&self) -> &str {
         match self {

@@ -9,12 +9,14 @@ use futures_util::stream::FuturesOrdered;
 use futures_util::{StreamExt, TryStreamExt};
 use tokio::sync::{Mutex, MutexGuard, Semaphore};
 use tokio::time::sleep;
+use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Error, Row, RowStream};
 
 use super::connection::{Connection, Need};
 use super::database::Database;
+use super::outbox_sql::OutboxQuery;
 use super::session::{Session, Trouble};
-use super::sql::Settings;
+use super::sql::{Query, Settings};
 use super::{Postgres, identity, values};
 use crate::store::{Sql, SqlRow, SqlStore, StoreError, StoreFuture};
 
@@ -39,6 +41,13 @@ impl SqlStore for Postgres {
         };
         Box::pin(async {
             let rows = self.shared.pool.transact(Access::Read, work).await?;
+            rows.iter().map(values::row).collect()
+        })
+    }
+
+    fn projection_rows(&self, prefix: String) -> StoreFuture<'_, Vec<SqlRow>> {
+        Box::pin(async move {
+            let rows = self.shared.pool.read(Query::Outbox(OutboxQuery::ProjectionRows), &[&prefix]).await?;
             rows.iter().map(values::row).collect()
         })
     }
@@ -134,10 +143,34 @@ impl Pool {
             }
             Ok::<_, Trouble>(result)
         };
+        within_patience(transaction).await
+    }
 
-        let late =
-            |_| StoreError::new(format!("the transaction has not ended within {} s", PATIENCE.as_secs()));
-        Ok(tokio::time::timeout(PATIENCE, transaction).await.map_err(late)??)
+    /// Runs a query of the store itself. It carries its own guard, so it takes one round trip instead of a transaction's three.
+    async fn read(&self, query: Query, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, StoreError> {
+        let attempt = || async {
+            let mut turn = self.take_turn().await.map_err(Trouble::Other)?;
+            turn.is_in_transaction = true;
+            let result = turn.session.run(query, values).await.map_err(Trouble::Server);
+            match &result {
+                Ok(_) => turn.is_in_transaction = false,
+                Err(trouble) if trouble.reveals_pooler() => turn.connection.database.met_pooler(),
+                Err(_) => {}
+            }
+            result
+        };
+
+        within_patience(async {
+            let _turn = self.readers.acquire().await;
+            match attempt().await {
+                // A new session finds out what has become of the store, and prepares nothing behind a pooler.
+                Err(trouble) if identity::is_changed(&trouble) || trouble.reveals_pooler() => {
+                    attempt().await.map_err(identity::explain)
+                }
+                result => result,
+            }
+        })
+        .await
     }
 
     async fn begin(&self, mode: &str) -> Result<Turn<'_>, Trouble> {
@@ -169,6 +202,11 @@ impl Pool {
             Ok(turn) = optional => Ok(turn),
         }
     }
+}
+
+async fn within_patience<T>(transaction: impl Future<Output = Result<T, Trouble>>) -> Result<T, StoreError> {
+    let late = |_| StoreError::new(format!("the transaction has not ended within {} s", PATIENCE.as_secs()));
+    Ok(tokio::time::timeout(PATIENCE, transaction).await.map_err(late)??)
 }
 
 pub(super) async fn start(client: &Client, sql: Sql) -> Result<RowStream, Error> {

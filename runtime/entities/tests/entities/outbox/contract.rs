@@ -133,6 +133,12 @@ async fn runs_sql(one: &impl Store, other: &impl Store) {
     assert!(error.as_ref().is_err_and(|error| error.to_string().contains("nothing_here")), "{error:?}");
     assert_eq!(transact("b", Vec::new()).await, Ok(true));
 
+    let projection_rows = |prefix: &str| other.sql().expect("it runs SQL").projection_rows(prefix.to_owned());
+    let row = [("name".to_owned(), "b".into()), ("checkpoint".to_owned(), vec![0].into())];
+    assert_eq!(projection_rows("b").await, Ok(vec![row.into()]));
+    assert_eq!(projection_rows("").await.map(|rows| rows.len()), Ok(2));
+    assert_eq!(projection_rows("%").await, Ok(Vec::new()), "a prefix is no pattern");
+
     let endless = "WITH RECURSIVE it (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM it) SELECT n FROM it";
     for (query, reason) in [
         ("DELETE FROM things RETURNING count", "read-only"),

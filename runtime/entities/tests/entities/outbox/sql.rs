@@ -194,6 +194,21 @@ async fn a_replay_of_a_file_reports_a_statement_once_for_all_rebuilds() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_rows_of_projections_are_read_without_a_transaction() {
+    let server = Server::start();
+    let store = Postgres::new(&server.url()).expect("a URL");
+    store.outbox().expect("it has one").enable("cart").await.expect("it is enabled");
+
+    let rows = store.sql().expect("it runs SQL").projection_rows("cart/".to_owned()).await;
+    assert_eq!(rows, Ok(Vec::new()));
+
+    // The server shows the last statement of each session, which in a transaction would be the commit.
+    let state = "SELECT state FROM pg_stat_activity WHERE query LIKE 'SELECT name, checkpoint%'";
+    assert_eq!(server.sql(state), "idle");
+}
+
+#[tokio::test]
 async fn a_recording_that_lacks_a_step_is_refused() {
     let late = Simulated::default();
     transact(&late, Vec::new()).await.expect("it commits");

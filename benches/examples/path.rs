@@ -24,10 +24,10 @@
 //!
 //! | Variant | Option | Instructions per message |
 //! |---|---|---:|
-//! | to a pid | `--by-pid 1` | 2,720 |
-//! | to a name, with an ACL of 100 grants | `--grants 100` | 2,710 |
-//! | to a pid, with that ACL | both options | 2,790 |
-//! | on a long path | `--near-ms 0` | 3,370 |
+//! | to a pid | `--by-pid 1` | 2,740 |
+//! | to a name, with an ACL of 100 grants | `--grants 100` | 2,720 |
+//! | to a pid, with that ACL | both options | 2,830 |
+//! | on a long path | `--near-ms 0` | 3,380 |
 //! | a typed call or its reply | `--calls 1` | 3,950 |
 
 use std::sync::Arc;

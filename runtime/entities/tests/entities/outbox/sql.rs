@@ -209,6 +209,21 @@ async fn the_rows_of_projections_are_read_without_a_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_rows_of_projections_are_read_after_a_session_has_lost_its_statements() {
+    let server = Server::start();
+    let store = Postgres::new(&server.url()).expect("a URL");
+    store.outbox().expect("it has one").enable("cart").await.expect("it is enabled");
+    let read = || store.sql().expect("it runs SQL").projection_rows("cart/".to_owned());
+    assert_eq!(read().await, Ok(Vec::new()));
+
+    // A pooler has the same effect when it leads the connection to another session.
+    transact(&store, vec![Sql::new("DEALLOCATE ALL")]).await.expect("it commits");
+
+    assert_eq!(read().await, Ok(Vec::new()));
+}
+
+#[tokio::test]
 async fn a_recording_that_lacks_a_step_is_refused() {
     let late = Simulated::default();
     transact(&late, Vec::new()).await.expect("it commits");

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::task::{Context as Poller, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use regatta_proto::id::Incarnation;
 use regatta_proto::reason::ExitReason;
 use shuttle::sync::Mutex;
 use shuttle::sync::atomic::{AtomicBool, Ordering};
 use shuttle::thread;
 
-use super::{Threads, end, end_of};
+use super::{end, end_of, run_on_runtime};
 use crate::actor::Runtime;
 use crate::clock::{Clock, Timer};
 
@@ -79,13 +78,9 @@ impl Timer for Hand {
 fn check(model: impl Fn(&Runtime) + Send + Sync + 'static) {
     let run = move || {
         let hands = Hands::new();
-        let rt = Runtime::builder()
-            .spawner(Arc::new(Threads))
-            .clock(Arc::new(hands.clone()))
-            .incarnation(Incarnation::at(1, 1))
-            .build();
         let over = Arc::new(AtomicBool::new(false));
         let time = thread::spawn({
+            let hands = hands.clone();
             let over = Arc::clone(&over);
             // If a process is not woken for its deadline, this goes on for ever, and the checker reports it.
             move || {
@@ -95,10 +90,12 @@ fn check(model: impl Fn(&Runtime) + Send + Sync + 'static) {
                 }
             }
         });
-        model(&rt);
-        over.store(true, Ordering::SeqCst);
-        time.join().expect("it does not panic");
-        assert_eq!(rt.process_count(), 0, "a model ends what it has started");
+        run_on_runtime(Arc::new(hands), |rt| {
+            model(rt);
+            // Time stops first, so that no timer can make up for a lost wake-up at the runtime's end.
+            over.store(true, Ordering::SeqCst);
+            time.join().expect("it does not panic");
+        });
     };
     shuttle::check_random(run, super::RUNS);
 }

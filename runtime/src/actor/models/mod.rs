@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use regatta_proto::id::{Incarnation, Pid};
 use regatta_proto::reason::ExitReason;
-use shuttle::future::block_on;
+use shuttle::future::{JoinHandle, block_on};
 use shuttle::thread;
 
 use super::context::Context;
@@ -29,25 +29,45 @@ use super::executor::Spawner;
 use super::process::ProcessHandle;
 use super::received::Received;
 use super::runtime::Runtime;
+use crate::clock::{Clock, SystemClock};
 
 /// Runs `model` in many interleavings.
 fn check(model: impl Fn(&Runtime) + Send + Sync + 'static) {
-    let run = move || {
-        let clock = Arc::new(crate::clock::SystemClock);
-        let incarnation = Incarnation::at(1, 1);
-        let rt = Runtime::builder().spawner(Arc::new(Threads)).clock(clock).incarnation(incarnation).build();
-        model(&rt);
-        assert_eq!(rt.process_count(), 0, "a model ends what it has started");
-    };
-    shuttle::check_random(run, RUNS);
+    shuttle::check_random(move || run_on_runtime(Arc::new(SystemClock), &model), RUNS);
+}
+
+/// Runs `model` once on a new runtime, and waits until the runtime's tasks have ended too.
+fn run_on_runtime(clock: Arc<dyn Clock>, model: impl FnOnce(&Runtime)) {
+    let threads = Arc::new(Threads::default());
+    let rt =
+        Runtime::builder().spawner(threads.clone()).clock(clock).incarnation(Incarnation::at(1, 1)).build();
+    model(&rt);
+    assert_eq!(rt.process_count(), 0, "a model ends what it has started");
+
+    // The checker stops a leftover task wherever it is, also inside a lock that the destructor of another task needs.
+    drop(rt);
+    while let Some(task) = threads.take_task() {
+        block_on(task).expect("no task of the runtime is aborted");
+    }
 }
 
 /// Runs two schedulers, each on its own thread.
-struct Threads;
+#[derive(Default)]
+struct Threads {
+    /// Not the checker's mutex, which would add interleavings that the runtime does not have.
+    tasks: std::sync::Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Threads {
+    fn take_task(&self) -> Option<JoinHandle<()>> {
+        self.tasks.lock().expect("no thread panics while it has the lock").pop()
+    }
+}
 
 impl Spawner for Threads {
     fn spawn(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        drop(shuttle::future::spawn(task));
+        let task = shuttle::future::spawn(task);
+        self.tasks.lock().expect("no thread panics while it has the lock").push(task);
     }
 
     fn workers(&self) -> usize {

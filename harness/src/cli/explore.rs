@@ -119,7 +119,7 @@ impl Explore {
 
         let count =
             self.seeds.as_ref().map(|seeds| (seeds.end - seeds.start).saturating_mul(sources.len() as u64));
-        let mut progress = Progress::new(plan.time, count);
+        let mut progress = Progress::new(plan.time, count, keeping.shrinks);
         let mut show = |exploration: &Exploration| {
             progress.show(&mut terminal.err, exploration);
             live.iter_mut().for_each(|live| live.show(exploration));

@@ -32,14 +32,16 @@ pub(crate) struct Progress {
     time: Option<Duration>,
     /// How many runs it has, if it ends by seeds.
     runs: Option<u64>,
+    /// Whether its findings are shrunk. Otherwise their files are only run again.
+    shrinks: bool,
     /// The number of findings that were shown.
     announced: usize,
     shown: Instant,
 }
 
 impl Progress {
-    pub(crate) fn new(time: Option<Duration>, runs: Option<u64>) -> Self {
-        Self { time, runs, announced: 0, shown: Instant::now() }
+    pub(crate) fn new(time: Option<Duration>, runs: Option<u64>, shrinks: bool) -> Self {
+        Self { time, runs, shrinks, announced: 0, shown: Instant::now() }
     }
 
     pub(crate) fn show(&mut self, out: &mut Output<'_>, exploration: &Exploration) {
@@ -59,7 +61,8 @@ impl Progress {
         self.shown = Instant::now();
         let (word, text) = match exploration.phase {
             Phase::Exploring => (self.elapsed(exploration), self.counts(exploration, is_narrow(out))),
-            _ => ("shrinking".to_owned(), shrinking(exploration)),
+            _ if self.shrinks => ("shrinking".to_owned(), findings_left(exploration)),
+            _ => ("repeating".to_owned(), findings_left(exploration)),
         };
         let line =
             if is_narrow(out) { format!("{word} {text}") } else { format!("{word:>WORD_WIDTH$}  {text}") };
@@ -105,7 +108,7 @@ impl Progress {
     }
 }
 
-fn shrinking(exploration: &Exploration) -> String {
+fn findings_left(exploration: &Exploration) -> String {
     let open = || exploration.findings.iter().filter(|found| found.file.is_none() && found.note.is_none());
     let smallest = open().find_map(|found| found.after).map_or(String::new(), |size| format!(", at {size}"));
     format!("{} left{smallest}", plural(open().count(), "finding"))
@@ -363,5 +366,24 @@ fn time(milliseconds: u64) -> String {
         0..120 => format!("{seconds:.1} s"),
         120..7200 => format!("{:.0} min", seconds / 60.0),
         _ => format!("{:.1} h", seconds / 3600.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_progress_says_shrinking_only_if_findings_are_shrunk() {
+        let mut exploration = Exploration::new(0);
+        exploration.phase = Phase::Shrinking;
+
+        for (shrinks, word) in [(true, "shrinking"), (false, "repeating")] {
+            let mut progress = Progress::new(None, None, shrinks);
+            progress.shown -= LOG_EVERY;
+            let mut text = Vec::new();
+            progress.show(&mut Output::plain(&mut text), &exploration);
+            assert_eq!(String::from_utf8_lossy(&text).trim(), format!("{word}  0 findings left"));
+        }
     }
 }

@@ -72,6 +72,8 @@ pub(crate) struct ThreadObserver {
     pub(crate) seed: u64,
     /// The chance that a fault point fires, if it is on.
     pub(crate) chance: f64,
+    /// The scenario's key of that name.
+    pub(crate) entity_shortcuts: bool,
     /// How often the node was started before in other OS processes, whose draws this one must not repeat.
     pub(crate) starts_before: u64,
     /// Whether any node of the cluster uses TCP.
@@ -140,6 +142,10 @@ impl Observer for ThreadObserver {
 
     fn records_entities(&self) -> bool {
         self.recorder.messages
+    }
+
+    fn allows_entity_shortcuts(&self) -> bool {
+        self.entity_shortcuts
     }
 
     fn entity(&self, note: Note) {

@@ -62,6 +62,7 @@ impl RunContext {
             recorder: self.shared.recorder.clone(),
             seed: self.settings.seed,
             chance: self.scenario.fault_points,
+            entity_shortcuts: self.scenario.entity_shortcuts,
             starts_before: 0,
             addresses: Arc::new(
                 self.shared.hosts().iter().map(|host| (host.name.clone(), host.ip)).collect(),

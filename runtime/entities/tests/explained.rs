@@ -30,6 +30,7 @@ fn main() -> ExitCode {
         behaviours.add("reject", reject);
         behaviours.add("stumble", stumble);
         behaviours.add("panic", panic);
+        behaviours.add("rely-on-shortcuts", rely_on_shortcuts);
         behaviours
             .add_checker("blames-bob", |_: &History| Err("bob has 7 coins, and annie a few".to_owned()));
         return regatta_harness::suite("scenarios", behaviours);
@@ -55,7 +56,8 @@ fn main() -> ExitCode {
         the_report_has_the_first_failure_of_an_entity_and_only_its_lines_of_the_log,
         the_report_has_the_place_of_a_panic_and_the_faults_up_to_it,
         the_index_lists_each_file_of_the_folder,
-        the_reports_of_run_and_explore_count_the_fault_points
+        the_reports_of_run_and_explore_count_the_fault_points,
+        explore_turns_shortcuts_off_and_the_small_file_says_so
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
@@ -210,6 +212,18 @@ fn the_reports_of_run_and_explore_count_the_fault_points() {
     assert_has(&report, &["points", " fired; ", "× the store"]);
 }
 
+fn explore_turns_shortcuts_off_and_the_small_file_says_so() {
+    let failed = Failed::of("rely-on-shortcuts", "", &["explore", "--seeds", "1..8", "--faults", "delay"]);
+    assert_has(&failed.report, &["entities have their shortcuts"]);
+
+    let files = std::fs::read_dir(failed.folder.path().join("runs/findings")).expect("there are findings");
+    for file in files {
+        let text = std::fs::read_to_string(file.expect("it is listed").path()).expect("it can be read");
+        let needs_key = text.contains("`always!` is violated");
+        assert_eq!(text.contains("entity_shortcuts = false"), needs_key, "{text}");
+    }
+}
+
 /// A run that has failed.
 struct Failed {
     report: String,
@@ -311,6 +325,13 @@ async fn crash(_: Inbox, setup: Setup) {
     };
     let _killed =
         tokio::join!(add_after(0, "ann", 2), add_after(0, "eve", 8), add_after(100, "ann", 4), report);
+}
+
+async fn rely_on_shortcuts(_: Inbox, setup: Setup) {
+    let client = host(&setup).await;
+    while client.call(Purse::at("ann"), Add(1)).await.is_err() {}
+    always!(regatta::instrument::entities::has_shortcuts(), "entities have their shortcuts");
+    setup.report_state("done", true);
 }
 
 async fn count(_: Inbox, setup: Setup) {

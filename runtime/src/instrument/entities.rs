@@ -26,6 +26,20 @@ pub const fn is_recorded() -> bool {
     false
 }
 
+/// Whether entities may take direct messages and draw ids on their own node. A scenario can turn that off.
+#[cfg(feature = "instrument")]
+#[must_use]
+pub fn has_shortcuts() -> bool {
+    super::observer().is_none_or(|observer| observer.allows_entity_shortcuts())
+}
+
+/// Whether entities may take direct messages and draw ids on their own node. A scenario can turn that off.
+#[cfg(not(feature = "instrument"))]
+#[must_use]
+pub const fn has_shortcuts() -> bool {
+    true
+}
+
 /// Passes a note to the observer of this thread.
 #[cfg(feature = "instrument")]
 pub fn record(note: Note) {

@@ -194,6 +194,11 @@ mod on {
             false
         }
 
+        /// The scenario's `entity_shortcuts`.
+        fn allows_entity_shortcuts(&self) -> bool {
+            true
+        }
+
         /// Something has happened to an entity.
         fn entity(&self, _note: super::entities::Note) {}
 

@@ -226,6 +226,11 @@ impl Draft {
         self.without_key("tcp_chunks")
     }
 
+    /// A copy in which entities take their shortcuts; `None` if it has no `entity_shortcuts`.
+    pub fn with_usual_entities(&self) -> Option<Self> {
+        self.without_key("entity_shortcuts")
+    }
+
     /// A copy in which disks have their usual speed; `None` if it has no `disk_latency`.
     pub fn without_disk_latency(&self) -> Option<Self> {
         self.without_key("disk_latency")

@@ -85,6 +85,10 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .word("tcp_chunks")
             .about("Whether reads and writes of TCP sockets are sometimes short or merged in `sim`.")
             .or_default(),
+        entity_shortcuts: f
+            .flag("entity_shortcuts")
+            .about("Whether entities take direct messages, and draw ids on their own node.")
+            .or(true),
         disk_latency: f
             .duration("disk_latency")
             .about("The longest time of most syncs of the disk in `sim`, from 1ms to 10s.")

@@ -19,7 +19,7 @@
 // | `pace` | how often its clients ask |
 // | `sizes` | how many nodes it has |
 // | `strikes` | its faults |
-// | `timing` | the order of its tasks, and the speed of its disk |
+// | `timing` | the order of its tasks, the speed of its disk, and the shortcuts of its entities |
 
 mod aims;
 mod arguments;
@@ -71,6 +71,7 @@ pub struct Swarm {
     /// Whether the file sets `calm`, which no seed shortens.
     has_calm: bool,
     is_simulated: bool,
+    has_entities: bool,
     disk_faults: Vec<DiskFault>,
     /// When the steps of the rehearsal started, and when the last one ended.
     moments: Vec<Duration>,
@@ -99,6 +100,7 @@ impl Swarm {
             clients: Clients::default(),
             has_calm: scenario.calm.is_some(),
             is_simulated: scenario.searched_in() == World::Sim,
+            has_entities: false,
             disk_faults: scenario.disk_faults.clone(),
             moments: Vec::new(),
             aims: Aims::default(),
@@ -185,6 +187,11 @@ impl Swarm {
         self.clients = Clients { behaviours, count: count as u64 };
     }
 
+    /// Learns from that run whether the service has entities. Some seeds then turn their shortcuts off.
+    pub fn learn_entities(&mut self, has_entities: bool) {
+        self.has_entities = has_entities;
+    }
+
     /// The kinds of faults, such as `crash`, that a seed may draw from these families.
     #[must_use]
     pub fn kinds_of_faults(allowed: &[FaultFamily]) -> BTreeSet<&'static str> {
@@ -224,6 +231,9 @@ impl Swarm {
         storm.add_to(tree, &first_nodes);
         if has_cuts {
             growth::add_cuts(tree, &self.aims, &mut random);
+        }
+        if self.is_simulated && self.has_entities {
+            timing::draw_shortcuts(tree, &mut random);
         }
         draft.text()
     }

@@ -218,6 +218,20 @@ fn only_runs_with_delays_get_another_network_and_disk_and_a_files_own_disk_stays
 }
 
 #[test]
+fn half_of_the_runs_with_entities_have_no_shortcuts_unless_the_file_decides() {
+    let without_shortcuts = |keys: &str, has_entities| {
+        let file = format!("about = 'x'\n{keys}\nnode = [{{ name = 'n' }}]\nstep = [{{ sleep = '1s' }}]");
+        let mut swarm = Swarm::new(&read(&file));
+        swarm.learn_entities(has_entities);
+        (0..200).filter(|seed| !read(&swarm.text(*seed, ALL)).entity_shortcuts).count()
+    };
+
+    assert!((70..130).contains(&without_shortcuts("worlds = ['sim']", true)));
+    assert_eq!(without_shortcuts("worlds = ['sim']", false), 0);
+    assert_eq!(without_shortcuts("worlds = ['sim']\nentity_shortcuts = true", true), 0);
+}
+
+#[test]
 fn many_clients_are_not_made_faster() {
     let file = "node = [{ name = 'n' }]\nprocess = [{ on = 'n', behaviour = 'user', count = 40 }]";
     let pause = |run: &Scenario| run.processes[0].args.as_ref()?["every_ms"].as_u64();

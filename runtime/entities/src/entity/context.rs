@@ -41,7 +41,7 @@ pub struct EntityContext<'a> {
     /// Whether the request is a message whose sender gets no reply.
     pub(crate) is_one_way: bool,
     pub(crate) ending: Ending,
-    /// On a host: the entity's ids, and the number of shards.
+    /// On a host with shortcuts: the entity's ids, and the number of shards.
     pub(crate) new_ids: Option<(&'a NewIds, u32)>,
 }
 

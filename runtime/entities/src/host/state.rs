@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use regatta::instrument::entities::has_shortcuts;
 use regatta::{ClusterNode, NodeName, Pid, Runtime};
 use regatta_text::name_text;
 
@@ -29,6 +30,8 @@ pub(crate) struct Host {
     pub(crate) runtime: Runtime,
     pub(crate) servers: Servers,
     pub(crate) siblings: Arc<Siblings>,
+    /// False only in a test, whose entities then work as busy ones do: without direct messages, and with ids of any shard.
+    pub(crate) has_shortcuts: bool,
 
     // Each of these belongs to the folder of its type.
     pub(crate) health: Health,
@@ -57,6 +60,7 @@ impl Host {
         Self {
             kind,
             siblings: siblings.unwrap_or_default(),
+            has_shortcuts: has_shortcuts(),
             shared_kind: kind.into(),
             layout,
             outbox: settings.outbox.is_enabled.then(|| Outbox::new(kind, layout.shards, &settings.outbox)),
@@ -81,7 +85,7 @@ impl Host {
     /// Whether its entities may handle messages that are not read from the store.
     pub(crate) fn takes_direct_messages(&self) -> bool {
         let allows = self.settings.outbox.direct_messages.unwrap_or(self.settings.extensions.is_empty());
-        allows && self.outbox.is_some() && self.joint_store().is_some()
+        allows && self.has_shortcuts && self.outbox.is_some() && self.joint_store().is_some()
     }
 
     pub(crate) fn now(&self) -> Instant {

@@ -347,7 +347,7 @@ pub(crate) fn context<'a>(entity: &'a ActiveEntity, record: &Record) -> EntityCo
     EntityContext {
         timers: host.store().map(|_| record.timers.clone()),
         timer_data: record.timer_data.clone(),
-        new_ids: Some((&entity.new_ids, host.layout.shards)),
+        new_ids: host.has_shortcuts.then_some((&entity.new_ids, host.layout.shards)),
         ..EntityContext::new(&entity.key, &host.runtime, &host.settings.extensions)
     }
 }

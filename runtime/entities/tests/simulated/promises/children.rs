@@ -1,5 +1,6 @@
-//! The first message to an id that an entity has just drawn.
+//! The ids that an entity draws, and the first message to such an id.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use regatta_entities::typed::{Context, Durable, Failure, Handle, Never, OnMessage, Service, Stop, handlers};
@@ -38,6 +39,31 @@ pub(super) async fn new_child(rig: Rig) {
     );
 }
 
+pub(super) async fn shortcuts(rig: Rig) {
+    let has_shortcuts = rig.setup().args["shortcuts"] == true;
+    let host = async |node| {
+        let service = Service::new().entity::<Person>().settings(|all| all.shards(16));
+        service.host(node, Way::of(rig.setup())).await.expect("the node hosts")
+    };
+    let people = host(&rig.nodes[0]).await;
+    let _second = host(&rig.nodes[1]).await;
+    sleep(ms(5_000)).await;
+
+    let mut nodes = BTreeSet::new();
+    for _ in 0..CHILDREN {
+        let child = people.call(Person::at("parent"), DrawChild).await.expect("an id");
+        people.call(Person::at("parent"), Give(child.clone())).await.expect("a reply");
+        nodes.insert(people.call(Person::at(&child), Locate).await.expect("a reply"));
+    }
+
+    let seen = (nodes.len(), rig.faults.stored_messages.load(Relaxed));
+    same!(
+        seen,
+        if has_shortcuts { (1, 0) } else { (2, CHILDREN) },
+        "only without shortcuts, children are on all nodes and their messages are stored"
+    );
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Person {
     coins: u32,
@@ -50,7 +76,7 @@ impl Durable for Person {
 
 handlers! {
     Person {
-        calls { Add = "add", DrawChild = "draw-child", Give = "give" }
+        calls { Add = "add", DrawChild = "draw-child", Give = "give", Locate = "locate" }
         messages { Coin = "coin" }
     }
 }
@@ -94,6 +120,19 @@ impl Handle<Give> for Person {
     }
 }
 
+/// Asks for the incarnation of the entity's node.
+#[derive(Serialize, Deserialize)]
+struct Locate;
+
+impl Handle<Locate> for Person {
+    type Reply = u64;
+    type Error = Never;
+
+    async fn handle(&mut self, _: Locate, _: &mut Context<'_, Self>) -> Result<u64, Stop<Never>> {
+        Ok(regatta::actor::current().expect("a handler runs in a process").incarnation().raw())
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct Coin;
 
@@ -103,3 +142,6 @@ impl OnMessage<Coin> for Person {
         Ok(())
     }
 }
+
+/// As many as an entity keeps on its node in a minute.
+const CHILDREN: u64 = 16;

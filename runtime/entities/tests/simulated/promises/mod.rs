@@ -28,6 +28,7 @@ pub(crate) fn find(name: &str) -> Option<Body> {
         "within-a-node" => |rig| Box::pin(direct::within_a_node(rig)),
         "with-an-extension" => |rig| Box::pin(direct::with_an_extension(rig)),
         "new-child" => |rig| Box::pin(children::new_child(rig)),
+        "shortcuts" => |rig| Box::pin(children::shortcuts(rig)),
         "between-nodes" => |rig| Box::pin(direct::between_nodes(rig)),
         "refused-sender" => |rig| Box::pin(direct::refused_sender(rig)),
         "equal-keys" => |rig| Box::pin(direct::equal_keys(rig)),

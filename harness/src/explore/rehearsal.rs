@@ -122,7 +122,7 @@ impl Rehearsal {
             _ => None,
         });
         self.swarm.learn_clients(clients.collect());
-        self.swarm.learn_entities(!artifacts.entities.events.is_empty());
+        self.swarm.learn_entities(artifacts.has_entities);
     }
 
     /// Notes the usual checks that the swarm has not added, although they would have something to judge.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use regatta::instrument::entities::{Note, What};
@@ -23,6 +24,8 @@ pub(crate) struct Instruments {
     pub(crate) observed: Mutex<Observed>,
     servers: Mutex<BTreeSet<String>>,
     fault_points: Mutex<FaultPoints>,
+    /// Whether a node has hosted entities. Their notes cannot tell, because a run with a load has none.
+    pub(crate) has_entities: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -145,6 +148,8 @@ impl Observer for ThreadObserver {
     }
 
     fn allows_entity_shortcuts(&self) -> bool {
+        // Each host asks this when it starts.
+        self.instruments.has_entities.store(true, Relaxed);
         self.entity_shortcuts
     }
 

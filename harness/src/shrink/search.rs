@@ -110,7 +110,7 @@ impl Search<'_> {
             self.first_of(self.best.without_constants());
             self.first_of(self.best.without_task_order());
             self.first_of(self.best.without_tcp_chunks());
-            self.first_of(self.best.with_usual_entities());
+            self.first_of(self.best.with_entity_shortcuts());
             self.first_of(self.best.without_disk_latency());
             for place in self.best.places() {
                 let step = place.step().and_then(|step| self.best.step(step));

@@ -213,7 +213,11 @@ fn the_reports_of_run_and_explore_count_the_fault_points() {
 }
 
 fn explore_turns_shortcuts_off_and_the_small_file_says_so() {
-    let failed = Failed::of("rely-on-shortcuts", "", &["explore", "--seeds", "1..8", "--faults", "delay"]);
+    let failed = Failed::of(
+        "rely-on-shortcuts",
+        "{ load = 'pings' },",
+        &["explore", "--seeds", "1..24", "--faults", "delay"],
+    );
     assert_has(&failed.report, &["entities have their shortcuts"]);
 
     let files = std::fs::read_dir(failed.folder.path().join("runs/findings")).expect("there are findings");
@@ -234,13 +238,20 @@ impl Failed {
     fn of(behaviour: &str, steps: &str, arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let chance = if behaviour == "count" { "5%" } else { "0%" };
+        // A run with a load records nothing of its entities.
+        let load = "load = [{ id = 'pings', from = 'n1', to = 'echo', model = 'closed', messages = 3 }]";
+        let (echo, load) = match behaviour {
+            "rely-on-shortcuts" => ("{ on = 'n', behaviour = 'echo', global = 'echo' },", load),
+            _ => ("", ""),
+        };
         let scenario = format!(
             "about = 'It fails.'
              worlds = ['sim', 'inproc', 'process']
              timeout = '10min'
              fault_points = '{chance}'
              node = [{{ name = 'n', count = 1, expect_nodes = 1 }}]
-             process = [{{ on = 'n', behaviour = '{behaviour}' }}]
+             process = [{echo} {{ on = 'n', behaviour = '{behaviour}' }}]
+             {load}
              step = [{steps} {{ await = \"'done' in nodes[0].states\", within = '5min' }}]
              expect = [{{ id = 'coins', history = 'blames-bob' }}]"
         );

@@ -26,14 +26,14 @@ pub const fn is_recorded() -> bool {
     false
 }
 
-/// Whether entities may take direct messages and draw ids on their own node. A scenario can turn that off.
+/// Whether entities may take direct messages and keep new ids on their node. A scenario can turn that off.
 #[cfg(feature = "instrument")]
 #[must_use]
 pub fn has_shortcuts() -> bool {
     super::observer().is_none_or(|observer| observer.allows_entity_shortcuts())
 }
 
-/// Whether entities may take direct messages and draw ids on their own node. A scenario can turn that off.
+/// Whether entities may take direct messages and keep new ids on their node. A scenario can turn that off.
 #[cfg(not(feature = "instrument"))]
 #[must_use]
 pub const fn has_shortcuts() -> bool {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, Tolerance, World};
 use crate::read::matrix;
 use crate::read::units::{self, written};
-use crate::tree::{self, Node, Table};
+use crate::tree::{self, Node, Table, Value};
 use tokens::has_word;
 pub(crate) use tokens::words;
 
@@ -226,9 +226,10 @@ impl Draft {
         self.without_key("tcp_chunks")
     }
 
-    /// A copy in which entities take their shortcuts; `None` if it has no `entity_shortcuts`.
-    pub fn with_usual_entities(&self) -> Option<Self> {
-        self.without_key("entity_shortcuts")
+    /// A copy in which entities take their shortcuts; `None` if they already do.
+    pub fn with_entity_shortcuts(&self) -> Option<Self> {
+        let is_off = matches!(self.tree.get("entity_shortcuts")?.node.value, Value::Boolean(false));
+        self.without_key("entity_shortcuts").filter(|_| is_off)
     }
 
     /// A copy in which disks have their usual speed; `None` if it has no `disk_latency`.

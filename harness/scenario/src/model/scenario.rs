@@ -61,7 +61,7 @@ pub struct Scenario {
     pub task_order: TaskOrder,
     /// Where the reads and writes of a service's TCP sockets end in `sim`.
     pub tcp_chunks: TcpChunks,
-    /// Whether entities take direct messages, and draw ids on their own node.
+    /// Whether entities take direct messages, and new ids stay on their creator's node.
     pub entity_shortcuts: bool,
     /// The longest time of most syncs of a simulated disk; from 1 ms to 10 s.
     pub disk_latency: Duration,

@@ -87,7 +87,7 @@ pub(super) fn scenario(f: &Fields<'_>, source: Source) -> Scenario {
             .or_default(),
         entity_shortcuts: f
             .flag("entity_shortcuts")
-            .about("Whether entities take direct messages, and draw ids on their own node.")
+            .about("Whether entities take direct messages, and new ids stay on their creator's node.")
             .or(true),
         disk_latency: f
             .duration("disk_latency")

@@ -1,6 +1,7 @@
 //! What explains a run: kept for the report of one that did not pass.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use regatta::{Incarnation, Pid};
@@ -24,6 +25,8 @@ pub(crate) struct Artifacts {
     pub(crate) events: Vec<Event>,
     /// How many older events were dropped.
     pub(crate) forgotten: u64,
+    /// Whether a node in this OS process has hosted entities.
+    pub(crate) has_entities: bool,
     /// What the entities did.
     pub(crate) entities: EntityHistory,
     /// The labels of processes.
@@ -100,6 +103,7 @@ impl Artifacts {
             files,
             events,
             forgotten,
+            has_entities: shared.instruments.has_entities.load(Relaxed),
             entities: shared.recorder.entities.history(),
             labels: shared.registry.labels(),
             nodes: session.starts(),

@@ -30,7 +30,7 @@ pub(crate) struct Host {
     pub(crate) runtime: Runtime,
     pub(crate) servers: Servers,
     pub(crate) siblings: Arc<Siblings>,
-    /// False only in a test, whose entities then work as busy ones do: without direct messages, and with ids of any shard.
+    /// False only in a test. Every message is then read from the store, and new ids belong to any shard.
     pub(crate) has_shortcuts: bool,
 
     // Each of these belongs to the folder of its type.

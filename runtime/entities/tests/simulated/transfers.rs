@@ -109,6 +109,8 @@ fn scenario(seed: u64) -> String {
         }
     }
     let steps = steps.join(",\n    ");
+    // Most runs keep the shortcuts, which have the most rules to break.
+    let has_shortcuts = random.happens(0.85);
 
     format!(
         r#"about = "Under faults, money is conserved, and each message and event counts once and in order."
@@ -116,6 +118,7 @@ worlds = ['sim']
 timeout = '20min'
 calm = "2min"
 process_order = '{order}'
+entity_shortcuts = {has_shortcuts}
 fault_points = {fault_points}
 node = [{{ name = "n", count = 3, expect_nodes = 3 }}, {{ name = "late", expect_nodes = 3, start = "manual" }}]
 process = [

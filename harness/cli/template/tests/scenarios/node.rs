@@ -25,6 +25,10 @@ pub async fn host(_: Inbox, setup: Setup) {
     let Some(node) = setup.cluster_node() else {
         return;
     };
+    // With a slower database, more requests are under way at once, and more races between them show.
+    let delay = Duration::from_millis(setup.number("store_delay_ms", 0));
+    setup.shared::<Simulated>().set_delay(delay);
+
     match tested_service(&setup).host(&node, store(&setup)).await {
         Ok(_) => setup.report_state("ready", true),
         // A scenario may stop a node at any time.

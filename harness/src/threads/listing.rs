@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use regatta_text::name_text;
 
+use super::frames::of_service;
 use super::wait::Reason;
 
 pub(super) struct Listed {
@@ -51,7 +52,7 @@ pub(super) fn text(threads: Vec<Listed>, has_ended_threads: bool) -> String {
 
     let mut entries: Vec<Entry> = Vec::new();
     for thread in threads {
-        let frames = thread.backtrace.as_ref().map(|it| frames(&it.to_string())).unwrap_or_default();
+        let frames = thread.backtrace.as_ref().map(|it| of_service(&it.to_string())).unwrap_or_default();
         let is_alike = |entry: &&mut Entry| entry.first.node == thread.node && entry.frames == frames;
         match entries.iter_mut().find(is_alike).filter(|_| thread.backtrace.is_some()) {
             Some(entry) => entry.count += 1,
@@ -90,77 +91,5 @@ impl Activity {
     }
 }
 
-/// The innermost functions of a backtrace that belong to the service or its libraries, each with its line if that is known.
-///
-/// The standard library gives the frames only as text: a line `3: function`, perhaps followed by `at file:line:column`.
-fn frames(backtrace: &str) -> Vec<String> {
-    let mut frames: Vec<String> = Vec::new();
-    let mut is_shown = false;
-    for line in backtrace.lines().map(str::trim) {
-        if let Some(place) = line.strip_prefix("at ") {
-            // An inlined function has a name without its crate, so only its file tells where it is from.
-            let is_hidden = HIDDEN_FILES.iter().any(|part| place.contains(part));
-            match frames.last_mut().filter(|_| is_shown) {
-                Some(_) if is_hidden => drop(frames.pop()),
-                Some(frame) => {
-                    _ = write!(frame, " at {}", place.rsplit_once(':').map_or(place, |(line, _)| line));
-                }
-                None => {}
-            }
-            continue;
-        }
-
-        let function = line.split_once(": ").map_or(line, |(_, function)| function);
-        let start = function.trim_start_matches(['<', '&']);
-        is_shown = !HIDDEN_FUNCTIONS.iter().any(|prefix| start.starts_with(prefix));
-        if is_shown {
-            frames.push(function.to_owned());
-        }
-    }
-    frames.truncate(FRAMES_MAX);
-    frames
-}
-
 /// These fit on a screen.
 const ENTRIES_MAX: usize = 12;
-const FRAMES_MAX: usize = 4;
-/// The code that every thread passes on its way into a wait, or starts in.
-const HIDDEN_FUNCTIONS: [&str; 16] = [
-    "regatta_harness::",
-    "std::",
-    "core::",
-    "alloc::",
-    "tokio::",
-    "mio::",
-    "parking_lot",
-    "lock_api::",
-    "syscall",
-    "nanosleep",
-    "clock_nanosleep",
-    "start_thread",
-    "clone",
-    "thread_start",
-    "__",
-    "unknown>",
-];
-const HIDDEN_FILES: [&str; 4] = ["/rustc/", "/library/", "/tokio-1.", "harness/src/"];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_frames_of_the_service_are_shown() {
-        let backtrace = "
-            0: regatta_harness::threads::turns::Threads::sleep
-            1: lock<u64>
-                     at /rustc/1234/library/std/src/sync/poison/mutex.rs:486:24
-            2: bank::transfer
-                     at ./src/lib.rs:31:9
-            3: <tokio::runtime::task::Harness<T> as Poll>::poll
-                     at ./elsewhere.rs:1:1
-            4: bank::serve
-            5: <unknown>";
-        assert_eq!(frames(backtrace.trim()), ["bank::transfer at ./src/lib.rs:31", "bank::serve"]);
-    }
-}

@@ -10,7 +10,9 @@
 //! | `preemption` | draws where a thread loses its turn, and how long it starves |
 //! | `turns` | passes the turn between real threads |
 //! | `listing` | says where the threads wait |
+//! | `frames` | picks the frames of a backtrace that a listing shows |
 
+mod frames;
 mod listing;
 mod preemption;
 mod scheduler;

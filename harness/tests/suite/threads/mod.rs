@@ -161,7 +161,11 @@ pub(crate) fn the_report_of_a_node_that_stops_answering_says_where_its_threads_w
     let output = asked("deadlock", "{ sleep = '20s' },").suite("regatta run --seed 1", 1);
     let (_, listing) = output.split_once("threads at the end").unwrap_or_else(|| panic!("{output}"));
     assert!(listing.contains("n  the thread `auditor` waits for a lock"), "{output}");
-    assert_eq!(listing.matches("services::lock_both").count(), 2, "{output}");
+    // With line tables, a function may have its file instead of its module.
+    let lines: Vec<&str> = listing.lines().collect();
+    let innermost = lines.windows(2).filter(|pair| pair[0].contains("waits for a lock")).map(|pair| pair[1]);
+    let at_locks = innermost.filter(|frame| frame.contains("lock_both") && frame.contains("services"));
+    assert_eq!(at_locks.count(), 2, "{output}");
 
     let restart = "{ restart = { node = 'n' } }, { sleep = '20s' },";
     let output = asked("static lock", restart).suite("regatta run", 1);

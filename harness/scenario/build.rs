@@ -1,11 +1,10 @@
 //! Records the compiler and a hash of the lock file: results name both.
 
-#[path = "src/fnv.rs"]
-pub mod fnv;
-
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
+
+use regatta_types::fnv;
 
 fn main() {
     let rustc = env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());

@@ -201,9 +201,10 @@ fn seconds(duration: Duration) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::condition::Ids;
-    use serde_json::{Value, json};
 
     fn expectation(rule: Rule) -> Expectation {
         Expectation {

@@ -33,15 +33,12 @@
 pub mod condition;
 pub mod document;
 pub mod draft;
-pub mod fnv;
 pub mod judge;
 pub mod model;
-pub mod random;
 mod read;
 pub mod swarm;
 mod tree;
 mod vocabulary;
-mod words;
 
 pub use model::{Capability, Cell, Scenario, World};
 #[doc(hidden)]
@@ -52,6 +49,7 @@ pub use read::{
 };
 pub use regatta_text::units::duration;
 pub use regatta_text::{columns, diagnostic, exit, files, name_text, printable, shell};
+#[doc(inline)]
+pub use regatta_types::{Words, fnv, random};
 pub use tree::MISTAKES_MAX;
 pub use vocabulary::Vocabulary;
-pub use words::Words;

@@ -8,8 +8,9 @@ use std::cmp::Ordering;
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
+use regatta_types::words;
+
 use super::value::Value;
-use crate::words::words;
 
 /// The value of an expression. Cheap to clone.
 #[derive(Clone)]

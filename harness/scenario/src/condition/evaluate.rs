@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use regatta_types::Words as _;
+
 use super::budget::{Budget, ELEMENT_STEPS, OPERATION_STEPS};
 use super::datum::{Datum, List, Type};
 use super::expression::{Expression, Function, Kind, Loop, Macro};
@@ -9,7 +11,6 @@ use super::no_value::{BOOLEAN, LIST_OR_MAP, NoValue};
 use super::observation::Observation;
 use super::pattern::Patterns;
 use super::{functions, operators};
-use crate::words::Words as _;
 
 /// Why an evaluation has no result.
 #[derive(Debug, Clone)]

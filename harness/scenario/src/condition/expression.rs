@@ -3,9 +3,10 @@
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use regatta_types::words;
+
 use super::datum::Datum;
 use super::lex;
-use crate::words::words;
 
 /// A part of a condition, with its place in the source in bytes, without parentheses around it.
 #[derive(Debug, Clone)]

@@ -48,12 +48,11 @@ mod variables;
 use std::fmt;
 use std::sync::Arc;
 
-use thiserror::Error;
-
 use budget::STEPS_MAX;
 use check::Wanted;
 use evaluate::Scope;
 use expression::Expression;
+use thiserror::Error;
 
 use crate::diagnostic::Problem;
 use crate::document::FIGURES;

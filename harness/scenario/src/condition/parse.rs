@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
+use regatta_types::Words;
+
 use super::datum::Datum;
 use super::expression::{Expression, Field, Function, Kind, Loop, Macro, Operator};
 use super::lex::{self, Token, syntax_error};
 use crate::diagnostic::{Problem, suggestion};
-use crate::words::Words;
 
 /// How deep brackets, calls and conditionals may be nested: parsing takes a dozen stack frames for each level.
 pub(super) const NESTED_MAX: usize = 40;

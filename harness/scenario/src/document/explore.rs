@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::format::Format;
 use super::{Deselected, Finding, Machine, WrongFile, revision};
-use crate::words::words;
 
 /// The format and its version, which changes with the shape of the document.
 pub const SCHEMA: &str = "regatta.explore/3";

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::ScenarioResult;
-use crate::words::words;
 
 /// Global names of each node in a frame.
 pub const FRAME_NAMES_MAX: usize = 8;

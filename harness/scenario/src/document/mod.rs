@@ -35,8 +35,9 @@ pub use stall::Stall;
 pub use timeline::{Stretch, Timeline};
 pub use usage::NodeUsage;
 
-use crate::vocabulary::Vocabulary;
 use format::Format;
+
+use crate::vocabulary::Vocabulary;
 
 /// The format and its version, which changes with the shape of the document.
 pub const SCHEMA: &str = "regatta.run/3";

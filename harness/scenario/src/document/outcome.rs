@@ -1,8 +1,7 @@
 //! The outcome of a run, and what went wrong in it.
 
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
-
-use crate::words::words;
 
 words! {
     /// The outcome of a run.

@@ -9,11 +9,12 @@ mod tokens;
 
 use std::time::Duration;
 
+use tokens::has_word;
+
 use crate::model::{Fault, FaultKind, HEAVY_TAG, LONG_TAG, Scenario, Sides, Target, Tolerance, World};
 use crate::read::matrix;
 use crate::read::units::{self, written};
 use crate::tree::{self, Node, Table, Value};
-use tokens::has_word;
 pub(crate) use tokens::words;
 
 /// A kind of part that can be removed.

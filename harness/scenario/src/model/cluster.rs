@@ -6,10 +6,10 @@ use std::time::Duration;
 use regatta_proto::access::Acl;
 use regatta_proto::limits::Limits;
 use regatta_proto::route::TcpMode;
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::program::Program;
-use crate::words::words;
 
 /// How a node proves who it is.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use regatta_types::words;
+
 use super::fault::FaultFamily;
 use crate::condition::Condition;
-use crate::words::words;
 
 /// The keys whose values are conditions.
 pub(crate) const CONDITION_KEYS: [&str; 6] =

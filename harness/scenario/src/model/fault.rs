@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use regatta_types::{DiskFault, Words, WriteMoment, words};
 use serde::{Deserialize, Serialize};
 
 use crate::tree::{self, Node, Table};
-use crate::words::{Words, words};
 
 /// A fault.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,15 +61,6 @@ fn matches(pattern: &str, text: &str) -> bool {
     between
         .and_then(|text| middle.split('*').try_fold(text, |text, part| Some(text.split_once(part)?.1)))
         .is_some()
-}
-
-/// A moment of a write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum WriteMoment {
-    /// The write has begun, and is not durable yet.
-    During,
-    /// The write has returned, and the code that waited for it has run until it waits again.
-    After,
 }
 
 /// What goes wrong.
@@ -200,18 +191,6 @@ impl NodeFault {
             Self::SyncError { .. } => Some(DiskFault::SyncError),
             _ => None,
         }
-    }
-}
-
-words! {
-    /// A fault that `explore` adds only to a file that allows it.
-    pub enum DiskFault {
-        /// See [`NodeFault::PowerCut`].
-        PowerCut = "power-cut",
-        /// See [`NodeFault::DiskFull`].
-        DiskFull = "disk-full",
-        /// See [`NodeFault::SyncError`].
-        SyncError = "sync-error",
     }
 }
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::requests::Requests;
 use super::step::Address;
-use crate::words::words;
 
 /// How much a load measures when its file does not say.
 pub const AMOUNT_DEFAULT: Amount = Amount::Duration(Duration::from_secs(2));

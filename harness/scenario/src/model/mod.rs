@@ -23,8 +23,8 @@ pub use cluster::{Build, Connect, Mailbox, Node, NodeLimits, Overflow, Process, 
 pub(crate) use expect::CONDITION_KEYS;
 pub use expect::{Expectation, Rule, Snapshot, View};
 pub use fault::{
-    DiskFault, Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape,
-    Path, Sides, Target, WriteAim, WriteMoment,
+    Effect, Fault, FaultFamily, FaultKind, NetworkShape, NodeFault, PacketKind, PartitionShape, Path, Sides,
+    Target, WriteAim,
 };
 pub use load::{
     AMOUNT_DEFAULT, Amount, Arrivals, Gate, GateRule, Goal, INSTRUCTIONS, INTERVAL_MIN, INTERVALS_MAX, Level,
@@ -35,10 +35,12 @@ pub use program::{
     CommandLine, JEPSEN, NodeFact, NodeList, PROGRAM_BEHAVIOUR, Piece, Probe, ProbeKind, Program,
     READY_WITHIN_DEFAULT, RunCommand, StopSignal, Template,
 };
+#[doc(inline)]
+pub use regatta_types::{DiskFault, FileSystem, WriteMoment};
 pub use requests::{HttpRequests, KEY_PLACEHOLDER, Keys, NUMBER_PLACEHOLDER, RequestClient, Requests};
 pub use scenario::{
-    Capability, Constants, DISK_LATENCY_DEFAULT, FileSystem, HEAVY_TAG, LONG_TAG, Point, ProcessOrder,
-    Scenario, TIMEOUT_DEFAULT, TaskOrder, TcpChunks, Tolerance, World,
+    Capability, Constants, DISK_LATENCY_DEFAULT, HEAVY_TAG, LONG_TAG, Point, ProcessOrder, Scenario,
+    TIMEOUT_DEFAULT, TaskOrder, TcpChunks, Tolerance, World,
 };
 pub use step::{
     Action, Actor, Address, AttachList, AttachQuery, CallResult, ConfirmResult, Dial, DialResult, Heal,

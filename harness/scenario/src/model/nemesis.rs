@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
+use regatta_types::words;
+
 use super::fault::Fault;
-use crate::words::words;
 
 /// Faults between two points.
 #[derive(Debug, Clone, PartialEq)]

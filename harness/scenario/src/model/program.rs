@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_types::words;
+
 use super::fault::Target;
-use crate::words::words;
 
 /// The `behaviour` of a process that is a program.
 pub const PROGRAM_BEHAVIOUR: &str = "command";

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use regatta_types::{FileSystem, Words, words};
+
 use super::{
     Action, Build, Cell, DiskFault, Expectation, Fault, FaultKind, Gate, Load, Nemesis, NetworkShape, Node,
     Process, Program, Snapshot, Step, Trust,
 };
 use crate::diagnostic::suggestion;
 use crate::name_text;
-use crate::words::{Words, words};
 
 /// The tag that excludes a scenario from ordinary runs.
 pub const LONG_TAG: &str = "long";
@@ -355,16 +356,6 @@ words! {
         Whole = "whole",
         /// The seed makes some writes short, and splits or merges what reads return.
         Seeded = "seeded",
-    }
-}
-
-words! {
-    /// What a power cut must leave of real files in `sim`.
-    pub enum FileSystem {
-        /// What ext4, XFS and Btrfs all leave. The sync of a file also keeps its name, and appends end at sectors.
-        Linux = "linux",
-        /// Only what POSIX promises. A name needs a sync of its folder, and an append can end at any byte.
-        Posix = "posix",
     }
 }
 

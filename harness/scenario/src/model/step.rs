@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use regatta_types::words;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Build;
@@ -20,7 +21,6 @@ use super::expect::View;
 use super::fault::{Fault, Target};
 use super::program::RunCommand;
 use crate::condition::Condition;
-use crate::words::words;
 
 /// The time that a step has when the file does not say.
 pub const STEP_WITHIN_DEFAULT: Duration = Duration::from_secs(10);

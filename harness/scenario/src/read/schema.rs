@@ -2,9 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use regatta_types::Words;
 use serde_json::{Value as Json, json};
-
-use crate::words::Words;
 
 /// A kind of value that the schema describes once, under this name.
 pub(super) fn reference(kind: &str) -> Json {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use regatta_types::Words;
 use serde_json::Value as Json;
 
 use super::fields::Given;
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::{NodeFact, NodeList, Piece, Template};
 use crate::tree::Value;
-use crate::words::Words;
 
 /// The placeholders that are about no node.
 const OF_THE_RUN: [(&str, Piece); 2] = [("project", Piece::Project), ("seed", Piece::Seed)];

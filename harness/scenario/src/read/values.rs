@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use regatta_proto::id::Name;
+use regatta_types::Words;
 use serde_json::json;
 
 use super::fields::{Context, Fields, Found, Given, Placeholder, Schema};
@@ -14,7 +15,6 @@ use crate::condition::{Condition, Declared, Ids};
 use crate::diagnostic::{Problem, suggestion};
 use crate::model::PAYLOAD_BYTES_MIN;
 use crate::tree::{Text, Value};
-use crate::words::Words;
 
 impl Placeholder for Condition {
     fn placeholder() -> Self {

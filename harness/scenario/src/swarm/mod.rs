@@ -37,16 +37,17 @@ mod timing;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::draft::{Draft, Part};
-use crate::model::{self, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
-use crate::random::Random;
-use crate::read::units::written;
-use crate::tree::{self, Node, Table};
 use aims::Aims;
 use despite::Claim;
 use length::Length;
 use pace::Clients;
 use strikes::Storm;
+
+use crate::draft::{Draft, Part};
+use crate::model::{self, DiskFault, FaultFamily, Scenario, StartMode, Tolerance, World};
+use crate::random::Random;
+use crate::read::units::written;
+use crate::tree::{self, Node, Table};
 
 /// The id of the added expectation that no process or task panics.
 pub const NO_PANIC: &str = "explore-no-panic";

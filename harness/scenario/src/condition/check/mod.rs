@@ -17,12 +17,13 @@ mod operands;
 
 use std::ops::Range;
 
+use regatta_types::Words as _;
+
 use super::datum::{Datum, Type};
 use super::expression::{Expression, Kind, Loop, Macro, Operator, text_of};
 use super::shape::{Shape, Texts, Written};
 use super::variables;
 use crate::diagnostic::{Problem, suggestion};
-use crate::words::Words as _;
 
 pub(crate) use declared::Declared;
 pub use declared::Ids;

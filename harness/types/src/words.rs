@@ -15,6 +15,7 @@ pub trait Words: Copy + 'static {
 }
 
 /// Defines such an enum: each value with its word, the default first.
+#[macro_export]
 macro_rules! words {
     (
         $(#[$of_enum:meta])*
@@ -34,11 +35,11 @@ macro_rules! words {
 
         impl Default for $name {
             fn default() -> Self {
-                <Self as $crate::words::Words>::ALL[0]
+                <Self as $crate::Words>::ALL[0]
             }
         }
 
-        impl $crate::words::Words for $name {
+        impl $crate::Words for $name {
             const ALL: &'static [Self] = &[$(Self::$value,)+];
 
             fn name(self) -> &'static str {
@@ -47,4 +48,3 @@ macro_rules! words {
         }
     };
 }
-pub(crate) use words;
